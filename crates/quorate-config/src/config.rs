@@ -15,6 +15,7 @@ use crate::sections::ephemeral::EphemeralConfig;
 use crate::sections::failover::FailoverConfig;
 use crate::sections::ha::HaConfig;
 use crate::sections::health::HealthConfig;
+use crate::sections::limits::LimitsConfig;
 use crate::sections::node::NodeConfig;
 use crate::sections::replication::ReplicationConfig;
 use crate::sections::state::{StateConfig, StateMachineConfig};
@@ -51,6 +52,8 @@ pub struct Config {
     pub state_machine: StateMachineConfig,
     /// Health checks.
     pub health: HealthConfig,
+    /// The cap on the size of the shared state.
+    pub limits: LimitsConfig,
     /// The journal.
     pub storage: StorageConfig,
     /// The HTTP API; used by `quorated` and by the crate `quorate-api`.
@@ -73,6 +76,7 @@ struct Sections {
     store: StoreConfig,
     state_machine: StateMachineConfig,
     health: HealthConfig,
+    limits: LimitsConfig,
     storage: StorageConfig,
     api: ApiConfig,
 }
@@ -104,6 +108,7 @@ impl Config {
             store: sections.store,
             state_machine: sections.state_machine,
             health: sections.health,
+            limits: sections.limits,
             storage: sections.storage,
             api: sections.api,
             layers,
@@ -137,6 +142,7 @@ impl Config {
             store: self.store.clone(),
             state_machine: self.state_machine.clone(),
             health: self.health.clone(),
+            limits: self.limits.clone(),
             storage: self.storage.clone(),
             api: self.api.clone(),
         };

@@ -51,6 +51,7 @@ pub use sections::ephemeral::EphemeralConfig;
 pub use sections::failover::FailoverConfig;
 pub use sections::ha::{HaConfig, Preset, Strategy};
 pub use sections::health::HealthConfig;
+pub use sections::limits::LimitsConfig;
 pub use sections::node::NodeConfig;
 pub use sections::replication::{ReplicationConfig, ReplicationMode};
 pub use sections::state::{StateConfig, StateMachineConfig};

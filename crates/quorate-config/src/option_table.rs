@@ -12,6 +12,8 @@ pub(crate) enum Shape {
     Time,
     Bool,
     Number,
+    /// A number of bytes, with or without a unit.
+    Size,
     /// Strings separated by commas.
     List,
     /// Strings on lines of their own, which may contain commas.
@@ -29,6 +31,7 @@ impl Shape {
             "time" => Self::Time,
             "bool" => Self::Bool,
             "number" => Self::Number,
+            "size" => Self::Size,
             "list" => Self::List,
             "lines" => Self::Lines,
             "secrets" => Self::Secrets,
@@ -46,6 +49,7 @@ impl Shape {
             | Self::Time
             | Self::Bool
             | Self::Number
+            | Self::Size
             | Self::List
             | Self::Lines => false,
         }

@@ -29,6 +29,7 @@ impl Config {
         self.check_arbiter()?;
         self.check_store()?;
         self.check_health()?;
+        self.limits.check()?;
         self.check_cluster_secrets()?;
         self.check_api_tokens()?;
         self.check_tls()?;
@@ -297,12 +298,30 @@ mod tests {
     }
 
     #[test]
+    fn the_cap_takes_a_size_as_people_write_it() {
+        for (text, bytes) in [
+            ("8GiB", 8 << 30),
+            ("1.5 gib", 3 << 29),
+            ("512Mi", 512 << 20),
+            ("2 GB", 2_000_000_000),
+            ("100M", 100_000_000),
+            ("2097152", 2 << 20),
+        ] {
+            let config = Config::builder().flag("limits.state_bytes", text).build().unwrap();
+            assert_eq!(config.limits.state_bytes, bytes, "{text}");
+        }
+    }
+
+    #[test]
     fn errors_name_existing_options() {
         for (text, part) in [
             ("[election]\ntimeout_min = '1ms'\n", "raise election.timeout_min to 150ms"),
             ("[election]\ntimeout_max = '151ms'\n", "raise election.timeout_max to 200ms"),
             ("[election]\nheartbeat = '0s'\n", "set election.heartbeat to 50ms"),
             ("[election]\nstabilisation = '1ms'\n", "raise election.stabilisation to 300ms"),
+            ("[limits]\nstate_bytes = '9GiB'\n", "a size from 1MiB to 8GiB"),
+            ("[limits]\nstate_bytes = 512\n", "a size from 1MiB to 8GiB"),
+            ("[limits]\nstate_bytes = 'lots'\n", "a size, such as 2GiB"),
             ("[storage]\ncompact_bytes = 0\n", "`storage.compact_bytes` is zero"),
             (
                 "[replication]\nsingle_copy_after = '0s'\n",

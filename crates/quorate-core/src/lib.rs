@@ -112,6 +112,9 @@ pub use storage::format_version::simulate_newest_format;
 pub use storage::journal_record::{
     Ballot, Durability, Identity, Record, Recovered, RolledBackEntries,
 };
+pub use storage::large_state::{
+    FORMAT_4_STATE_BYTES_MAX, SnapshotPiece, StateEnd, large_state_bytes,
+};
 pub use storage::log_entry::{Entry, Payload, StateDigest};
 pub use storage::snapshot::Snapshot;
 pub use storage::snapshot_source::{LazyState, SnapshotSource};

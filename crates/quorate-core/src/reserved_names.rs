@@ -17,6 +17,9 @@ pub const PREFIX: &str = reserved!("");
 /// The key with the ID of a lock store.
 pub const STORE_ID: &str = reserved!("store");
 
+/// The key with the cap on the size of the state, in bytes as a decimal number.
+pub const STATE_CAP: &str = reserved!("cap");
+
 /// The key with the names of all jobs as a JSON list, which is needed because a lock service can't list its keys.
 pub const JOB_INDEX: &str = reserved!("jobs");
 
@@ -111,6 +114,7 @@ mod tests {
     #[test]
     fn the_names_are_those_that_earlier_releases_stored() {
         assert_eq!(STORE_ID, "\0quorate/store");
+        assert_eq!(STATE_CAP, "\0quorate/cap");
         assert_eq!(JOB_INDEX, "\0quorate/jobs");
         assert_eq!(job_lock("mail"), "\0quorate/job/mail");
         assert_eq!(job_record("mail"), "\0quorate/job/mail/runs");

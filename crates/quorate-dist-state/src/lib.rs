@@ -152,6 +152,8 @@ pub use reserved_keys::is_reserved;
 pub use store::Store;
 pub use store::applied_commands::CommandOutcome;
 #[doc(hidden)]
+pub use store::image_items::{ImageItem, ImageItems, ImageStart};
+#[doc(hidden)]
 pub use store::keys::KeysView;
 pub use store::locks::ticket_calls::CallImage;
 pub use store::locks::{CLAIM, LockImage, Place};

@@ -9,6 +9,7 @@ use quorate_replication::SnapshotHead;
 
 use crate::applier::StateImage;
 use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
+use crate::applier::disk_task::DiskTask;
 use crate::applier::first_state::FirstState;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
@@ -173,4 +174,10 @@ pub enum Effect {
     Changed(Vec<KeyChange>),
     /// Publish an event.
     Event(NodeEvent),
+}
+
+impl From<DiskTask> for Effect {
+    fn from(task: DiskTask) -> Self {
+        Self::Decode(EncodedState::on_disk(task))
+    }
 }

@@ -65,8 +65,12 @@ pub mod internal {
     pub use quorate_raft::internal::*;
 
     pub use crate::applier::Applier;
+    pub use crate::applier::disk_task::{DiskTask, StateToLoad};
     pub use crate::applier::first_state::{Creator, FirstState};
+    pub use crate::applier::loaded_state::LoadedState;
+    pub use crate::applier::split_snapshot::SplitSnapshot;
     pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
+    pub use crate::cluster::state_cap::publish_state_cap;
     pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
     pub use crate::replica::apply_lag::{APPLY_BEHIND, APPLY_STUCK};
     pub use crate::replica::witness::is_of_witness;

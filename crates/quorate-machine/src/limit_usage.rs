@@ -2,7 +2,7 @@
 
 use quorate_dist_state::{Store, TICKETS_MAX};
 
-use crate::requests::state_size_limit::STATE_BYTES_MAX;
+use crate::cluster::state_cap::state_cap;
 
 /// How much of a limit is in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,8 +28,8 @@ impl LimitUsage {
             row(
                 "state_bytes",
                 store.bytes(),
-                STATE_BYTES_MAX,
-                ["size of the state", "writes", "Delete keys"],
+                state_cap(store),
+                ["size of the state", "writes", "Delete keys, or raise `limits.state_bytes`"],
             ),
             row(
                 "sessions",

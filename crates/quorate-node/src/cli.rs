@@ -21,7 +21,7 @@ use crate::logging::LogForm;
 #[command(name = "quorated", version, verbatim_doc_comment)]
 pub(crate) struct Cli {
     /// A TOML file with the sections [ha] [node] [cluster] [election] [state] [failover] [health]
-    /// [replication] [arbiter] [store] [storage] [api].
+    /// [replication] [arbiter] [store] [limits] [storage] [api].
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Print all options with their values and origins, check them as a start would, and exit.

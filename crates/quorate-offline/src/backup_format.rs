@@ -1,20 +1,48 @@
 //! The backup file format: a header with the format version, the encoded [`Backup`], and a CRC-32C of both.
+//!
+//! The state is the last field of the encoding, so the file is written and read as a stream.
 
-use quorate_core::{ClusterId, Snapshot};
+use std::io::{self, ErrorKind, Read, Write};
+
+use bytes::Bytes;
+use quorate_core::{ClusterId, ClusterTime, Configuration, LogId, Snapshot, SnapshotSource};
 use quorate_dist_state::Revision;
-use quorate_wire::Limit;
+use quorate_machine::internal::SplitSnapshot;
 use serde::{Deserialize, Serialize};
 
 use crate::error::OfflineError;
 
 /// The shared state of a cluster at one moment: see `State::backup` in the crate `quorate`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+///
+/// It shares its keys and values with the node that it comes from, so drop it once it is written.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(from = "Encoded", into = "Encoded")]
 pub struct Backup {
     /// The cluster.
     cluster: ClusterId,
     /// All writes up to this revision are included, and perhaps later ones.
     revision: Revision,
+    snapshot: SplitSnapshot,
+}
+
+/// A [`Backup`] with its whole state encoded.
+#[derive(PartialEq, Serialize, Deserialize)]
+#[serde(rename = "Backup")]
+struct Encoded {
+    cluster: ClusterId,
+    revision: Revision,
     snapshot: Snapshot,
+}
+
+/// What precedes the state in the encoding of [`Encoded`].
+#[derive(Serialize, Deserialize)]
+struct Head {
+    cluster: ClusterId,
+    revision: Revision,
+    last: LogId,
+    time: ClusterTime,
+    configuration: Configuration,
+    state_bytes: u64,
 }
 
 /// Why bytes are not a backup.
@@ -32,12 +60,15 @@ pub enum InvalidBackup {
 /// The first bytes of each backup, with the version of the format.
 const HEADER: &[u8] = b"quorate backup 1\n";
 
+/// The file is written in pieces of this size, in bytes. The header and the [`Head`] fit into one.
+const PIECE: usize = 256 << 10;
+
 impl Backup {
     /// The backup of `cluster` with this snapshot.
     #[doc(hidden)]
     #[must_use]
-    pub const fn new(cluster: ClusterId, revision: Revision, snapshot: Snapshot) -> Self {
-        Self { cluster, revision, snapshot }
+    pub fn new(cluster: ClusterId, revision: Revision, snapshot: impl Into<SplitSnapshot>) -> Self {
+        Self { cluster, revision, snapshot: snapshot.into() }
     }
 
     /// All writes up to this revision are included, and perhaps later ones.
@@ -53,33 +84,196 @@ impl Backup {
     /// The state.
     #[doc(hidden)]
     #[must_use]
-    pub const fn snapshot(&self) -> &Snapshot {
+    pub const fn snapshot(&self) -> &SplitSnapshot {
         &self.snapshot
     }
 
-    /// The backup as a file: a header, the encoded state and a checksum.
+    /// Writes the backup as a file, without a copy of the state in memory. Blocks.
     ///
     /// # Errors
     ///
-    /// [`OfflineError::TooLarge`] above 1 GiB.
+    /// Those of `output`.
+    pub fn write_to(&self, mut output: impl Write) -> io::Result<()> {
+        self.file().try_for_each(|piece| output.write_all(&piece))?;
+        output.flush()
+    }
+
+    /// Reads a backup from its file, without an encoded copy of the state in memory. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// Those of `input`, or [`ErrorKind::InvalidData`] with an [`InvalidBackup`].
+    pub fn read_from(input: impl Read) -> io::Result<Self> {
+        let (head, snapshot) = read(input, |of, state| SplitSnapshot::read(of, state))?;
+        let snapshot = snapshot.map_err(|_| invalid(InvalidBackup::Format))?;
+        Ok(Self { cluster: head.cluster, revision: head.revision, snapshot })
+    }
+
+    /// Checks the file of a backup without keeping its state, and returns its revision. Fails as
+    /// [`read_from`](Self::read_from) does.
+    #[doc(hidden)]
+    pub fn check(input: impl Read) -> io::Result<Revision> {
+        read(input, |_, _| ()).map(|(head, ())| head.revision)
+    }
+
+    /// The file of the backup, in memory. For a large state, prefer [`write_to`](Self::write_to).
+    ///
+    /// # Errors
+    ///
+    /// [`OfflineError::TooLarge`] if there is not enough memory.
     pub fn to_bytes(&self) -> Result<Vec<u8>, OfflineError> {
-        let mut bytes = HEADER.to_vec();
-        let encoded = Limit::Record.encode_into(self, &mut bytes);
-        encoded.map_err(|_| OfflineError::TooLarge)?;
-        let checksum = crc32c::crc32c(&bytes);
-        bytes.extend_from_slice(&checksum.to_le_bytes());
+        let file = self.file();
+        let mut bytes = Vec::new();
+        bytes.try_reserve_exact(file.size()).map_err(|_| OfflineError::TooLarge)?;
+        file.for_each(|piece| bytes.extend_from_slice(&piece));
         Ok(bytes)
     }
 
     /// Reads a backup from the contents of its file.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, InvalidBackup> {
-        if !bytes.starts_with(HEADER) {
-            return Err(InvalidBackup::Format);
-        }
-        let (content, checksum) = bytes.split_last_chunk::<4>().ok_or(InvalidBackup::Checksum)?;
-        if crc32c::crc32c(content) != u32::from_le_bytes(*checksum) {
-            return Err(InvalidBackup::Checksum);
-        }
-        Limit::Record.decode(&content[HEADER.len()..]).map_err(|_| InvalidBackup::Format)
+        Self::read_from(bytes).map_err(|error| error.downcast().unwrap_or(InvalidBackup::Format))
+    }
+
+    /// The pieces of the file. O(state).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn file(&self) -> BackupFile {
+        let state = self.snapshot.clone().into_source(drop);
+        let head = Head {
+            cluster: self.cluster,
+            revision: self.revision,
+            last: state.last(),
+            time: state.time(),
+            configuration: state.configuration().clone(),
+            state_bytes: state.state_len() as u64,
+        };
+        let mut start = HEADER.to_vec();
+        quorate_wire::encode_into(&head, &mut start).expect("a head can be encoded");
+        BackupFile { start: start.into(), state, position: 0, checksum: 0 }
     }
 }
+
+/// The file of a [`Backup`], as an iterator over its pieces.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct BackupFile {
+    /// What precedes the state.
+    start: Bytes,
+    state: SnapshotSource,
+    /// The length and the checksum of the pieces so far.
+    position: usize,
+    checksum: u32,
+}
+
+impl BackupFile {
+    /// The length of the whole file in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.start.len() + self.state.state_len() + size_of::<u32>()
+    }
+}
+
+impl Iterator for BackupFile {
+    type Item = Bytes;
+
+    fn next(&mut self) -> Option<Bytes> {
+        let length = self.state.state_len();
+        let piece = match self.position.checked_sub(self.start.len()) {
+            None => self.start.clone(),
+            Some(offset) if offset < length => self.state.read(offset..length.min(offset + PIECE)),
+            Some(offset) if offset == length => self.checksum.to_le_bytes().to_vec().into(),
+            Some(_) => return None,
+        };
+        self.position += piece.len();
+        self.checksum = crc32c::crc32c_append(self.checksum, &piece);
+        Some(piece)
+    }
+}
+
+/// Reads and checks a whole file. `read_state` gets the detached snapshot, and may read its state.
+fn read<T>(
+    mut input: impl Read,
+    read_state: impl FnOnce(&Snapshot, &mut dyn Read) -> T,
+) -> io::Result<(Head, T)> {
+    let mut first = Vec::new();
+    input.by_ref().take(PIECE as u64).read_to_end(&mut first)?;
+    let encoded = first.strip_prefix(HEADER).ok_or_else(|| invalid(InvalidBackup::Format))?;
+    let (head, rest) = quorate_wire::decode_first::<Head>(encoded)
+        .map_err(|_| invalid(InvalidBackup::Checksum))?;
+    let checksum = crc32c::crc32c(&first[..first.len() - rest.len()]);
+    let mut input = rest.chain(input);
+
+    let mut state = Summed { input: input.by_ref().take(head.state_bytes), checksum, error: None };
+    let detached = Snapshot {
+        last: head.last,
+        time: head.time,
+        configuration: head.configuration.clone(),
+        state: Snapshot::detached_state(head.state_bytes, 2),
+    };
+    let value = read_state(&detached, &mut state);
+    let checksum = state.finish()?;
+
+    // One more byte shows whether the file ends here.
+    let mut end = Vec::new();
+    input.take(size_of::<u32>() as u64 + 1).read_to_end(&mut end)?;
+    if end == checksum.to_le_bytes() {
+        Ok((head, value))
+    } else {
+        Err(invalid(InvalidBackup::Checksum))
+    }
+}
+
+fn invalid(why: InvalidBackup) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, why)
+}
+
+/// Computes the checksum of what is read. It keeps an error, which the decoder of the state would take for damage.
+struct Summed<R> {
+    input: R,
+    checksum: u32,
+    error: Option<io::Error>,
+}
+
+impl<R: Read> Summed<R> {
+    /// Reads the rest, and returns the checksum.
+    fn finish(mut self) -> io::Result<u32> {
+        if self.error.is_none() {
+            // `self.error` has the real error.
+            let _ = io::copy(&mut self, &mut io::sink());
+        }
+        self.error.map_or(Ok(self.checksum), Err)
+    }
+}
+
+impl<R: Read> Read for Summed<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.input.read(buffer) {
+            Ok(count) => {
+                self.checksum = crc32c::crc32c_append(self.checksum, &buffer[..count]);
+                Ok(count)
+            }
+            Err(error) if error.kind() == ErrorKind::Interrupted => Err(error),
+            Err(error) => Err(self.error.insert(error).kind().into()),
+        }
+    }
+}
+
+impl From<Backup> for Encoded {
+    fn from(Backup { cluster, revision, snapshot }: Backup) -> Self {
+        Self { cluster, revision, snapshot: snapshot.into_source(drop).encode() }
+    }
+}
+
+impl From<Encoded> for Backup {
+    fn from(Encoded { cluster, revision, snapshot }: Encoded) -> Self {
+        Self::new(cluster, revision, snapshot)
+    }
+}
+
+impl PartialEq for Backup {
+    fn eq(&self, other: &Self) -> bool {
+        Encoded::from(self.clone()) == Encoded::from(other.clone())
+    }
+}
+
+impl Eq for Backup {}

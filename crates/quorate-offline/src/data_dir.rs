@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use quorate_core::{Disk, Identity, Instant, Recovered};
+use quorate_machine::internal::SplitSnapshot;
 use quorate_replication::{self as replication, Replicator};
-use quorate_storage::{DataDirView, FileDisk, Journal, Torn};
+use quorate_storage::{DataDirView, DetachedState, FileDisk, Journal, Torn};
 
 use crate::error::OfflineError;
+use crate::load_state::streaming;
 
 /// Locks the data directory `path`, so that no node can start on it. Does not create it.
 ///
@@ -25,18 +27,28 @@ pub fn lock(path: impl AsRef<Path>) -> Result<Box<dyn Disk>, OfflineError> {
 pub(crate) struct Contents {
     pub(crate) identity: Identity,
     pub(crate) recovered: Recovered,
+    pub(crate) state: StateSource,
     /// The incomplete record that a crash left at the end.
     pub(crate) torn: Option<Torn>,
 }
 
+/// Where the state of the recovered snapshot is.
+pub(crate) enum StateSource {
+    /// In that snapshot, if there is one.
+    Recovered,
+    Disk(DetachedState),
+    Backup(SplitSnapshot),
+}
+
 /// Reads the directory. Fails if it is damaged, or if no node has run on it.
 pub(crate) fn read(disk: &mut dyn Disk) -> Result<Contents, OfflineError> {
-    let examined = Journal::examine(disk);
+    let examined = Journal::examine_with(disk, &streaming());
     if let Some(damage) = examined.damage {
         return Err(damage.into());
     }
     let identity = examined.recovered.identity.clone().ok_or(OfflineError::Unused)?;
-    Ok(Contents { identity, recovered: examined.recovered, torn: examined.opened.torn })
+    let state = examined.opened.detached.map_or(StateSource::Recovered, StateSource::Disk);
+    Ok(Contents { identity, recovered: examined.recovered, state, torn: examined.opened.torn })
 }
 
 /// The log with which the node would start.

@@ -7,6 +7,8 @@ use quorate_dist_state::OtherStateMachine;
 use quorate_machine::internal::Unreadable;
 use quorate_storage::{DataDirError, OpenError, WriteError};
 
+use crate::load_state::LoadError;
+
 /// Why a data directory was not read or changed. It is unchanged, except perhaps after
 /// [`Self::Write`].
 #[derive(Debug, thiserror::Error)]
@@ -80,6 +82,15 @@ pub enum OfflineError {
     /// The file system failed.
     #[error("the data directory cannot be read or written: check the disk")]
     Disk(#[from] io::Error),
+}
+
+impl OfflineError {
+    pub(crate) fn of_load(error: LoadError) -> Self {
+        match error {
+            LoadError::Disk(error) => error.into(),
+            LoadError::State(why) => why.into(),
+        }
+    }
 }
 
 impl From<Unreadable> for OfflineError {

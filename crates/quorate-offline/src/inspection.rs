@@ -10,6 +10,7 @@ use quorate_storage::{DataDirView, Journal, OpenError, Torn};
 
 use crate::data_dir::log_of;
 use crate::error::OfflineError;
+use crate::load_state::streaming;
 use crate::recovery_report::statements;
 
 /// The contents of a data directory, as far as they can be read.
@@ -87,10 +88,13 @@ const ATTEMPTS_MAX: usize = 10;
 
 impl Inspection {
     fn of(disk: &mut dyn Disk, in_use: bool) -> Self {
-        let examined = Journal::examine(disk);
+        let examined = Journal::examine_with(disk, &streaming());
         let recovered = examined.recovered;
         let LogSummary { tip, commit, configuration } = LogSummary::of(&recovered);
-        let size = |snapshot: &quorate_core::Snapshot| (snapshot.last, snapshot.state.len());
+        let snapshot = match &examined.opened.detached {
+            Some(detached) => detached.file(),
+            None => recovered.snapshot.as_ref().map(|it| (it.last, it.state_bytes())),
+        };
         Self {
             in_use,
             damage: examined.damage,
@@ -99,7 +103,8 @@ impl Inspection {
             tip,
             commit,
             configuration,
-            snapshot: recovered.snapshot.as_ref().map(size),
+            snapshot: snapshot
+                .map(|(last, bytes)| (last, usize::try_from(bytes).unwrap_or(usize::MAX))),
             identity: recovered.identity,
             ballot: recovered.ballot,
             pledge: recovered.pledge,
@@ -111,7 +116,7 @@ impl Inspection {
 
 fn aside(disk: &mut dyn Disk) -> Vec<Aside> {
     // If not even the file names can be read, another field reports that already.
-    let examined = Journal::examine_aside(disk).unwrap_or_default().into_iter();
+    let examined = Journal::examine_aside_with(disk, &streaming()).unwrap_or_default().into_iter();
     let all = examined.map(|(prefix, examined)| {
         let LogSummary { tip, commit, .. } = LogSummary::of(&examined.recovered);
         Aside { prefix, damage: examined.damage, tip, commit }

@@ -45,15 +45,17 @@ mod bootstrap_abort;
 mod data_dir;
 mod error;
 mod inspection;
+mod load_state;
 mod recovery;
 mod recovery_report;
 mod restore;
 
-pub use backup_format::{Backup, InvalidBackup};
+pub use backup_format::{Backup, BackupFile, InvalidBackup};
 pub use bootstrap_abort::BootstrapAbort;
 pub use data_dir::{lock, log_of};
 pub use error::OfflineError;
 pub use inspection::{Aside, Inspection, inspect};
+pub use load_state::{LoadError, load_state};
 pub use recovery::{Recovery, is_recovered};
 pub use recovery_report::Statement;
 pub use restore::{restore, restore_to, restore_with};

@@ -5,15 +5,17 @@ use std::fmt;
 
 use quorate_core::{
     Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId, LogIndex,
-    LogView as _, Member, MemberKind, Payload, Snapshot, Term, entropy, since_1970,
+    LogView as _, Member, MemberKind, Payload, Recovered, SnapshotSource, Term, entropy,
+    since_1970,
 };
 use quorate_dist_state::{Limits, Revision};
 use quorate_machine::NamedStateMachine;
-use quorate_machine::internal::{Applier, is_of_witness};
-use quorate_storage::{Journal, Options};
+use quorate_machine::internal::{Applier, LoadedState, is_of_witness};
+use quorate_storage::Journal;
 
-use crate::data_dir::{Contents, log_of, read};
+use crate::data_dir::{Contents, StateSource, log_of, read};
 use crate::error::OfflineError;
+use crate::load_state::{load_state, streaming};
 use crate::recovery_report::{Statement, record_statement};
 
 /// How much higher the new term is than the last known one: 2^32.
@@ -59,7 +61,7 @@ pub struct Recovery {
     identity: Identity,
     ballot: Ballot,
     pledge: BootstrapPromise,
-    snapshot: Snapshot,
+    snapshot: SnapshotSource,
     statement: Statement,
 }
 
@@ -99,12 +101,12 @@ impl Recovery {
 
     /// Prepares a recovery from `contents`. The journal on `disk` may be empty.
     pub(crate) fn of(
-        disk: Box<dyn Disk>,
+        mut disk: Box<dyn Disk>,
         contents: Contents,
         numbering: Numbering,
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, OfflineError> {
-        let Contents { identity: before, recovered, torn } = contents;
+        let Contents { identity: before, recovered, state, torn } = contents;
         let replicator = log_of(&before, &recovered);
         let log = replicator.log();
         let members = log.configuration();
@@ -121,10 +123,7 @@ impl Recovery {
         if is_witness || is_of_witness(&recovered) {
             return Err(OfflineError::Witness);
         }
-        let mut applier = Applier::new(Limits::default()).with(state_machine);
-        if let Some(snapshot) = &recovered.snapshot {
-            applier.install(snapshot)?;
-        }
+        let mut applier = load(&mut *disk, &recovered, state, state_machine)?;
         // Apply the whole log, not only up to the commit index on the disk: that one lags, and the
         // last acknowledged writes are after it.
         while let Some(entry) = log.entry(applier.applied().index.next()) {
@@ -171,7 +170,7 @@ impl Recovery {
             torn,
         };
         applier.begin_anew(last, next_revision, sole_member(members, &identity));
-        let snapshot = applier.image().encode().ok_or(OfflineError::TooLarge)?;
+        let snapshot = applier.image().split().or(Err(OfflineError::TooLarge))?.into_source(drop);
         let ballot = Ballot { term: next_term, vote: None };
         // Keep the promised round, and drop the accepted proposal of the old cluster's bootstrap.
         let pledge = BootstrapPromise { promised: recovered.pledge.promised, accepted: None };
@@ -202,13 +201,13 @@ impl Recovery {
             let restored = Journal::begin_restore(&mut *disk)
                 .and_then(|()| Ok(record_statement(&mut *disk, &statement)?))
                 .and_then(|()| {
-                    Journal::finish_restore(&mut *disk, identity, ballot, pledge, &snapshot)
+                    Journal::finish_restore_from(&mut *disk, identity, ballot, pledge, &snapshot)
                 });
             return restored.map(|()| statement).map_err(OfflineError::Restore);
         }
         record_statement(&mut *disk, &statement)?;
-        let (journal, _) = Journal::open(disk, Options::default())?;
-        journal.replace(identity, ballot, pledge, &snapshot)?;
+        let (journal, _) = Journal::open(disk, streaming())?;
+        journal.replace_from(identity, ballot, pledge, &snapshot)?;
         Ok(statement)
     }
 }
@@ -217,6 +216,29 @@ impl fmt::Debug for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Recovery").field("statement", &self.statement).finish_non_exhaustive()
     }
+}
+
+/// The state of the snapshot in `recovered`.
+fn load(
+    disk: &mut dyn Disk,
+    recovered: &Recovered,
+    source: StateSource,
+    state_machine: Option<NamedStateMachine>,
+) -> Result<Applier, OfflineError> {
+    let snapshot = match source {
+        StateSource::Recovered => recovered.snapshot.clone().map(Into::into),
+        StateSource::Backup(snapshot) => Some(snapshot),
+        StateSource::Disk(detached) => {
+            let mut state = LoadedState::new(Limits::default(), state_machine);
+            load_state(disk, &detached, &mut state, |_, _, _| {}).map_err(OfflineError::of_load)?;
+            return Ok(state.into_applier());
+        }
+    };
+    let mut applier = Applier::new(Limits::default()).with(state_machine);
+    if let Some(snapshot) = snapshot {
+        applier.install_split(snapshot)?;
+    }
+    Ok(applier)
 }
 
 /// The configuration with this node as the only member. Nodes that an operator removed stay

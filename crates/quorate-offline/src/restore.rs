@@ -9,8 +9,9 @@ use quorate_machine::NamedStateMachine;
 use quorate_storage::{Examined, FileDisk, Journal, OpenError};
 
 use crate::backup_format::Backup;
-use crate::data_dir::Contents;
+use crate::data_dir::{Contents, StateSource};
 use crate::error::OfflineError;
+use crate::load_state::streaming;
 use crate::recovery::{Numbering, Recovery};
 
 /// Prepares a new cluster with the state of `backup`. Its only member is `node`, with the new data
@@ -51,7 +52,7 @@ pub fn restore_to(
     earlier: u32,
     state_machine: Option<NamedStateMachine>,
 ) -> Result<Recovery, OfflineError> {
-    let Examined { damage, recovered, .. } = Journal::examine(&mut *disk);
+    let Examined { damage, recovered, .. } = Journal::examine_with(&mut *disk, &streaming());
     match damage {
         // The restore removes all journal files.
         None if recovered != Recovered::default() => return Err(OfflineError::Used),
@@ -65,13 +66,14 @@ pub fn restore_to(
         disk: DiskId(entropy().max(1)),
         lease: LeaseTiming::default(),
     };
-    let snapshot = backup.snapshot();
+    let snapshot = backup.snapshot().metadata();
     let recovered = Recovered {
         ballot: Ballot { term: snapshot.last.term, vote: None },
         commit: snapshot.last.index,
         snapshot: Some(snapshot.clone()),
         ..Recovered::default()
     };
-    let contents = Contents { identity, recovered, torn: None };
+    let state = StateSource::Backup(backup.snapshot().clone());
+    let contents = Contents { identity, recovered, state, torn: None };
     Ok(Recovery::of(disk, contents, Numbering::Strides { earlier }, state_machine)?.on_new_disk())
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quorate_core::limit;
+
 /// Limits and timeouts of the replicated log.
 ///
 /// All limits are per node, in memory. [`Config::default`] suits a local network.
@@ -148,10 +150,10 @@ impl Default for Config {
             commit_notice_after: Duration::from_millis(1),
             commit_mark_after: Duration::from_millis(500),
             compact_log_bytes: 64 << 20,
-            compact_log_entries: 1 << 18,
-            keep_log_bytes: 4 << 20,
+            compact_log_entries: limit("small-snapshots", 1 << 18, 40),
+            keep_log_bytes: limit("small-snapshots", 4 << 20, 500),
             single_copy_after: Duration::from_millis(300),
-            snapshot_chunk_bytes: 256 << 10,
+            snapshot_chunk_bytes: limit("small-snapshots", 256 << 10, 333),
             snapshot_chunks: 3,
             snapshot_bytes: 1 << 30,
             compare_every: Duration::ZERO,

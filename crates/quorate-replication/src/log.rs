@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use quorate_core::{
     ClusterTime, Configuration, DiskId, DiskLossRisk, Entry, LogId, LogIndex, LogView, NodeId,
-    Payload, Recovered, Snapshot, SnapshotSource, Term, mutant,
+    Payload, Recovered, Snapshot, Term, mutant,
 };
 
 use crate::message::{EpochTable, SnapshotHead};
@@ -36,6 +36,8 @@ pub struct Log {
     disk: DiskId,
     /// Whether this node is a witness, which never leads.
     is_witness: bool,
+    /// Whether the owner has no state, because it is loading a large snapshot. As a leader it could serve nothing.
+    is_loading: bool,
     /// Each configuration with the index at which it takes effect. Invariant: ascending, never
     /// empty; the first one is in force at the base.
     configurations: Vec<(LogIndex, Configuration)>,
@@ -47,7 +49,7 @@ pub struct Log {
     commit: LogIndex,
     /// Entries up to here are on this node's disk.
     durable: LogIndex,
-    snapshot: Option<SnapshotSource>,
+    snapshot: Option<Snapshot>,
     snapshot_head: OnceLock<SnapshotHead>,
     /// The size of all retained entries.
     bytes: usize,
@@ -82,7 +84,7 @@ impl LogView for Log {
     fn may_lead(&self, id: &NodeId) -> bool {
         let open = self.configurations.partition_point(|(from, _)| *from <= self.commit);
         let mut may_count = self.configurations[open.saturating_sub(1)..].iter();
-        if self.is_witness {
+        if self.is_witness || self.is_loading {
             return false;
         }
         if mutant!("removed-never-stands") {
@@ -118,12 +120,13 @@ impl Log {
             ends: if base == LogId::ZERO { VecDeque::new() } else { [base].into() },
             disk: DiskId::NONE,
             is_witness: false,
+            is_loading: false,
             configurations: vec![(base.index, configuration)],
             configuration_changes: 0,
             formats: snapshot.as_ref().and_then(format_of).into_iter().collect(),
             commit: base.index,
             durable: base.index,
-            snapshot: snapshot.map(Into::into),
+            snapshot,
             snapshot_head: OnceLock::new(),
             bytes: 0,
             bytes_after_snapshot: 0,
@@ -154,6 +157,10 @@ impl Log {
         self.is_witness = true;
     }
 
+    pub(crate) const fn set_loading(&mut self, is_loading: bool) {
+        self.is_loading = is_loading;
+    }
+
     /// Whether this node is a witness.
     #[must_use]
     pub const fn is_witness(&self) -> bool {
@@ -173,6 +180,7 @@ impl Log {
             ends,
             disk: _,
             is_witness: _,
+            is_loading,
             configurations,
             configuration_changes: _,
             formats,
@@ -184,7 +192,7 @@ impl Log {
             bytes_after_snapshot,
             compactable_bytes,
         } = self;
-        (base, base_time, entries, ends, configurations, formats).hash(hasher);
+        (base, base_time, entries, ends, configurations, formats, is_loading).hash(hasher);
         (commit, durable, snapshot, bytes, bytes_after_snapshot, compactable_bytes).hash(hasher);
     }
 
@@ -237,24 +245,19 @@ impl Log {
     /// The newest snapshot.
     #[must_use]
     pub const fn snapshot(&self) -> Option<&Snapshot> {
-        match &self.snapshot {
-            Some(source) => source.encoded(),
-            None => None,
-        }
+        self.snapshot.as_ref()
     }
 
-    /// The newest snapshot, even if it is [lazy](crate::Replicator::compact_lazily).
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn snapshot_source(&self) -> Option<&SnapshotSource> {
-        self.snapshot.as_ref()
+    /// Whether the newest snapshot is [detached](Snapshot::is_detached), so that it cannot be sent.
+    pub(crate) fn is_detached(&self) -> bool {
+        self.snapshot.as_ref().is_some_and(Snapshot::is_detached)
     }
 
     /// The index of the last entry in the newest snapshot.
     #[doc(hidden)]
     #[must_use]
     pub fn snapshot_index(&self) -> LogIndex {
-        self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.last().index)
+        self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.last.index)
     }
 
     /// The size of the retained entries, in bytes.
@@ -495,8 +498,8 @@ impl Log {
     /// Caches `head` if it describes the newest snapshot.
     pub(crate) fn describe_snapshot(&self, head: SnapshotHead) {
         if let Some(snapshot) = &self.snapshot
-            && snapshot.last() == head.last
-            && snapshot.state_len() as u64 == head.state_bytes
+            && snapshot.last == head.last
+            && snapshot.state.len() as u64 == head.state_bytes
         {
             // An error means that it is cached already.
             let _ = self.snapshot_head.set(head);
@@ -506,7 +509,7 @@ impl Log {
     /// The metadata of the newest snapshot. `O(state)` unless it is known.
     pub(crate) fn snapshot_head(&self) -> Option<&SnapshotHead> {
         let snapshot = self.snapshot.as_ref()?;
-        Some(self.snapshot_head.get_or_init(|| SnapshotHead::of_source(snapshot)))
+        Some(self.snapshot_head.get_or_init(|| SnapshotHead::of(snapshot)))
     }
 
     /// The size of the retained entries after `after`, up to `last`.
@@ -515,8 +518,8 @@ impl Log {
     }
 
     /// Stores a snapshot of this node's state machine. Its entries stay until [`trim`](Self::trim).
-    pub(crate) fn set_snapshot(&mut self, snapshot: SnapshotSource) {
-        let last = snapshot.last();
+    pub(crate) fn set_snapshot(&mut self, snapshot: Snapshot) {
+        let last = snapshot.last;
         assert!(self.holds(last), "the state machine applied another entry at {last}");
         assert!(last.index <= self.commit, "{last} is not committed");
         let last = last.index;
@@ -581,7 +584,7 @@ impl Log {
         self.commit = snapshot.last.index;
         // Nothing of this log is on disk until the snapshot's record is.
         self.durable = LogIndex::ZERO;
-        self.snapshot = Some(snapshot.into());
+        self.snapshot = Some(snapshot);
         self.snapshot_head = OnceLock::new();
         self.bytes = 0;
         self.bytes_after_snapshot = 0;
@@ -638,7 +641,7 @@ mod tests {
         let mut log =
             Log::recover(&Recovered { entries, commit: LogIndex(3), ..Recovered::default() });
         let snapshot = log.snapshot_of(LogIndex(3), Bytes::new()).expect("it is committed");
-        log.set_snapshot(snapshot.into());
+        log.set_snapshot(snapshot);
         log.trim(0, LogIndex(3));
         assert!(!log.tolerates_lost_tail(LogIndex(1)));
         assert!(log.tolerates_lost_tail(LogIndex(2)));

@@ -10,44 +10,44 @@ use bytes::Bytes;
 /// `read` returns a range of the state, which has `length` bytes.
 pub(crate) fn checksum(length: usize, read: impl Fn(Range<usize>) -> Bytes) -> u64 {
     let mut running = RunningChecksum::new(length as u64);
-    let last_piece = length - length % PIECE;
-    for start in (0..last_piece).step_by(PIECE) {
-        running.advance(&read(start..start + PIECE));
-        running.summed = 0;
+    for start in (0..length).step_by(PIECE) {
+        running.add(&read(start..length.min(start + PIECE)));
     }
-    running.finish(&read(last_piece..length))
+    running.finish()
 }
 
-/// The bytes that are read at once: a whole number of words.
+/// The bytes that are read at once.
 const PIECE: usize = 256 << 10;
 
 /// The [`checksum`] of a state that arrives in pieces.
 #[derive(Debug, Hash)]
 pub(crate) struct RunningChecksum {
     sum: u64,
-    /// How many bytes `sum` includes.
-    summed: usize,
+    /// The bytes after the last whole word, which `sum` doesn't include yet.
+    rest: Vec<u8>,
 }
 
 impl RunningChecksum {
     /// For a state of `length` bytes.
     pub(crate) const fn new(length: u64) -> Self {
-        Self { sum: length, summed: 0 }
+        Self { sum: length, rest: Vec::new() }
     }
 
-    /// Includes the new bytes at the end of `received`, which begins with the first byte of the state.
-    pub(crate) fn advance(&mut self, received: &[u8]) {
-        let (words, _) = received[self.summed..].as_chunks::<8>();
-        self.sum = words.iter().fold(self.sum, |sum, word| add(sum, u64::from_le_bytes(*word)));
-        self.summed += words.len() * 8;
+    /// Includes the next piece of the state.
+    pub(crate) fn add(&mut self, piece: &[u8]) {
+        let (first, piece) = piece.split_at(piece.len().min(8 - self.rest.len()));
+        self.rest.extend_from_slice(first);
+        let Some(first) = self.rest.first_chunk::<8>() else { return };
+        let (words, rest) = piece.as_chunks::<8>();
+        let words = std::iter::once(first).chain(words);
+        self.sum = words.fold(self.sum, |sum, word| add(sum, u64::from_le_bytes(*word)));
+        self.rest = rest.to_vec();
     }
 
-    /// The checksum of the whole `state`.
-    pub(crate) fn finish(mut self, state: &[u8]) -> u64 {
-        self.advance(state);
-        let rest = &state[self.summed..];
+    /// The checksum of all pieces.
+    pub(crate) fn finish(self) -> u64 {
         let mut last = [0; 8];
-        last[..rest.len()].copy_from_slice(rest);
+        last[..self.rest.len()].copy_from_slice(&self.rest);
         add(add(self.sum, u64::from_le_bytes(last)), 0)
     }
 }
@@ -77,7 +77,9 @@ mod tests {
     fn the_sender_of_a_large_state_computes_the_same_checksum_as_its_receiver() {
         for length in [PIECE - 1, PIECE, PIECE + 1, 3 * PIECE + 13] {
             let state: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
-            assert_eq!(checksum(&state), RunningChecksum::new(length as u64).finish(&state));
+            let mut running = RunningChecksum::new(length as u64);
+            running.add(&state);
+            assert_eq!(checksum(&state), running.finish());
         }
     }
 
@@ -86,10 +88,10 @@ mod tests {
         let state: Vec<u8> = (0..1_003).map(|at| (at * at % 251) as u8).collect();
         for piece in [1, 7, 8, 20, 999] {
             let mut running = RunningChecksum::new(state.len() as u64);
-            for end in (0..state.len()).step_by(piece) {
-                running.advance(&state[..end]);
+            for piece in state.chunks(piece) {
+                running.add(piece);
             }
-            assert_eq!(running.finish(&state), checksum(&state), "pieces of {piece} bytes");
+            assert_eq!(running.finish(), checksum(&state), "pieces of {piece} bytes");
         }
     }
 

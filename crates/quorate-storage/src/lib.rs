@@ -60,6 +60,8 @@
 //! - **J14** A format 3 record is always in a segment whose header says format 3, so an older release refuses the
 //!   journal as an unknown format. Otherwise, it would mistake the record for damage and move the journal aside.
 //! - **J15** A disk onto which a backup is being restored is refused until it holds the whole state.
+//! - **J16** A large state is recovered as a stream, with the same result as in one piece. A snapshot that arrives in
+//!   pieces changes nothing until all of them are durable.
 //!
 //! One limitation remains: damage in the very last batch looks like a torn write, because no later record proves that
 //! the batch was durable. [`Journal::mark_durable`] writes that proof.
@@ -92,7 +94,11 @@ pub use disk::file_disk::directory_lock::DataDirError;
 pub use disk::free_space::is_almost_full;
 pub use disk::sim_disk::{BitPlace, CrashMode, DiskCounters, DiskImage, Fault, SimDisk};
 pub use error::{Damage, OpenError, WriteError};
+#[doc(hidden)]
+pub use format::snapshot::reader::SnapshotReader;
 pub use journal::Journal;
+#[doc(hidden)]
+pub use journal::detached_state::DetachedState;
 pub use journal::examine::Examined;
 pub use journal::options::Options;
 pub use journal::put_aside::PutAside;

@@ -1,7 +1,7 @@
 //! Encodes values to bytes and decodes them, with a size limit per channel (bincode format).
 
 use bincode::config::{Configuration, standard};
-use bincode::enc::write::Writer;
+use bincode::enc::write::{SizeWriter, Writer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -81,6 +81,16 @@ where
     T: Serialize + ?Sized,
 {
     Limit::Record.encode_into(value, out)
+}
+
+/// The length that the encoding of `value` would have, without a limit. It doesn't read byte strings.
+#[doc(hidden)]
+pub fn encoded_len<T: Serialize + ?Sized>(value: &T) -> Result<usize, EncodeError> {
+    let mut size = SizeWriter::default();
+    match bincode::serde::encode_into_writer(value, &mut size, CONFIG) {
+        Ok(()) => Ok(size.bytes_written),
+        Err(error) => Err(EncodeError::Unsupported { reason: error.to_string() }),
+    }
 }
 
 /// [`Limit::decode`] within the largest limit, [`Limit::Record`]. Memory is proportional to the

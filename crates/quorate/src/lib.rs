@@ -179,6 +179,9 @@ pub use runtime::{
     connect,
 };
 
+#[doc(hidden)]
+pub use runtime::LoadProgress;
+
 // Programs may still use the root paths of the following items. rustdoc ignores `doc(hidden)` on a glob import from a
 // private module, so each item in `deprecated` and `old_paths` has that attribute too.
 #[doc(hidden)]

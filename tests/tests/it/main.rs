@@ -12,6 +12,7 @@ mod faults;
 mod health;
 mod http;
 mod jobs;
+mod loading;
 mod locks;
 mod members;
 mod membership;

@@ -3,20 +3,26 @@
 use axum::Json;
 use axum::response::{IntoResponse, Response};
 use quorate::{LogId, NodeId};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::app::App;
 
 /// The state of the responding node. Unknown values are `null`.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Meta {
-    node: NodeId,
+    /// Empty until the node has started.
+    #[serde(serialize_with = "name_or_empty")]
+    node: Option<NodeId>,
     leader: Option<NodeId>,
     leader_api: Option<String>,
     term: Option<u64>,
     epoch: Option<u64>,
     revision: u64,
     applied_index: u64,
+}
+
+fn name_or_empty<S: Serializer>(node: &Option<NodeId>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(node.as_ref().map_or("", NodeId::as_str))
 }
 
 impl Meta {
@@ -26,7 +32,7 @@ impl Meta {
         let leader_api = leader.and_then(|leader| api_address(app, leader));
         let term = (status.term.0 > 0).then_some(status.term.0);
         Self {
-            node: status.node.clone(),
+            node: Some(status.node.clone()),
             leader: leader.cloned(),
             leader_api,
             term,

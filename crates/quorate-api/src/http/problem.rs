@@ -76,6 +76,22 @@ fn names(ids: &[NodeId]) -> Option<Vec<String>> {
 impl Problem {
     pub(crate) fn new(
         app: &App,
+        what: (u16, &'static str, &'static str),
+        outcome: RequestOutcome,
+        detail: impl Into<String>,
+    ) -> Self {
+        Self::with_meta(Meta::of(app), what, outcome, detail)
+    }
+
+    /// The node is still loading its state. Clients try again, or try another node.
+    pub(crate) fn starting(progress: &str) -> Self {
+        let what = (503, "starting", "starting");
+        let detail = format!("this node is {progress}");
+        Self::with_meta(Meta::default(), what, RequestOutcome::Failed, detail).retry_after(1_000)
+    }
+
+    fn with_meta(
+        meta: Meta,
         (status, code, title): (u16, &'static str, &'static str),
         outcome: RequestOutcome,
         detail: impl Into<String>,
@@ -92,7 +108,7 @@ impl Problem {
             retry_after_ms: None,
             leader_api: None,
             write: None,
-            meta: Meta::of(app),
+            meta,
         }))
     }
 

@@ -1,14 +1,18 @@
-//! Receives the backup of `POST /v1/restore`, which may be far larger than any other request body.
+//! Receives the backup of `POST /v1/restore`, which may be far larger than any other request body. It is decoded while
+//! it arrives, and reaches the route as an extension of the request.
 
 use std::fmt::Display;
+use std::io::{self, Read};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::Method;
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use quorate::Failure;
-use tokio::sync::SemaphorePermit;
+use quorate::offline::Backup;
+use tokio::sync::{SemaphorePermit, mpsc};
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::app::App;
@@ -35,38 +39,73 @@ where
             app.uploads.try_acquire().map_err(|_| Problem::of_failure(app, &Failure::Overloaded))
         }
     };
-    // A refused backup is received too, because a client that is still sending would miss the response.
-    let (parts, body) = request.into_parts();
-    let mut bytes = Vec::new();
-    let keep = |data: &[u8]| {
-        if permit.is_ok() {
-            bytes.extend_from_slice(data);
-        }
-    };
-    timeout(UPLOAD_MAX, receive(app, body, keep))
+    let (sender, pieces) = mpsc::channel(PIECES_MAX);
+    let input = Arriving { pieces, current: Bytes::new() };
+    let decoding = permit.map(move |permit| (permit, spawn_blocking(|| Backup::read_from(input))));
+    // A backup that is refused is received too, because a client that is still sending would miss the response.
+    let (mut parts, body) = request.into_parts();
+    let fits = timeout(UPLOAD_MAX, receive(app, body, sender))
         .await
         .map_err(|_| Problem::body_late(app, UPLOAD_MAX))??;
-    Ok((Request::from_parts(parts, Body::from(bytes)), permit?))
+    let (permit, decoding) = decoding?;
+    let backup = decoding.await.map_err(|error| Problem::internal(app, error.to_string()))?;
+    if !fits {
+        let text = "the backup is larger than `limits.state_bytes` allows: raise it on all nodes";
+        return Err(Problem::too_large(app, text.to_owned()));
+    }
+    let backup = backup.map_err(|error| Problem::bad_request(app, error.to_string()))?;
+    parts.extensions.insert(backup);
+    Ok((Request::from_parts(parts, Body::empty()), permit))
 }
 
-async fn receive<B>(app: &App, mut body: B, mut take: impl FnMut(&[u8])) -> Result<(), Problem>
+/// Passes the body to `decoder`, as long as it fits the cap. Returns whether all of it does.
+async fn receive<B>(app: &App, mut body: B, decoder: mpsc::Sender<Bytes>) -> Result<bool, Problem>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
+    let bytes_max = app.node.config().limits.state_bytes + BEYOND_CAP_MAX;
+    let mut decoder = Some(decoder);
     let mut size = 0;
-    while let Some(data) = next_data(app, &mut body).await? {
-        size += data.len();
-        if size > BACKUP_MAX {
-            return Err(Problem::too_large(app, "a backup has at most 1 GiB".to_owned()));
+    while size <= RECEIVED_MAX
+        && let Some(data) = next_data(app, &mut body).await?
+    {
+        size += data.len() as u64;
+        if size > bytes_max {
+            decoder = None;
         }
-        take(&data);
+        if let Some(decoder) = &decoder {
+            // An error means that the backup is refused or invalid, and the rest is discarded.
+            let _ = decoder.send(data).await;
+        }
     }
-    Ok(())
+    Ok(size <= bytes_max)
 }
 
-/// The largest state, with room for the header and the checksum of the file.
-const BACKUP_MAX: usize = (1 << 30) + 1024;
+/// The body as a blocking reader.
+struct Arriving {
+    pieces: mpsc::Receiver<Bytes>,
+    current: Bytes,
+}
+
+impl Read for Arriving {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.current.is_empty() {
+            let Some(piece) = self.pieces.blocking_recv() else { return Ok(0) };
+            self.current = piece;
+        }
+        (&mut self.current).reader().read(buffer)
+    }
+}
+
+/// How many pieces of the body may wait for the decoder.
+const PIECES_MAX: usize = 8;
+
+/// A backup may exceed the cap by this many bytes, because the program's state machine doesn't count towards the cap.
+const BEYOND_CAP_MAX: u64 = 1 << 30;
+
+/// No backup is larger than this, in bytes.
+const RECEIVED_MAX: u64 = 10 << 30;
 
 /// Enough for the largest backup over a slow network.
-const UPLOAD_MAX: Duration = Duration::from_secs(600);
+const UPLOAD_MAX: Duration = Duration::from_secs(3_600);

@@ -52,7 +52,7 @@ impl Api {
         let target = request.uri().path_and_query().cloned();
         let scheme = scheme(app, request.headers());
         let mut response = match check(app, request).await {
-            // The memory of the body is released when the request is answered.
+            // The permit covers the body, or the decoded backup, until the request is answered.
             Ok((request, _permit)) => {
                 let Ok(response) = self.routes.call(request).await;
                 response

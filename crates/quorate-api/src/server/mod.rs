@@ -19,7 +19,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use quorate::{Config, Node, NodeBuilder};
+use quorate::{Config, LoadProgress, Node, NodeBuilder};
 use quorate_tls::ServerTls;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
@@ -60,6 +60,7 @@ pub struct Server {
     drain_max: Duration,
     /// The API, once the node has started. Dropping the sender ends the server.
     started: watch::Sender<Option<Api>>,
+    progress: LoadProgress,
     closing: watch::Sender<bool>,
     /// Completes when the port is closed. Its sender is only dropped, so the result is always an error.
     unbound: oneshot::Receiver<()>,
@@ -87,11 +88,22 @@ impl Server {
         let listener = listen(address).await.map_err(cannot_bind)?;
         quorate_core::descriptors::note(&listener);
         let address = listener.local_addr().map_err(cannot_bind)?;
-        let (started, is_started) = watch::channel(None);
+        let (started, api) = watch::channel(None);
+        let progress = LoadProgress::default();
+        let is_started = Started { api, progress: progress.clone() };
         let (closing, closed) = watch::channel(false);
         let (bound, unbound) = oneshot::channel();
         let serving = tokio::spawn(run(listener, bound, is_started, tls.clone(), closed));
-        Ok(Self { address, tls, drain_max: DRAIN_MAX, started, closing, unbound, serving })
+        Ok(Self {
+            address,
+            tls,
+            drain_max: DRAIN_MAX,
+            started,
+            progress,
+            closing,
+            unbound,
+            serving,
+        })
     }
 
     /// The address that the server listens on.
@@ -113,7 +125,8 @@ impl Server {
     /// [`StartError::Node`].
     pub async fn start<S>(self, node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
         let published = node.config().api_address(self.address);
-        let node = match node.api_address(published).start().await {
+        let node = node.api_address(published).load_progress(self.progress.clone());
+        let node = match node.start().await {
             Ok(node) => node,
             Err(error) => {
                 self.closing.send_replace(true);

@@ -9,6 +9,7 @@ use quorate_machine::AutopilotConfig;
 use crate::config::Config;
 use crate::sections::cluster::GossipTiming;
 use crate::sections::election::Timing;
+use crate::sections::limits::LimitsConfig;
 use crate::sections::store::StoreUse;
 
 impl Config {
@@ -101,6 +102,8 @@ impl Config {
         let compact_log_bytes = usize::try_from(self.storage.compact_bytes).unwrap_or(usize::MAX);
         quorate_replication::Config {
             compact_log_bytes,
+            // Large snapshots go to the disk as they arrive. The program's state machine comes on top of the cap.
+            snapshot_bytes: 2 * LimitsConfig::STATE_BYTES_MAX,
             compare_every: quorate_replication::Config::COMPARE_EVERY,
             lease: self.lease(),
             drift_millionths: self.election.drift,

@@ -9,6 +9,7 @@ pub(crate) mod ephemeral;
 pub(crate) mod failover;
 pub(crate) mod ha;
 pub(crate) mod health;
+pub(crate) mod limits;
 pub(crate) mod node;
 pub(crate) mod replication;
 pub(crate) mod state;

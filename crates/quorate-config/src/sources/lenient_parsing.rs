@@ -36,6 +36,24 @@ pub(crate) fn whole(text: &str) -> Option<i64> {
     text.strip_suffix(".0").unwrap_or(text).parse().ok()
 }
 
+/// A number of bytes: `2GiB`, `1.5 GB`, or `512Mi` as in Kubernetes. Units without an `i` are powers of ten.
+pub(crate) fn size(text: &str) -> Option<i64> {
+    let text = text.to_ascii_lowercase();
+    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let unit: u32 = match text[number.len()..].trim_end_matches('b') {
+        "" => return whole(number.trim()),
+        "k" => 1_000,
+        "m" => 1_000_000,
+        "g" => 1_000_000_000,
+        "ki" => 1 << 10,
+        "mi" => 1 << 20,
+        "gi" => 1 << 30,
+        _ => return None,
+    };
+    let bytes = number.trim().parse::<f64>().ok()? * f64::from(unit);
+    Some(bytes.round() as i64)
+}
+
 /// An error of the TOML reader without the names of Rust's types.
 pub(crate) fn plain_error(text: &str) -> String {
     // Keep the error on one line, for logs.

@@ -3,7 +3,7 @@
 use quorate_core::bare;
 use toml::Value;
 
-use super::lenient_parsing::{duration, element, is_endpoint, whole, with_port};
+use super::lenient_parsing::{duration, element, is_endpoint, size, whole, with_port};
 use crate::error::ConfigError;
 use crate::option_table::{Key, Shape};
 
@@ -28,6 +28,7 @@ pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
             _ => return Err(wrong("true or false")),
         },
         Shape::Number => Value::Integer(whole(text).ok_or_else(|| wrong("a whole number"))?),
+        Shape::Size => Value::Integer(size(text).ok_or_else(|| wrong("a size, such as 2GiB"))?),
         // Only an explicit list may be empty.
         Shape::List | Shape::Secrets if is_empty_list(text) => Value::Array(Vec::new()),
         Shape::List | Shape::Secrets => {
@@ -60,7 +61,10 @@ pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
 /// Converts any common spelling of a value to the form that its option expects.
 pub(super) fn normalised(key: &Key, value: Value) -> Result<Value, ConfigError> {
     Ok(match (key.shape, value) {
-        (Shape::Bool | Shape::Number | Shape::List | Shape::Lines, Value::String(text)) => {
+        (
+            Shape::Bool | Shape::Number | Shape::Size | Shape::List | Shape::Lines,
+            Value::String(text),
+        ) => {
             return normalised(key, value_of(key, &text)?);
         }
         (Shape::Time, Value::String(text)) => Value::String(duration(&text)),
@@ -69,7 +73,9 @@ pub(super) fn normalised(key: &Key, value: Value) -> Result<Value, ConfigError> 
         (Shape::Choice, Value::String(text)) => {
             Value::String(bare(&text).to_ascii_lowercase().replace(['-', ' '], "_"))
         }
-        (Shape::Number, value @ Value::Float(_)) => value_of(key, &value.to_string())?,
+        (Shape::Number | Shape::Size, value @ Value::Float(_)) => {
+            value_of(key, &value.to_string())?
+        }
         (Shape::Text, value @ Value::Integer(_)) => Value::String(value.to_string()),
         (Shape::List, value) if is_text(&value) && !key.name.ends_with("seeds") => {
             value_of(key, &text_of(&value).to_ascii_lowercase())?

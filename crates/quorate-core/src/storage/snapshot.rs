@@ -31,9 +31,14 @@ impl Snapshot {
     /// The lowest format that a release must support to restore the snapshot.
     #[must_use]
     pub fn format(&self) -> u32 {
-        if self.state.ends_with(&Self::FORMAT_4) {
+        Self::format_of(&self.state)
+    }
+
+    /// The format of a state that ends with `end`.
+    pub(crate) fn format_of(end: &[u8]) -> u32 {
+        if end.ends_with(&Self::FORMAT_4) {
             4
-        } else if self.state.ends_with(&Self::FORMAT_3) {
+        } else if end.ends_with(&Self::FORMAT_3) {
             3
         } else {
             2

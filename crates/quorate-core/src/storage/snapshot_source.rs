@@ -63,23 +63,22 @@ impl SnapshotSource {
         &self.snapshot.configuration
     }
 
-    /// The snapshot, unless its state is lazy.
+    /// Whether its state is a [`LazyState`], which keeps alive what has been overwritten since.
     #[must_use]
-    pub const fn encoded(&self) -> Option<&Snapshot> {
-        if self.lazy.is_none() { Some(&self.snapshot) } else { None }
+    pub const fn is_lazy(&self) -> bool {
+        self.lazy.is_some()
+    }
+
+    /// See [`Snapshot::is_detached`].
+    #[must_use]
+    pub fn is_detached(&self) -> bool {
+        self.snapshot.is_detached()
     }
 
     /// The length of the encoded state, in bytes.
     #[must_use]
     pub fn state_len(&self) -> usize {
         self.lazy.as_ref().map_or(self.snapshot.state.len(), |state| state.encoded_len())
-    }
-
-    /// How many bytes of snapshots may be written for each byte of the log. A lazy snapshot keeps everything alive
-    /// that is overwritten after it, so it is written faster and replaced sooner.
-    #[must_use]
-    pub const fn pace(&self) -> usize {
-        if self.lazy.is_some() { 4 } else { 1 }
     }
 
     /// The bytes of the encoded state in `range`, which must end within it.
@@ -94,20 +93,21 @@ impl SnapshotSource {
     /// See [`Snapshot::format`].
     #[must_use]
     pub fn format(&self) -> u32 {
-        self.with_end_of_state().format()
-    }
-
-    /// See [`Snapshot::without_state`].
-    #[must_use]
-    pub fn without_state(&self) -> Self {
-        self.with_end_of_state().without_state().into()
-    }
-
-    /// The snapshot with only those bytes of its state that name the format.
-    fn with_end_of_state(&self) -> Snapshot {
         let end = self.state_len();
-        let state = self.read(end.saturating_sub(Snapshot::FORMAT_4.len())..end);
+        Snapshot::format_of(&self.read(end.saturating_sub(Snapshot::FORMAT_4.len())..end))
+    }
+
+    /// The detached snapshot that describes this one.
+    #[must_use]
+    pub fn detached(&self) -> Snapshot {
+        let state = Snapshot::detached_state(self.state_len() as u64, self.format());
         Snapshot { state, ..self.snapshot.clone() }
+    }
+
+    /// The snapshot with its whole state in memory.
+    #[must_use]
+    pub fn encode(&self) -> Snapshot {
+        Snapshot { state: self.read(0..self.state_len()), ..self.snapshot.clone() }
     }
 }
 

@@ -67,6 +67,12 @@ impl Keys {
         &self.map
     }
 
+    /// Removes all items. The revision and the digest still describe the state that had them.
+    pub(crate) fn take_map(&mut self) -> ItemMap {
+        self.bytes = 0;
+        std::mem::take(&mut self.map)
+    }
+
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Item> {
         let found = match Key::short(key) {
             Some(short) => self.map.get(&short),
@@ -97,6 +103,9 @@ impl Keys {
     pub(crate) fn put(&mut self, now: Revision, key: Bytes, value: Bytes) -> (Revision, u64) {
         self.revision = now;
         self.bytes += size(&key, &value);
+        // A value that was ever shared keeps a reference count of 32 bytes, which a small one doesn't repay.
+        let value =
+            if value.len() <= COPIED_BYTES_MAX { Bytes::copy_from_slice(&value) } else { value };
         let found = match Key::short(&key) {
             Some(short) => self.map.get_mut(&short),
             None => self.map.get_mut(&*key),
@@ -172,6 +181,9 @@ impl Keys {
         page
     }
 }
+
+/// The store keeps its own copy of a value up to this size.
+const COPIED_BYTES_MAX: usize = 1 << 10;
 
 /// The largest size of an encoded item: key, value and numbers.
 pub(crate) const fn size(key: &[u8], value: &[u8]) -> u64 {

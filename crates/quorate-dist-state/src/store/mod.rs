@@ -8,6 +8,7 @@ pub(crate) mod applied_commands;
 mod compare_and_swap;
 pub(crate) mod deduplication;
 mod fencing;
+pub(crate) mod image_items;
 pub(crate) mod inline_key;
 pub(crate) mod keys;
 pub(crate) mod locks;

@@ -1,7 +1,6 @@
 //! The image (snapshot) of the store, for the disk or for another replica: how it is taken, checked and restored.
 
 use std::fmt;
-use std::ops::{Bound, Deref};
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -10,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::applied_commands::AppliedCommands;
 use super::deduplication::AnswerMap;
+use super::image_items::ImageItems;
 use super::keys::{ItemMap, Keys};
 use super::locks::ticket_calls::CallImage;
 use super::locks::{LockImage, Locks};
@@ -54,46 +54,10 @@ impl Image {
         self.digest
     }
 
-    /// The parts of the encoded image that precede and follow its items. With [`items_from`](Self::items_from), a large
-    /// image can be encoded in pieces.
+    /// Exchanges the items of this image for `items`, and returns the former ones.
     #[doc(hidden)]
-    #[must_use]
-    pub fn around_items(&self) -> (impl Serialize, impl Serialize) {
-        #[derive(Serialize)]
-        struct After<'a> {
-            session_last: SessionId,
-            #[serde(serialize_with = "sorted::serialize")]
-            sessions: &'a OrdMap<SessionId, Session>,
-            #[serde(serialize_with = "sorted::serialize")]
-            answers: &'a AnswerMap,
-            rest: (&'a AppliedCommands, u64, u64),
-        }
-        let Self {
-            limits,
-            revision,
-            items,
-            session_last,
-            sessions,
-            answers,
-            past,
-            past_digest,
-            digest,
-        } = self;
-        let rest = (past, *past_digest, *digest);
-        (
-            (limits, revision, items.len()),
-            After { session_last: *session_last, sessions, answers, rest },
-        )
-    }
-
-    /// The keys from `first` on, with their items.
-    #[doc(hidden)]
-    pub fn items_from<'a>(
-        &'a self,
-        first: &'a [u8],
-    ) -> impl Iterator<Item = (&'a (impl Serialize + Deref<Target = [u8]>), &'a Item)> {
-        let items = self.items.range::<_, [u8]>((Bound::Included(first), Bound::Unbounded));
-        items.map(|(key, item)| (key, &**item))
+    pub fn replace_items(&mut self, items: ImageItems) -> ImageItems {
+        ImageItems(std::mem::replace(&mut self.items, items.0))
     }
 
     /// Checks that the parts of the image are consistent. O(state).
@@ -199,6 +163,13 @@ impl Store {
             past_digest: self.past.digest(),
             digest: self.digest(),
         }
+    }
+
+    /// Removes all keys, to make room for a newer state. Until that state replaces this store, only its revision, digest,
+    /// sessions and locks may be read.
+    #[doc(hidden)]
+    pub fn take_items(&mut self) -> ImageItems {
+        ImageItems(self.keys.take_map())
     }
 
     /// What [`image`](Self::image) does not contain. O(1).

@@ -1,13 +1,16 @@
 //! Work on the state that is too slow for the node's loop. The driver runs it on another thread, and passes the result
 //! back as an input.
 
-use quorate_core::{LogId, Snapshot, SnapshotSource};
+use std::mem::discriminant;
+
+use quorate_core::{LogId, Snapshot};
 use quorate_dist_state::Limits;
-use quorate_replication::SnapshotHead;
 
 use super::Applier;
 use super::batch::{Batch, FinishedBatch};
+use super::disk_task::DiskTask;
 use super::first_state::FirstState;
+use super::lazy_snapshot::LazySnapshot;
 use crate::state_machine::{NamedStateMachine, Unreadable};
 
 /// Slow work that yields a newer state: a snapshot from the leader, or commands for the program's state machine.
@@ -19,6 +22,8 @@ enum Work {
     /// With the state machine of this program.
     Snapshot(Snapshot, Option<NamedStateMachine>),
     Batch(Box<Batch>),
+    /// `Effect` is exhaustive, so it cannot get a variant for this.
+    Disk(DiskTask),
 }
 
 impl EncodedState {
@@ -28,6 +33,21 @@ impl EncodedState {
 
     pub(crate) fn of_batch(batch: Batch) -> Self {
         Self(Work::Batch(Box::new(batch)))
+    }
+
+    pub(crate) const fn on_disk(task: DiskTask) -> Self {
+        Self(Work::Disk(task))
+    }
+
+    /// The task, if this is one for a driver that [streams large states](crate::NodeMachine::stream_large_states).
+    /// Otherwise the work to [`decode`](Self::decode).
+    #[doc(hidden)]
+    #[expect(clippy::result_large_err, reason = "the error is the usual case")]
+    pub fn into_disk_task(self) -> Result<DiskTask, Self> {
+        match self.0 {
+            Work::Disk(task) => Ok(task),
+            Work::Snapshot(..) | Work::Batch(_) => Err(self),
+        }
     }
 
     /// Does the work. O(state).
@@ -42,6 +62,7 @@ impl EncodedState {
                 )
             }
             Work::Batch(batch) => Done::Batch(Box::new(batch.run())),
+            Work::Disk(_) => unreachable!("a driver that asked for disk tasks carries them out"),
         })
     }
 }
@@ -51,6 +72,7 @@ impl PartialEq for EncodedState {
         match (&self.0, &other.0) {
             (Work::Snapshot(one, _), Work::Snapshot(other, _)) => one == other,
             (Work::Batch(one), Work::Batch(other)) => one.after() == other.after(),
+            (Work::Disk(one), Work::Disk(other)) => discriminant(one) == discriminant(other),
             _ => false,
         }
     }
@@ -68,7 +90,7 @@ pub(crate) enum Done {
     Snapshot(LogId, Result<Box<Applier>, Unreadable>),
     Batch(Box<FinishedBatch>),
     /// The result of [`StateImage::encode_lazily`](super::StateImage::encode_lazily).
-    Lazy(Box<(SnapshotSource, SnapshotHead)>),
+    Lazy(Box<LazySnapshot>),
     /// The state of a cluster that the node is to create.
     First(Box<FirstState>),
 }
@@ -80,7 +102,7 @@ impl PartialEq for DecodedState {
                 (last, one.is_ok()) == (at, other.is_ok())
             }
             (Done::Batch(one), Done::Batch(other)) => one.after == other.after,
-            (Done::Lazy(one), Done::Lazy(other)) => one.1 == other.1,
+            (Done::Lazy(one), Done::Lazy(other)) => one.source.last() == other.source.last(),
             (Done::First(one), Done::First(other)) => one == other,
             _ => false,
         }

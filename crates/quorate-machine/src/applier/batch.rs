@@ -29,6 +29,8 @@ pub(super) enum Mode {
     Waiting,
     /// The state machine has run the entries up to this one already, with these answers.
     Replaying(LogId, VecDeque<Bytes>),
+    /// The keys have made room for a snapshot that is being loaded, so nothing can be applied or read.
+    Unloaded,
 }
 
 impl Mode {
@@ -43,7 +45,7 @@ impl Mode {
                 answer
             }
             Self::Replaying(_, answers) => answers.pop_front().expect("the batch ran this command"),
-            Self::Waiting => unreachable!("no entry is applied during a batch"),
+            Self::Waiting | Self::Unloaded => unreachable!("no entry is applied in this mode"),
         }
     }
 }
@@ -111,6 +113,10 @@ impl Applier {
 
     pub(crate) const fn waits_for_batch(&self) -> bool {
         matches!(self.mode, Mode::Waiting)
+    }
+
+    pub(crate) const fn is_unloaded(&self) -> bool {
+        matches!(self.mode, Mode::Unloaded)
     }
 
     /// Whether applying `entry` would run the state machine.

@@ -2,20 +2,29 @@
 
 use std::time::Duration;
 
-use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, Snapshot, mutant};
+use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, SnapshotSource, mutant};
 use quorate_dist_state::{Limits, Revision};
 
 use super::Applier;
+use super::split_snapshot::SplitSnapshot;
 use crate::state_machine::NamedStateMachine;
 use crate::status::NodeStatus;
 
 /// A new cluster with one member. As a [`NodeInput`](crate::NodeInput), it makes that node create the cluster, unless
 /// it already has one.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct FirstState {
     pub(crate) cluster: ClusterId,
-    pub(crate) snapshot: Snapshot,
+    pub(crate) snapshot: SnapshotSource,
 }
+
+impl PartialEq for FirstState {
+    fn eq(&self, other: &Self) -> bool {
+        (self.cluster, self.snapshot.last()) == (other.cluster, other.snapshot.last())
+    }
+}
+
+impl Eq for FirstState {}
 
 /// The node that creates a cluster, and the time at which it does.
 #[derive(Debug, Clone, Copy)]
@@ -46,11 +55,11 @@ impl FirstState {
     pub fn restored(
         cluster: ClusterId,
         creator: Creator<'_>,
-        backup: &Snapshot,
+        backup: SplitSnapshot,
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, String> {
         let mut state = Applier::new(Limits::default()).with(state_machine);
-        state.install(backup).map_err(|why| why.error.0)?;
+        state.install_split(backup).map_err(|why| why.error.0)?;
         Self::with_state(cluster, creator, state)
     }
 
@@ -75,7 +84,12 @@ impl FirstState {
         let index = now.max(state.applied().index.0 + 1);
         let revision = now.max(state.store().revision().0 + 1);
         state.begin_anew(LogId::new(0, index), Revision(revision), members);
-        let snapshot = state.image().encode().ok_or("the state is too large")?;
+        let image = state.image();
+        let snapshot = if image.is_large() {
+            image.split().map_err(|why| why.0)?.into_source(drop)
+        } else {
+            image.try_encode().map_err(|why| why.0)?.into()
+        };
         Ok(Self { cluster, snapshot })
     }
 }

@@ -8,61 +8,85 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::{LazyState, RestoreError, SnapshotSource};
-use quorate_dist_state::Image;
+use quorate_core::{LazyState, RestoreError, Snapshot, SnapshotSource, large_state_bytes, limit};
+use quorate_dist_state::{ImageItems, ImageStart};
 use quorate_replication::SnapshotHead;
-use quorate_wire::Limit;
+use quorate_wire::{decode_first, encode_into, encoded_len};
 
 use super::background_work::{DecodedState, Done};
-use super::snapshot_format::{StateImage, too_large};
+use super::snapshot_format::StateImage;
+use super::split_snapshot::SplitSnapshot;
+
+/// The result of [`StateImage::encode_lazily`].
+#[derive(Debug, Clone)]
+pub(crate) struct LazySnapshot {
+    pub(crate) source: SnapshotSource,
+    /// Its metadata, if followers wait for it.
+    pub(crate) head: Option<SnapshotHead>,
+    pub(crate) is_for_journal: bool,
+    /// The size of all but the keys and values.
+    pub(crate) other_bytes: u64,
+}
 
 impl StateImage {
     /// Whether the state is so large that [`encode_lazily`](Self::encode_lazily) is worth its extra work.
     #[doc(hidden)]
     #[must_use]
-    pub const fn is_large(&self) -> bool {
-        self.image_bytes > 16 << 20
+    pub fn is_large(&self) -> bool {
+        self.image_bytes as u64 > large_state_bytes()
     }
 
-    /// Like [`try_encode`](Self::try_encode), without a copy of the keys and values. O(state).
+    /// Like [`try_encode`](Self::try_encode), without a copy of the keys and values. Pass the result to a node that
+    /// [streams large states](crate::NodeMachine::stream_large_states). O(state).
     ///
-    /// Pass the result to the node, and then its `Log::snapshot_source` to the journal. `free` is called in place of
-    /// dropping the snapshot, which can take long.
+    /// `free` is called in place of dropping the snapshot, which can take long.
     #[doc(hidden)]
     pub fn encode_lazily(
         self,
         free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
     ) -> Result<DecodedState, RestoreError> {
-        let (before, mut after) = {
-            let (before, after) = self.image.around_items();
-            let before = Limit::Record.encode(&before).map_err(|_| too_large())?;
-            let after = Limit::Record.encode(&after).map_err(|_| too_large())?;
-            (before, after)
-        };
-        self.append_parts(&mut after)?;
-        let (marks, items_end) = marks(&self.image, before.len())?;
-        if items_end + after.len() > Limit::Record.bytes() {
-            return Err(too_large());
-        }
-        let Self { last, time, configuration, image, .. } = self;
-        let image = AssertUnwindSafe(Some(image));
-        let free = AssertUnwindSafe(Box::new(free) as _);
-        let state = LazyEncoding { before, image, marks, items_end, after, free };
-        let source = SnapshotSource::lazy(last, time, configuration, Arc::new(state));
-        let head = SnapshotHead::of_source(&source);
-        Ok(DecodedState(Done::Lazy(Box::new((source, head)))))
+        let Self { is_for_journal, is_for_followers, .. } = self;
+        let split = self.split()?;
+        let other_bytes = split.rest.state.len() as u64;
+        let source = split.into_source(free);
+        let head = is_for_followers.then(|| SnapshotHead::of_source(&source));
+        let lazy = LazySnapshot { source, head, is_for_journal, other_bytes };
+        Ok(DecodedState(Done::Lazy(Box::new(lazy))))
     }
 }
 
-/// The encoding is `before`, the items of `image`, and `after`. Nothing in it ever changes.
+impl SplitSnapshot {
+    /// The snapshot, to be read in pieces. `free` is called in place of dropping its keys and values. O(state).
+    #[must_use]
+    #[expect(clippy::missing_panics_doc, reason = "`rest` was encoded here if there are items")]
+    pub fn into_source(
+        self,
+        free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
+    ) -> SnapshotSource {
+        let Self { items, rest } = self;
+        if items.is_empty() {
+            return rest.into();
+        }
+        let Snapshot { last, time, configuration, state } = rest;
+        let ((start, _), after) = decode_first::<(ImageStart, u64)>(&state).expect("an image");
+        let after = state.slice_ref(after);
+        let before = quorate_wire::encode(&(start, items.len())).expect("a few numbers");
+        let (marks, items_end) = marks(&items, before.len());
+        let items = AssertUnwindSafe(items);
+        let free = AssertUnwindSafe(Box::new(free) as _);
+        let state = LazyEncoding { before, items, marks, items_end, after, free };
+        SnapshotSource::lazy(last, time, configuration, Arc::new(state))
+    }
+}
+
+/// The encoding is `before`, the `items`, and `after`. Nothing in it ever changes.
 struct LazyEncoding {
     before: Vec<u8>,
-    /// `None` only while it is dropped.
-    image: AssertUnwindSafe<Option<Box<Image>>>,
+    items: AssertUnwindSafe<ImageItems>,
     marks: Vec<Mark>,
     /// The offset of `after`.
     items_end: usize,
-    after: Vec<u8>,
+    after: Bytes,
     free: AssertUnwindSafe<Box<Free>>,
 }
 
@@ -78,18 +102,16 @@ struct Mark {
 const MARK_EVERY: usize = 16 << 10;
 
 /// The marks of the items, which begin at `offset`, and the offset of their end.
-fn marks(image: &Image, mut offset: usize) -> Result<(Vec<Mark>, usize), RestoreError> {
+fn marks(items: &ImageItems, mut offset: usize) -> (Vec<Mark>, usize) {
+    let distance = limit("small-snapshots", MARK_EVERY, 100);
     let mut marks = Vec::<Mark>::new();
-    let mut encoded = Vec::new();
-    for (key, item) in image.items_from(&[]) {
-        if marks.last().is_none_or(|mark| offset - mark.offset >= MARK_EVERY) {
-            marks.push(Mark { offset, key: (**key).into() });
+    for (key, item) in items.starting_at(&[]) {
+        if marks.last().is_none_or(|mark| offset - mark.offset >= distance) {
+            marks.push(Mark { offset, key: key.into() });
         }
-        encoded.clear();
-        Limit::Record.encode_into(&(key, item), &mut encoded).map_err(|_| too_large())?;
-        offset += encoded.len();
+        offset += encoded_len(&item).expect("an item has only bytes and numbers");
     }
-    Ok((marks, offset))
+    (marks, offset)
 }
 
 impl LazyState for LazyEncoding {
@@ -111,12 +133,11 @@ impl LazyState for LazyEncoding {
                 out.extend_from_slice(&self.before);
                 &[]
             };
-            let items = self.image.iter().flat_map(|image| image.items_from(first));
-            for pair in items {
+            for (_, item) in self.items.starting_at(first) {
                 if start + out.len() >= range.end {
                     break;
                 }
-                Limit::Record.encode_into(&pair, &mut out).expect("it was encoded for the marks");
+                encode_into(&item, &mut out).expect("it has fitted into a command");
             }
         }
         let in_after = |offset: usize| offset.saturating_sub(self.items_end);
@@ -127,7 +148,7 @@ impl LazyState for LazyEncoding {
 
 impl Drop for LazyEncoding {
     fn drop(&mut self) {
-        (self.free.0)(Box::new(self.image.take()));
+        (self.free.0)(Box::new(std::mem::take(&mut self.items.0)));
     }
 }
 
@@ -172,8 +193,10 @@ mod tests {
                 put(&mut applier, key, length / 2);
             }
 
-            let (source, head) = *lazy;
-            prop_assert_eq!(head, SnapshotHead::of(&whole));
+            let LazySnapshot { source, head, .. } = *lazy;
+            prop_assert_eq!(head, Some(SnapshotHead::of(&whole)));
+            let read_back = SplitSnapshot::read(&source.detached(), &*whole.state).unwrap();
+            prop_assert_eq!(&read_back.into_source(drop).encode(), &whole);
             prop_assert_eq!(source.format(), format as u32);
             let length = whole.state.len();
             let edges = (0..length.min(60)).flat_map(|at| [[at, at + 1], [length - at - 1, length]]);

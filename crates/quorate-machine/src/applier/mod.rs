@@ -5,21 +5,26 @@
 
 pub(crate) mod background_work;
 mod batch;
+pub(crate) mod disk_task;
 pub(crate) mod first_state;
-mod lazy_snapshot;
+pub(crate) mod journal_size;
+pub(crate) mod lazy_snapshot;
+pub(crate) mod loaded_state;
 mod queries;
 mod snapshot_format;
+pub(crate) mod split_snapshot;
 
 use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
     should_diverge,
 };
-use quorate_dist_state::{Command, KeyChange, Limits, Reply, StateMachineOp, Store};
+use quorate_dist_state::{Command, ImageItems, KeyChange, Limits, Reply, StateMachineOp, Store};
 
 pub(crate) use self::batch::Batch;
 use self::batch::Mode;
 pub use self::snapshot_format::StateImage;
 use self::snapshot_format::{Decoded, decode};
+use self::split_snapshot::SplitSnapshot;
 use crate::state_machine::{NamedStateMachine, Prepared, Unreadable, named};
 
 /// The shared state, and the last entry applied to it.
@@ -226,6 +231,8 @@ impl Applier {
             image_bytes: usize::try_from(self.store.bytes()).unwrap_or_default(),
             parts: self.store.image_parts(),
             own: self.own.clone(),
+            is_for_journal: true,
+            is_for_followers: true,
         }
     }
 
@@ -247,7 +254,16 @@ impl Applier {
     ///
     /// The snapshot is damaged, or belongs to another state machine.
     pub fn install(&mut self, snapshot: &Snapshot) -> Result<(), Unreadable> {
-        let Decoded { image, parts, state } = decode(snapshot)?;
+        self.install_split(snapshot.clone().into())
+    }
+
+    /// Like [`install`](Self::install), with the same errors.
+    pub fn install_split(&mut self, snapshot: SplitSnapshot) -> Result<(), Unreadable> {
+        let SplitSnapshot { items, rest: snapshot } = snapshot;
+        let Decoded { mut image, parts, state } = decode(&snapshot)?;
+        if !items.is_empty() {
+            image.replace_items(items);
+        }
         let own = match &parts.state_machine {
             Some(record) => Some(named(self.own.as_ref(), record.name())?.restored(&state)?),
             None => None,
@@ -256,8 +272,14 @@ impl Applier {
         self.own = own.or_else(|| self.own.take());
         self.applied = snapshot.last;
         self.time = snapshot.time;
-        self.configuration = snapshot.configuration.clone();
+        self.configuration = snapshot.configuration;
         Ok(())
+    }
+
+    /// Gives up the keys, because a snapshot is about to replace the state. Nothing can be applied until then.
+    pub(crate) fn unload(&mut self) -> ImageItems {
+        self.mode = Mode::Unloaded;
+        self.store.take_items()
     }
 
     /// A preview of the state after `tail`, which must be the next entries.

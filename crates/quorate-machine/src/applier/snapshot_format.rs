@@ -43,6 +43,9 @@ pub struct StateImage {
     pub(super) parts: ImageParts,
     /// The state machine of this program.
     pub(super) own: Option<NamedStateMachine>,
+    /// Where the snapshot goes if it is lazy.
+    pub(crate) is_for_journal: bool,
+    pub(crate) is_for_followers: bool,
 }
 
 impl StateImage {
@@ -64,8 +67,15 @@ impl StateImage {
         Ok(Snapshot { last, time, configuration, state: Bytes::from(state) })
     }
 
+    /// The detached snapshot of this state. Its length is an estimate.
+    pub(crate) fn detached(&self) -> Snapshot {
+        let state = Snapshot::detached_state(self.image_bytes as u64, self.parts.format);
+        let configuration = self.configuration.clone();
+        Snapshot { last: self.last, time: self.time, configuration, state }
+    }
+
     /// Appends what follows the image of the store.
-    pub(super) fn append_parts(&self, state: &mut Vec<u8>) -> Result<(), RestoreError> {
+    fn append_parts(&self, state: &mut Vec<u8>) -> Result<(), RestoreError> {
         let own = match &self.own {
             Some(own) if self.parts.state_machine.is_some() => Some(own.encode_checked()?),
             _ => None,

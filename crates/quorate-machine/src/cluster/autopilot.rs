@@ -131,7 +131,7 @@ impl Autopilot {
         let patience = if configuration.is_single_copy() {
             config.stabilisation.min(config.replace_after)
         } else {
-            config.replace_after
+            config.replace_after + members.load_time()
         };
         let replaceable = |id: &NodeId| has_lasted(&self.gone, id, patience, now);
 
@@ -184,7 +184,7 @@ impl Autopilot {
         config: &AutopilotConfig,
     ) -> bool {
         let patience = members.ephemeral_patience(id).unwrap_or(config.replace_after);
-        has_lasted(&self.gone, id, patience, now)
+        has_lasted(&self.gone, id, patience + members.load_time(), now)
     }
 
     /// The voters and learners: this leader first, and then by priority.

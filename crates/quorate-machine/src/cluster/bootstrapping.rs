@@ -183,7 +183,7 @@ impl Bootstrapping {
             return;
         }
         self.join(now, cluster, raft, peers, out);
-        raft.bootstrap_at(now, snapshot);
+        raft.bootstrap_at(now, snapshot, out);
         out.push(Effect::Event(NodeEvent::Founded { cluster }));
     }
 

@@ -16,6 +16,9 @@ use crate::ephemeral;
 use crate::replica::raft::RaftReplica;
 use crate::state_machine::NamedStateMachine;
 
+/// Several times what a restart takes with values of 1 KiB, because small keys and slow disks take longer.
+const LOAD_SECONDS_PER_GIB: u64 = 30;
+
 /// A view of the log's configuration, of gossip, and of the connections.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Members<'a> {
@@ -68,6 +71,12 @@ impl<'a> Members<'a> {
     pub(crate) fn ephemeral_patience(self, id: &NodeId) -> Option<Duration> {
         let member = self.gossiped(id).or_else(|| self.gossiped(self.me()))?;
         ephemeral::replace_after(&member.info.tags)
+    }
+
+    /// How much longer than usual a member may take to restart, because it has to load the state first.
+    pub(crate) fn load_time(self) -> Duration {
+        let mib = self.raft.applier().store().bytes() >> 20;
+        Duration::from_secs(mib * LOAD_SECONDS_PER_GIB / 1024)
     }
 
     /// Whether `id` is this node, or is connected from the disk that the configuration names.

@@ -12,6 +12,7 @@ mod gossip_tags;
 pub(crate) mod leadership_transfer;
 pub(crate) mod members;
 pub(crate) mod peers;
+pub(crate) mod state_cap;
 pub(crate) mod state_machine_activation;
 pub(crate) mod state_machine_compatibility;
 pub(crate) mod vote_transfer;

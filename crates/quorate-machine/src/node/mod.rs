@@ -22,6 +22,7 @@ use crate::cluster::bootstrapping::Bootstrapping;
 use crate::cluster::leadership_transfer::LeadershipTransfer;
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
+use crate::cluster::state_cap::CapAgreement;
 use crate::cluster::state_machine_compatibility::publish_active_version;
 use crate::effect::{Effect, NodeInput};
 use crate::ephemeral::Lifecycle;
@@ -44,6 +45,7 @@ pub struct NodeMachine {
     leadership: LeadershipTransfer,
     requests: Requests,
     expiry: Expiry,
+    cap: CapAgreement,
     /// `None` unless this node is ephemeral.
     lifecycle: Option<Lifecycle>,
 }
@@ -97,6 +99,7 @@ impl NodeMachine {
                 // Acknowledgements count only from the disk that the configuration names.
                 if counts || !message.is_answer() || mutant!("another-disk-acks") {
                     self.raft.replicate(now, replication::Input::Received { from, message });
+                    self.raft.write_pieces(out);
                 }
             }
             PeerMessage::Forward { id, wait_ms, request } => {
@@ -475,6 +478,7 @@ impl Machine for NodeMachine {
             self.bootstrapping.wake(now);
             self.settle(now, out);
             self.update_peers(now, out);
+            self.cap.step(now, &mut self.raft, &self.peers);
             self.settle(now, out);
         }
         let (requests, mut ctx) = self.requests(now, out);

@@ -1,12 +1,14 @@
 //! Creates a node from the state on its disk, and replays the committed entries.
 
-use quorate_core::{ClusterId, Instant, LogView as _, Outbox, Recovered, Rng, mutant};
+use quorate_core::{ClusterId, Instant, LogView as _, Outbox, Recovered, Rng, Snapshot, mutant};
 use quorate_membership::{Membership, Tags};
 
+use crate::applier::loaded_state::LoadedState;
 use crate::cluster::autopilot::Autopilot;
 use crate::cluster::bootstrapping::Bootstrapping;
 use crate::cluster::leadership_transfer::LeadershipTransfer;
 use crate::cluster::peers::Peers;
+use crate::cluster::state_cap::CapAgreement;
 use crate::cluster::state_machine_activation::publish_state_machine;
 use crate::effect::Effect;
 use crate::ephemeral::{Lifecycle, is_ephemeral};
@@ -46,14 +48,16 @@ impl NodeMachine {
         now: Instant,
         out: &mut Outbox<Effect>,
     ) -> Result<Self, NodeError> {
-        Self::with_initial_format(setup, own, 2, recovered, seed, now, out)
+        let state = LoadedState::new(setup.limits.clone(), own);
+        Self::with_initial_format(setup, state, 2, recovered, seed, now, out)
     }
 
     /// Like [`with_state_machine`](Self::with_state_machine), if all first members are known to read `initial_format`.
+    /// If the recovered snapshot is detached, `state` must hold its state.
     #[doc(hidden)]
     pub fn with_initial_format(
         setup: NodeSetup,
-        own: Option<NamedStateMachine>,
+        state: LoadedState,
         initial_format: u32,
         recovered: &Recovered,
         seed: u64,
@@ -61,8 +65,8 @@ impl NodeMachine {
         out: &mut Outbox<Effect>,
     ) -> Result<Self, NodeError> {
         let mut tags = setup.tags.clone();
-        publish_state_machine(own.as_ref(), &mut tags);
-        let raft = RaftReplica::recover(&setup, own, recovered, seed, now)?;
+        publish_state_machine(state.applier.own(), &mut tags);
+        let raft = RaftReplica::recover(&setup, state, recovered, seed, now)?;
         let tags = Tags { cluster: raft.cluster().unwrap_or(ClusterId::NONE), ..tags };
         let (bootstrapping, proposal) =
             Bootstrapping::recover(&setup, initial_format, recovered, &raft, seed, now);
@@ -89,6 +93,7 @@ impl NodeMachine {
             autopilot: Autopilot::new(setup.autopilot),
             requests,
             expiry: Expiry::new(),
+            cap: CapAgreement::default(),
             lifecycle,
         };
         if let Some(proposal) = proposal {
@@ -103,7 +108,6 @@ impl NodeMachine {
 
     /// Applies the committed entries that were on the disk, and checks that this program can read the uncommitted ones.
     fn replay_log(&mut self, now: Instant, out: &mut Outbox<Effect>) -> Result<(), NodeError> {
-        self.raft.state().release_encoded_snapshot(out);
         self.apply(now, out);
         while self.raft.resume_applying(Instant::FAR) {
             self.apply(now, out);
@@ -113,7 +117,12 @@ impl NodeMachine {
         }
         self.raft.check_tail()?;
         // New nodes refuse data with an unknown field, so they need a snapshot without it.
-        if self.raft.applier().own().is_some_and(NamedStateMachine::has_dropped_field) {
+        let has_dropped_field =
+            self.raft.applier().own().is_some_and(NamedStateMachine::has_dropped_field);
+        // The log counts from a detached snapshot, so a node that restarts often might never find the next one due.
+        let is_detached = self.log().snapshot().is_some_and(Snapshot::is_detached);
+        if has_dropped_field || (is_detached && self.raft.state().has_long_journal()) {
+            self.raft.store_next_snapshot();
             self.raft.snapshot_wanted(now, self.log().tip().index.next(), out);
         }
         Ok(())

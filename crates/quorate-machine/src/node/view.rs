@@ -13,6 +13,7 @@ use super::collect_status::status_of;
 use crate::applier::StateImage;
 use crate::cluster::leadership_transfer::DRAIN_MAX;
 use crate::cluster::members::Members;
+use crate::cluster::state_cap::other_cap;
 use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
 use crate::event::NodeEvent;
 use crate::replica::apply_lag::APPLY_BEHIND;
@@ -73,6 +74,20 @@ impl NodeMachine {
         self.raft.use_batches();
     }
 
+    /// From now on, large states are never encoded as a whole. The driver must use
+    /// [`encode_lazily`](StateImage::encode_lazily), and carry out [disk tasks](crate::EncodedState::into_disk_task).
+    #[doc(hidden)]
+    pub fn stream_large_states(&mut self) {
+        self.raft.stream_large_states();
+    }
+
+    /// A member that doesn't agree with this node's cap on the size of the state, with its own cap unless it is away.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn other_state_cap(&self) -> Option<(&NodeId, Option<u64>)> {
+        other_cap(&self.raft, &self.peers)
+    }
+
     /// Whether the program's state machine has made no progress for a minute, while that of another member keeps up.
     ///
     /// A command that blocks everywhere would block again, and restarting all nodes at once can lose ephemeral data.
@@ -94,10 +109,11 @@ impl NodeMachine {
     #[doc(hidden)]
     #[must_use]
     pub fn is_applying_on_time(&self) -> bool {
-        !self.is_state_whole() && !self.raft.state().lag().is_behind()
+        let runs_batch = !self.is_state_whole() && !self.raft.applier().is_unloaded();
+        runs_batch && !self.raft.state().lag().is_behind()
     }
 
-    /// Whether no batch of commands is in progress, so that the state can be read or copied.
+    /// Whether no batch of commands is in progress and no snapshot is being loaded, so that the state can be read or copied.
     #[doc(hidden)]
     #[must_use]
     pub const fn is_state_whole(&self) -> bool {

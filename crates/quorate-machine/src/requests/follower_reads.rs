@@ -94,7 +94,7 @@ impl FollowerReads {
         ctx: &mut RequestContext<'_>,
     ) {
         let here = ctx.raft.applier().store().revision();
-        if wanted <= here && !ctx.raft.replicator().has_diverged() {
+        if wanted <= here && self.freshness(ctx.raft).is_some() {
             return ctx.answer(client, ctx.raft.state().find(&query));
         }
         if self.waiting.len() >= WAITING_MAX {
@@ -131,7 +131,7 @@ impl FollowerReads {
 
     /// Answers the reads that waited for the current revision.
     pub(crate) fn serve(&mut self, ctx: &mut RequestContext<'_>) {
-        if ctx.raft.replicator().has_diverged() {
+        if self.freshness(ctx.raft).is_none() {
             return;
         }
         let revision = ctx.raft.applier().store().revision();

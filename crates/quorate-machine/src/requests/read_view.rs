@@ -69,7 +69,8 @@ impl Freshness {
         let is_applied = raft.has_state() && applier.applied().index >= raft.log().commit();
         let leased = if is_applied { replicator.lease_renews_at() } else { None };
         let here = applier.store().revision();
-        (!replicator.has_diverged()).then_some(Self { here, confirmed, leased })
+        let is_readable = !replicator.has_diverged() && !applier.is_unloaded();
+        is_readable.then_some(Self { here, confirmed, leased })
     }
 
     pub(crate) fn is_enough_for(&self, level: ReadLevel, now: impl FnOnce() -> Instant) -> bool {

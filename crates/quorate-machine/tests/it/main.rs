@@ -13,5 +13,6 @@ mod seeded_bugs;
 mod slow_apply;
 mod slow_disks;
 mod stock;
+mod streamed_states;
 mod sync_policy;
 mod test_node;

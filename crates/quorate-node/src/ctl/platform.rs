@@ -8,14 +8,14 @@ pub(crate) use windows::{other_owner, print_durably, private_file};
 #[cfg(unix)]
 mod unix {
     use std::fs::{File, Metadata, OpenOptions};
-    use std::io::{self, ErrorKind, Write as _};
+    use std::io::{self, ErrorKind};
     use std::os::fd::AsFd as _;
     use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 
     /// Writes to standard output, which may be a pipe or a file.
-    pub(crate) fn print_durably(bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn print_durably(print: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
         let mut stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-        stdout.write_all(bytes)?;
+        print(&mut stdout)?;
         match stdout.sync_all() {
             // A pipe cannot be synced. Each system reports that with another error.
             Err(error) if error.kind() == ErrorKind::InvalidInput => Ok(()),
@@ -42,13 +42,13 @@ mod unix {
 #[cfg(windows)]
 mod windows {
     use std::fs::{File, Metadata, OpenOptions};
-    use std::io::{self, ErrorKind, Write as _};
+    use std::io::{self, ErrorKind};
     use std::os::windows::io::AsHandle as _;
 
     /// Writes to standard output. For a pipe, the sync waits until the reader has read everything.
-    pub(crate) fn print_durably(bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn print_durably(print: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
         let mut stdout = File::from(io::stdout().as_handle().try_clone_to_owned()?);
-        stdout.write_all(bytes)?;
+        print(&mut stdout)?;
         stdout.sync_all()
     }
 

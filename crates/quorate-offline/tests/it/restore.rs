@@ -1,7 +1,7 @@
 //! Restoring a backup. The tests of `quorate` take backups from running nodes.
 
 use quorate_core::{Ballot, Configuration, LogIndex, Payload, Record, Rng, Term};
-use quorate_offline::{Backup, OfflineError, restore_to};
+use quorate_offline::{Backup, InvalidBackup, OfflineError, restore_to};
 use quorate_storage::{CrashMode, Journal, OpenError, Options, SimDisk};
 
 use crate::common::{DISK_A, OLD, STRIDE, entry, identity, member, put, read, start, value, write};
@@ -36,11 +36,34 @@ fn u7_a_restored_cluster_has_the_old_state_under_new_ids_and_higher_numbers() {
     assert!(node.node.replicator().is_leading(), "it leads alone");
     assert_eq!(value(&node, "k").as_deref(), Some(&b"v"[..]));
     assert!(node.node.store().revision().0 >= backup.revision().0 + STRIDE);
-    let old = backup.snapshot().last;
+    let old = backup.snapshot().metadata().last;
     let new = restored.snapshot.expect("the state").last;
     assert!(new.term > old.term && new.index.0 >= old.index.0 + STRIDE, "{new} after {old}");
     let identity = restored.identity.expect("the directory has an identity");
     assert!(identity.cluster != OLD && identity.disk != DISK_A);
+}
+
+#[test]
+fn the_streamed_file_is_the_encoded_backup_between_its_header_and_its_checksum() {
+    let mut expected = b"quorate backup 1\n".to_vec();
+    quorate_wire::encode_into(&backup(), &mut expected).unwrap();
+    expected.extend(crc32c::crc32c(&expected).to_le_bytes());
+    let read = Backup::read_from(&*expected).unwrap();
+    assert_eq!(read, backup());
+    assert_eq!(read.to_bytes().unwrap(), expected);
+}
+
+#[test]
+fn a_damaged_cut_or_extended_file_is_no_backup() {
+    let file = backup().to_bytes().unwrap();
+    for at in 0..file.len() {
+        let expected = if at < 17 { InvalidBackup::Format } else { InvalidBackup::Checksum };
+        let mut damaged = file.clone();
+        damaged[at] ^= 0x40;
+        assert_eq!(Backup::from_bytes(&damaged).unwrap_err(), expected, "byte {at}");
+        assert_eq!(Backup::from_bytes(&file[..at]).unwrap_err(), expected, "{at} bytes");
+    }
+    assert_eq!(Backup::from_bytes(&[&file[..], &[0]].concat()), Err(InvalidBackup::Checksum));
 }
 
 /// How a restore ends early.

@@ -243,14 +243,10 @@ impl<L: Leadership> Consensus<L> {
         self.replicator.bootstrap_at(now, snapshot, &mut self.log_out);
     }
 
-    /// See [`Replicator::compact_lazily`].
+    /// The log's machine, for its methods that stream large snapshots. Pass events to [`step_log`](Self::step_log).
     #[doc(hidden)]
-    pub fn compact_lazily(
-        &mut self,
-        snapshot: quorate_core::SnapshotSource,
-        head: crate::message::SnapshotHead,
-    ) {
-        self.replicator.compact_lazily(snapshot, head);
+    pub const fn replicator_mut(&mut self) -> &mut Replicator {
+        &mut self.replicator
     }
 
     /// Applies one input to the leadership.

@@ -22,41 +22,69 @@ impl Replicator {
     }
 
     /// Compacts the log with a snapshot of this node's state machine. An outdated snapshot is
-    /// dropped.
+    /// dropped. A detached one only trims the log in memory, and the journal keeps its entries.
     pub(crate) fn compact(&mut self, snapshot: Snapshot, out: &mut Outbox<Output>) {
-        if snapshot.last.index <= self.log.snapshot_index() {
+        if self.is_outdated(snapshot.last.index) {
             return;
         }
-        self.compact_log(snapshot.clone().into());
-        self.commit_persisted(snapshot.last.index);
-        out.push(Output::Persist(Record::Snapshot(snapshot)));
-    }
-
-    /// Compacts the log with a snapshot that is encoded on demand, and whose metadata is `head`. It also replaces
-    /// the newest snapshot if both end with the same entry, which frees the encoded state.
-    ///
-    /// No record is emitted. The owner passes [`Log::snapshot_source`](crate::Log::snapshot_source)
-    /// to the journal, which keeps the entries until it has written the snapshot.
-    #[doc(hidden)]
-    pub fn compact_lazily(&mut self, snapshot: SnapshotSource, head: SnapshotHead) {
-        if snapshot.last().index >= self.log.snapshot_index() {
-            self.compact_log(snapshot);
-            self.log.describe_snapshot(head);
+        if self.awaits_state() {
+            self.flush_at = Some(self.now);
+        }
+        self.compact_log(snapshot.clone());
+        if !snapshot.is_detached() {
+            self.commit_persisted(snapshot.last.index);
+            out.push(Output::Persist(Record::Snapshot(snapshot)));
         }
     }
 
-    fn compact_log(&mut self, snapshot: SnapshotSource) {
-        let index = snapshot.last().index;
-        self.snapshot_asked &= index == self.log.snapshot_index();
+    /// Whether a follower needs a snapshot, while the newest one is detached. The owner then answers
+    /// [`Output::SnapshotWanted`] with a real state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaits_state(&self) -> bool {
+        let mut peers = self.leading.iter().flat_map(|leading| &leading.peers);
+        self.log.is_detached() && peers.any(|peer| peer.awaits_state(&self.log))
+    }
+
+    /// Sends `snapshot`, whose metadata is `head`, to the followers that [wait](Self::awaits_state) for one. The log
+    /// keeps it only detached, so it is freed when their transfers end.
+    #[doc(hidden)]
+    pub fn send_lazily(&mut self, snapshot: &SnapshotSource, head: &SnapshotHead) {
+        if self.is_outdated(snapshot.last().index) {
+            return;
+        }
+        for peer in self.leading.iter_mut().flat_map(|leading| &mut leading.peers) {
+            if peer.awaits_state(&self.log) {
+                peer.begin_lazy_transfer(self.now, snapshot.clone(), head.clone());
+                self.flush_at = Some(self.now);
+            }
+        }
+        self.compact_log(snapshot.detached());
+    }
+
+    pub(super) fn ask_for_awaited_state(&mut self, out: &mut Outbox<Output>) {
+        if !self.snapshot_asked && self.awaits_state() {
+            self.snapshot_asked = true;
+            out.push(Output::SnapshotWanted { at: self.log.commit() });
+        }
+    }
+
+    /// Whether a snapshot up to `index` adds nothing to the newest one.
+    fn is_outdated(&self, index: LogIndex) -> bool {
+        let newest = self.log.snapshot_index();
+        index < newest || (index == newest && !self.log.is_detached())
+    }
+
+    fn compact_log(&mut self, snapshot: Snapshot) {
+        self.snapshot_asked = false;
         self.log.set_snapshot(snapshot);
         self.trim_log();
     }
 
     /// How many bytes of entries make the next snapshot due. They grow in proportion to the newest snapshot, so that the
-    /// total size of all snapshots is bounded by the size of the log, however large the state is.
+    /// total size of all snapshots is bounded by the size of the log. A detached snapshot costs almost nothing.
     pub(super) fn snapshot_interval_bytes(&self) -> usize {
-        let newest = self.log.snapshot_source();
-        let for_state = newest.map_or(0, |snapshot| snapshot.state_len() / snapshot.pace());
+        let for_state = self.log.snapshot().map_or(0, |snapshot| snapshot.state.len());
         self.config.compact_log_bytes.max(for_state)
     }
 }

@@ -1,8 +1,13 @@
 //! Raft's `InstallSnapshot` on the follower: collects the chunks of a snapshot and replaces the log
 //! with it. The leader's side is `Peer::send_snapshot`.
+//!
+//! The chunks of a large snapshot go to the owner's disk instead, and the snapshot is installed detached.
 
 use bytes::{Bytes, BytesMut};
-use quorate_core::{Instant, LogId, LogView as _, NodeId, Outbox, Record, Snapshot, Term, mutant};
+use quorate_core::{
+    Instant, LogId, LogView as _, NodeId, Outbox, Record, Snapshot, SnapshotPiece, StateEnd, Term,
+    mutant,
+};
 
 use crate::io::{Distrust, Output};
 use crate::message::{Message, SnapshotHead};
@@ -13,14 +18,75 @@ use crate::snapshot_checksum::RunningChecksum;
 pub(crate) struct IncomingSnapshot {
     /// Independent of the term, since another leader may have the same snapshot.
     head: SnapshotHead,
-    /// Invariant: the first bytes of the state, without a gap.
-    state: BytesMut,
-    /// The checksum of `state`. Computed with each chunk, because a large state takes too long for one turn
+    /// How many bytes of the state have arrived, without a gap.
+    received: u64,
+    state: IncomingState,
+    /// The checksum of those bytes. Computed with each chunk, because a large state takes too long for one turn
     /// of the loop.
     sum: RunningChecksum,
 }
 
+#[derive(Debug, Hash)]
+enum IncomingState {
+    Collected(BytesMut),
+    PassedOn(StateEnd),
+}
+
+impl IncomingSnapshot {
+    fn new(head: SnapshotHead, total: u64, collected_bytes_max: u64) -> Self {
+        let state = if total > collected_bytes_max {
+            IncomingState::PassedOn(StateEnd::default())
+        } else {
+            // Reserve everything at once, because a growing buffer would be copied repeatedly.
+            // The operating system commits the memory only as it is written.
+            IncomingState::Collected(BytesMut::with_capacity(total as usize))
+        };
+        Self { head, received: 0, state, sum: RunningChecksum::new(total) }
+    }
+
+    /// Takes the next chunk. Returns it as a piece if it is not kept here.
+    fn push(&mut self, data: &Bytes) -> Option<SnapshotPiece> {
+        let offset = self.received;
+        self.received += data.len() as u64;
+        self.sum.add(data);
+        match &mut self.state {
+            IncomingState::Collected(state) => {
+                state.extend_from_slice(data);
+                None
+            }
+            IncomingState::PassedOn(end) => {
+                end.extend(data);
+                let SnapshotHead { last, time, configuration, state_bytes, .. } = self.head.clone();
+                let state = Snapshot::detached_state(state_bytes, end.format());
+                let of = Snapshot { last, time, configuration, state };
+                let is_zeroed = offset > 0 && mutant!("received-piece-zeroed");
+                let data = if is_zeroed { vec![0; data.len()].into() } else { data.clone() };
+                Some(SnapshotPiece { of, offset, data })
+            }
+        }
+    }
+}
+
 impl Replicator {
+    /// From now on, the chunks of a snapshot above `bytes` are not collected. The owner must
+    /// [take](Self::take_pieces) them after each step, and pass them to its journal before the records of that step.
+    #[doc(hidden)]
+    pub const fn pass_on_snapshots_above(&mut self, bytes: u64) {
+        self.collected_bytes_max = bytes;
+    }
+
+    /// The pieces of a large snapshot that have arrived since the last call.
+    #[doc(hidden)]
+    pub fn take_pieces(&mut self) -> Vec<SnapshotPiece> {
+        std::mem::take(&mut self.pieces)
+    }
+
+    /// While the owner loads a detached snapshot, this node doesn't campaign.
+    #[doc(hidden)]
+    pub const fn set_loading(&mut self, is_loading: bool) {
+        self.log.set_loading(is_loading);
+    }
+
     pub(crate) fn receive_chunk(
         &mut self,
         from: &NodeId,
@@ -61,35 +127,44 @@ impl Replicator {
             .as_ref()
             .is_some_and(|incoming| incoming.head == head || mutant!("resumes-another-snapshot"));
         if !resumes {
-            let sum = RunningChecksum::new(total);
-            self.incoming = Some(IncomingSnapshot { head, state: BytesMut::new(), sum });
+            self.incoming = Some(IncomingSnapshot::new(head, total, self.collected_bytes_max));
         }
         let Some(incoming) = &mut self.incoming else { return };
-        let fits = offset == incoming.state.len() as u64 && data.len() as u64 <= total - offset;
-        if fits {
-            if offset == 0 {
-                // Reserve everything at once, because a growing buffer would be copied repeatedly.
-                // The operating system commits the memory only as it is written.
-                incoming.state.reserve(usize::try_from(total).unwrap_or_default());
-            }
-            incoming.state.extend_from_slice(data);
-            incoming.sum.advance(&incoming.state);
+        let fits = offset == incoming.received && data.len() as u64 <= total - offset;
+        let piece = if fits && !data.is_empty() { incoming.push(data) } else { None };
+        let received = incoming.received;
+        if let Some(piece) = piece {
+            self.pass_on(piece, out);
         }
-        let received = incoming.state.len() as u64;
         if received < total {
             self.answer(from, Message::SnapshotReply { term, attempt, last, received }, out);
-        } else if let Some(IncomingSnapshot { head, state, sum }) = self.incoming.take() {
+        } else if let Some(IncomingSnapshot { head, state, sum, .. }) = self.incoming.take() {
             if !is_withheld
-                && sum.finish(&state) != head.state_sum
+                && sum.finish() != head.state_sum
                 && !mutant!("resumes-another-snapshot")
             {
                 // The first part came from a different snapshot, or was damaged on its way.
                 let message = Message::SnapshotReply { term, attempt, last, received: 0 };
                 return self.answer(from, message, out);
             }
-            self.install(term, head, state.freeze(), out);
+            let state = match state {
+                IncomingState::Collected(state) => state.freeze(),
+                IncomingState::PassedOn(end) => Snapshot::detached_state(total, end.format()),
+            };
+            self.install(term, head, state, out);
             self.acknowledge(from, (term, attempt), last.index, out);
         }
+    }
+
+    /// Queues `piece` for the disk. Now and then a record follows it. Replies wait for that record, so the leader cannot
+    /// send faster than this disk writes.
+    fn pass_on(&mut self, piece: SnapshotPiece, out: &mut Outbox<Output>) {
+        let queued_max = (self.collected_bytes_max / 4).max(1);
+        let end = piece.offset + piece.data.len() as u64;
+        if piece.offset / queued_max < end / queued_max {
+            self.mark(out);
+        }
+        self.pieces.push(piece);
     }
 
     /// Replaces the log by a complete snapshot. No committed entry is lost: the snapshot's last

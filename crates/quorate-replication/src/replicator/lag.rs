@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{
-    ClusterTime, Instant, Lag, LogIndex, LogView as _, PeerState, Position, Replica, mutant,
+    ClusterTime, Instant, Lag, LogIndex, LogView as _, PeerState, Position, Replica, Snapshot,
+    mutant,
 };
 
 use crate::log::Log;
@@ -92,9 +93,9 @@ impl Replicator {
             return Position { index, lag: Lag::default() };
         }
         let is_retained = index >= log.base().index;
-        let snapshot = if is_retained { None } else { log.snapshot_source() };
-        let from = snapshot.map_or(index, |snapshot| snapshot.last().index);
-        let state = snapshot.map_or(0, |snapshot| snapshot.state_len());
+        let snapshot = if is_retained { None } else { log.snapshot() };
+        let from = snapshot.map_or(index, |snapshot| snapshot.last.index);
+        let state = snapshot.map_or(0, Snapshot::state_bytes);
         let oldest = if mutant!("lag-age-of-newest") { target } else { index.next() };
         let appended =
             if is_retained { log.time_at(oldest) } else { append_times.time_behind(index) };
@@ -103,7 +104,7 @@ impl Replicator {
         let age = self.cluster_time(now).0.saturating_sub(appended.0);
         let lag = Lag {
             entries,
-            bytes: (state + log.sizes(from, target)) as u64,
+            bytes: state + log.sizes(from, target) as u64,
             age: Duration::from_micros(age),
         };
         Position { index, lag }

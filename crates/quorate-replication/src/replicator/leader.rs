@@ -363,6 +363,7 @@ impl Replicator {
             leading.notice_at = Some(self.now);
         }
         self.send_to_peers(out);
+        self.ask_for_awaited_state(out);
         self.serve_reads(out);
         self.check_transfer_target(out);
         if is_removed {

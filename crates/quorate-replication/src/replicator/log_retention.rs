@@ -3,10 +3,12 @@
 //! A follower that receives a large state falls far behind meanwhile. If the leader dropped those entries, during the
 //! transfer or afterwards, the follower would need the next snapshot too, and might never catch up. So the log may grow by
 //! the size of the state. That is enough for a follower that receives the state faster than the log grows.
+//!
+//! With a detached snapshot the log also keeps a sixteenth of the state's size for any follower, such as one that restarts.
 
 use std::time::Duration;
 
-use quorate_core::{LogIndex, LogView as _, NodeId};
+use quorate_core::{LogIndex, LogView as _};
 
 use crate::replicator::Replicator;
 use crate::replicator::compaction::ENTRY_MEMORY_BYTES;
@@ -14,6 +16,12 @@ use crate::replicator::peer::Peer;
 
 /// How long the log keeps growing for a follower without a connection.
 const RECONNECT_MAX: Duration = Duration::from_secs(10);
+
+/// How long it keeps growing for a connected follower that acknowledges nothing, for example because its disk hangs.
+const STALL_MAX: Duration = Duration::from_secs(30);
+
+/// The log keeps the size of a detached state divided by this.
+const KEPT_SHARE: usize = 16;
 
 /// Freeing this many entries takes a few milliseconds. All at once could silence a leader for an election timeout.
 const DROPPED_AT_ONCE_MAX: u64 = 1 << 16;
@@ -31,7 +39,7 @@ impl Replicator {
         for peer in self.leading.iter_mut().flat_map(|leading| &mut leading.peers) {
             peer.keep_append_times(&self.log);
         }
-        self.log.trim(self.config.keep_log_bytes, limit);
+        self.log.trim(self.keep_bytes(), limit);
         for peer in self.leading.iter_mut().flat_map(|leading| &mut leading.peers) {
             peer.drop_outdated_transfer(&self.log);
         }
@@ -39,7 +47,7 @@ impl Replicator {
 
     /// Called with each commit, because the next snapshot of a large state may be far off.
     pub(super) fn continue_trimming(&mut self) {
-        let has_surplus = self.log.bytes_in_snapshot() > self.config.keep_log_bytes;
+        let has_surplus = self.log.bytes_in_snapshot() > self.keep_bytes();
         if has_surplus && self.large_state_bytes().is_some() {
             self.trim_log();
         }
@@ -47,8 +55,19 @@ impl Replicator {
 
     /// The size of the newest snapshot, if it is so large that the limits of the log grow with it.
     fn large_state_bytes(&self) -> Option<usize> {
-        let bytes = self.log.snapshot_source()?.state_len();
-        (bytes > self.config.compact_log_bytes).then_some(bytes)
+        let bytes = usize::try_from(self.log.snapshot()?.state_bytes()).ok()?;
+        (bytes > self.config.compact_log_bytes || self.log.is_detached()).then_some(bytes)
+    }
+
+    /// How many bytes of the entries in the newest snapshot are kept even if no follower needs them now.
+    fn keep_bytes(&self) -> usize {
+        if !self.log.is_detached() {
+            return self.config.keep_log_bytes;
+        }
+        let memory = self.large_state_bytes().unwrap_or_default() / KEPT_SHARE;
+        let entry_bytes = self.average_entry_bytes();
+        let entries = memory / entry_bytes.max(ENTRY_MEMORY_BYTES);
+        self.config.keep_log_bytes.max(entries * entry_bytes)
     }
 
     /// The index after which the log keeps all entries for `peer`; `None` if it keeps none for it.
@@ -56,7 +75,7 @@ impl Replicator {
         let compact_log_bytes = self.config.compact_log_bytes;
         if let Some(state_bytes) = self.large_state_bytes()
             && !peer.is_witness
-            && !self.has_long_been_lost(&peer.id)
+            && !self.has_given_up_on(peer)
         {
             // A snapshot can be a whole interval old when its transfer begins.
             let bytes_max = self.snapshot_interval_bytes() + state_bytes + compact_log_bytes;
@@ -68,14 +87,26 @@ impl Replicator {
         if has_room { peer.snapshot_in_transfer() } else { None }
     }
 
-    fn has_long_been_lost(&self, id: &NodeId) -> bool {
-        self.lost_connections.get(id).is_some_and(|since| self.now.since(*since) > RECONNECT_MAX)
+    /// Whether the log stops growing for `peer`, because it is stuck or its connection is lost.
+    fn has_given_up_on(&self, peer: &Peer) -> bool {
+        if self.log.is_detached() && self.now.since(peer.advanced_at()) > STALL_MAX {
+            return true;
+        }
+        let Some(since) = self.lost_connections.get(&peer.id) else { return false };
+        let kept_share_suffices = self.log.is_detached() && !peer.is_catching_up();
+        kept_share_suffices || self.now.since(*since) > RECONNECT_MAX
     }
 
     /// Estimates the memory of the entries after `index` from the average size of all entries. `O(1)`.
     fn memory_after(&self, index: LogIndex) -> usize {
-        let count_after = |index: LogIndex| (self.log.tip().index.0 - index.0) as usize;
-        let average_bytes = self.log.bytes() / count_after(self.log.base().index).max(1);
-        count_after(index) * average_bytes.max(ENTRY_MEMORY_BYTES)
+        self.count_after(index) * self.average_entry_bytes().max(ENTRY_MEMORY_BYTES)
+    }
+
+    fn average_entry_bytes(&self) -> usize {
+        self.log.bytes() / self.count_after(self.log.base().index).max(1)
+    }
+
+    fn count_after(&self, index: LogIndex) -> usize {
+        (self.log.tip().index.0 - index.0) as usize
     }
 }

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use quorate_core::{
     ClusterTime, Configuration, CurrentTerm, DiskId, Entry, Instant, Lane, LogId, LogIndex,
-    LogView, NodeId, Outbox, Payload, Record, Recovered, mutant,
+    LogView, NodeId, Outbox, Payload, Record, Recovered, SnapshotPiece, mutant,
 };
 
 use crate::config::Config;
@@ -48,6 +48,9 @@ pub struct Replicator {
     pub(crate) log: Log,
     pub(crate) leading: Option<LeaderState>,
     pub(crate) incoming: Option<IncomingSnapshot>,
+    /// An incoming snapshot above this size, in bytes, is not collected but passed on in `pieces`.
+    pub(crate) collected_bytes_max: u64,
+    pub(crate) pieces: Vec<SnapshotPiece>,
     /// The time of the last call.
     pub(crate) now: Instant,
     /// When the last entry was appended or received; for entries from the disk, the start of this
@@ -88,6 +91,8 @@ impl Replicator {
             log,
             leading: None,
             incoming: None,
+            collected_bytes_max: u64::MAX,
+            pieces: Vec::new(),
             now,
             tip_seen: now,
             marker_seen: now,
@@ -209,6 +214,9 @@ impl Replicator {
             log,
             leading,
             incoming,
+            collected_bytes_max: _,
+            // The owner takes them after each step.
+            pieces: _,
             now: _,
             tip_seen,
             marker_seen,
@@ -380,7 +388,7 @@ impl Replicator {
         out.push(Output::Persist(Record::Entries(entries)));
     }
 
-    fn mark(&mut self, out: &mut Outbox<Output>) {
+    pub(crate) fn mark(&mut self, out: &mut Outbox<Output>) {
         let mark =
             if mutant!("mark-ahead-of-commit") { self.log.tip().index } else { self.log.commit() };
         out.push(Output::Persist(Record::Commit(mark)));

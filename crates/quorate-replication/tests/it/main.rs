@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod detached_snapshots;
 mod format;
 mod invariants;
 mod lag;

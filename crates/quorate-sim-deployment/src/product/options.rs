@@ -40,6 +40,7 @@ pub(super) const DISASTERS: &str = "disasters";
 const SMALL_BUFFER: &str = "small-buffer";
 pub(super) const SMALL_SESSIONS: &str = "small-sessions";
 pub(super) const SMALL_WAITS: &str = "small-waits";
+const SMALL_SNAPSHOTS: &str = "small-snapshots";
 
 /// The options of a run: its topology, workloads, kinds of steps, and shrunken limits.
 // A plan stores them by their position, so add new ones at the end.
@@ -68,4 +69,5 @@ pub const OPTIONS: &[&str] = &[
     SMALL_BUFFER,
     SMALL_SESSIONS,
     SMALL_WAITS,
+    SMALL_SNAPSHOTS,
 ];

@@ -285,8 +285,8 @@ impl<S: Debug + 'static> Simulation<S> {
     /// Declares switches for your service, which it reads with [`Me::option`]. Each seed turns on about half of them.
     /// The minimiser turns off those that a failure doesn't need, and the report names the rest.
     ///
-    /// Three names also shrink limits inside quorate, so that a run reaches them: `small-buffer` (a node's recent changes),
-    /// `small-sessions` and `small-waits` (a client's waits).
+    /// Four names also shrink limits inside quorate, so that a run reaches them: `small-buffer` (a node's recent changes),
+    /// `small-sessions`, `small-snapshots` (the size from which on a state is streamed) and `small-waits` (a client's waits).
     ///
     /// A plan stores the options by their position, so add new ones at the end.
     ///

@@ -1,9 +1,14 @@
 //! Replays journal records into the recovered state: ballot, commit index, snapshot and entries.
 
+use std::collections::VecDeque;
+
 use quorate_core::{
-    Ballot, BootstrapPromise, Entry, Identity, LogId, LogIndex, Record, Recovered, Snapshot,
+    Ballot, BootstrapPromise, Entry, Identity, LogId, LogIndex, Payload, Record, Recovered,
+    Snapshot,
 };
 use serde::{Deserialize, Serialize};
+
+use crate::format::skipped_entries::SkippedEntries;
 
 /// The state after all records up to some position, without the entries. Each segment begins with
 /// it, so that earlier segments are needed for their entries only.
@@ -74,16 +79,31 @@ pub(crate) struct InconsistentRecords;
 #[derive(Debug)]
 pub(crate) struct Replay {
     pub(crate) state: Checkpoint,
-    pub(crate) entries: Vec<Entry>,
-    /// The log continues before `entries` up to this index, in segments that were recycled.
+    /// The log is `skipped`, and then `entries`.
+    pub(crate) skipped: Option<SkippedEntries>,
+    pub(crate) entries: VecDeque<Entry>,
+    /// The size of `entries`, and the size above which committed ones are skipped.
+    bytes: u64,
+    bytes_max: u64,
+    /// Whether the log has commands. A witness has none, and no state that skipped entries could go into.
+    has_commands: bool,
+    /// The log continues before these entries up to this index, in segments that were recycled.
     /// [`Self::is_whole`] checks that a snapshot contains those entries.
     unseen: LogIndex,
 }
 
 impl Replay {
-    /// Continues from `state`.
-    pub(crate) const fn new(state: Checkpoint) -> Self {
-        Self { unseen: state.tip, state, entries: Vec::new() }
+    /// Continues from `state`, and keeps about `bytes_max` of committed entries in memory.
+    pub(crate) const fn new(state: Checkpoint, bytes_max: u64) -> Self {
+        Self {
+            unseen: state.tip,
+            state,
+            skipped: None,
+            entries: VecDeque::new(),
+            bytes: 0,
+            bytes_max,
+            has_commands: false,
+        }
     }
 
     pub(crate) fn record(&mut self, record: Record) -> Result<(), InconsistentRecords> {
@@ -101,17 +121,42 @@ impl Replay {
 
     fn append(&mut self, entries: Vec<Entry>) -> Result<(), InconsistentRecords> {
         let first = first_of_consecutive(&entries).ok_or(InconsistentRecords)?;
-        if first > self.state.tip.next() {
+        let overwrites_committed = self.skipped.as_ref().is_some_and(|it| first <= it.last.index);
+        if first > self.state.tip.next() || overwrites_committed {
             return Err(InconsistentRecords);
         }
         let stay = self.entries.partition_point(|entry| entry.id.index < first);
+        self.bytes -= size_of_all(self.entries.range(stay..));
         self.entries.truncate(stay);
-        if self.entries.is_empty() {
+        if self.first_index().is_none() {
             self.unseen = self.unseen.min(first.previous());
         }
         self.state.tip = entries.last().map_or(self.state.tip, |entry| entry.id.index);
+        self.bytes += size_of_all(entries.iter());
+        self.has_commands |= entries.iter().any(|it| matches!(it.payload, Payload::Command(_)));
         self.entries.extend(entries);
+        self.skip_surplus();
         Ok(())
+    }
+
+    /// Skips the oldest entries while there are too many. Only committed ones are certain to stay in the log.
+    fn skip_surplus(&mut self) {
+        while self.has_commands
+            && self.bytes > self.bytes_max
+            && self.entries.front().is_some_and(|entry| entry.id.index <= self.state.commit)
+            && let Some(entry) = self.entries.pop_front()
+        {
+            self.bytes -= entry.size_bytes() as u64;
+            match &mut self.skipped {
+                Some(skipped) => skipped.push(entry),
+                None => self.skipped = Some(SkippedEntries::of(entry)),
+            }
+        }
+    }
+
+    fn first_index(&self) -> Option<LogIndex> {
+        let skipped = self.skipped.as_ref().map(|skipped| skipped.first);
+        skipped.or_else(|| self.entries.front().map(|entry| entry.id.index))
     }
 
     pub(crate) fn mark(&mut self, mark: SnapshotMark) -> Result<(), InconsistentRecords> {
@@ -120,12 +165,11 @@ impl Replay {
             if index > self.state.tip {
                 return Err(InconsistentRecords);
             }
-            let over = self.entries.partition_point(|entry| entry.id.index <= index);
-            if let Some(last) = self.entries.drain(..over).next_back() {
-                self.unseen = last.id.index;
-            }
+            self.drop_entries_up_to(index);
         } else {
+            self.skipped = None;
             self.entries.clear();
+            self.bytes = 0;
             self.unseen = index;
             self.state.tip = index;
         }
@@ -133,22 +177,47 @@ impl Replay {
         Ok(())
     }
 
-    /// The recovered state, with the newest snapshot.
+    fn drop_entries_up_to(&mut self, index: LogIndex) {
+        if self.first_index().is_some_and(|first| first <= index) {
+            self.unseen = index;
+        }
+        self.skipped.take_if(|skipped| skipped.last.index <= index);
+        if let Some(skipped) = &mut self.skipped {
+            skipped.first = skipped.first.max(index.next());
+        }
+        let over = self.entries.partition_point(|entry| entry.id.index <= index);
+        self.bytes -= size_of_all(self.entries.range(..over));
+        self.entries.drain(..over);
+    }
+
+    /// The ID of the last entry, preceded by at least the first entry of each term.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = LogId> {
+        let skipped = self.skipped.iter();
+        let skipped = skipped.flat_map(|it| it.term_starts.iter().copied().chain([it.last]));
+        skipped.chain(self.entries.iter().map(|entry| entry.id))
+    }
+
+    /// The recovered state, with the newest snapshot. Skipped entries appear as part of a detached snapshot.
     pub(crate) fn into_recovered(self, snapshot: Option<Snapshot>) -> Recovered {
         let Checkpoint { identity, ballot, pledge, commit, .. } = self.state;
-        let entries = self.entries;
+        let snapshot = match &self.skipped {
+            Some(skipped) => Some(skipped.snapshot_after(snapshot.as_ref())),
+            None => snapshot,
+        };
+        let entries = self.entries.into();
         let rejected = Vec::new();
         Recovered { identity, ballot, pledge, snapshot, commit, entries, rejected }
     }
 
     /// Whether snapshot and entries together form the whole log.
     pub(crate) fn is_whole(&self) -> bool {
-        self.unseen <= self.state.covered()
-            && self
-                .entries
-                .first()
-                .is_none_or(|entry| entry.id.index == self.state.covered().next())
+        let covered = self.state.covered();
+        self.unseen <= covered && self.first_index().is_none_or(|first| first == covered.next())
     }
+}
+
+fn size_of_all<'a>(entries: impl Iterator<Item = &'a Entry>) -> u64 {
+    entries.map(|entry| entry.size_bytes() as u64).sum()
 }
 
 /// The first index; `None` if there are no entries or their indexes have gaps.

@@ -7,5 +7,6 @@ pub(crate) mod file_names;
 pub(crate) mod frame;
 pub(crate) mod rolled_back;
 pub(crate) mod segment;
+pub(crate) mod skipped_entries;
 pub(crate) mod snapshot;
 pub(crate) mod version;

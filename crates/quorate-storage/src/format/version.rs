@@ -4,13 +4,25 @@
 //! still be started again. The first record that needs a newer format
 //! ([`Record::format`](quorate_core::Record::format)) begins a segment, and the head of that
 //! segment names the format.
+//!
+//! Format 5 exists only on the disk. It has the bytes of format 4, and tells older releases that the state is too large
+//! for them.
 
-use quorate_core::newest_format;
+use quorate_core::{FORMAT_4_STATE_BYTES_MAX, newest_format};
 
 /// The format of a new journal.
 pub(crate) const FIRST: u32 = 2;
 
+/// The format of a state that has outgrown format 4.
+pub(crate) const LARGE: u32 = 5;
+
 /// Whether this release reads files of the format `version`.
 pub(crate) fn reads(version: u32) -> bool {
-    (FIRST..=newest_format()).contains(&version)
+    let newest = if newest_format() == 4 { LARGE } else { newest_format() };
+    (FIRST..=newest).contains(&version)
+}
+
+/// The format of the files for a state of `bytes` that is encoded in `format`.
+pub(crate) const fn of_state(bytes: u64, format: u32) -> u32 {
+    if bytes > FORMAT_4_STATE_BYTES_MAX { LARGE } else { format }
 }

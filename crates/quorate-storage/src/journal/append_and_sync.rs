@@ -7,7 +7,7 @@ use crate::error::WriteError;
 use crate::format::checkpoint::{SnapshotMark, first_of_consecutive};
 use crate::format::file_names::Name;
 use crate::format::frame::{self, Kind, Position};
-use crate::format::{codec, rolled_back, snapshot};
+use crate::format::{codec, rolled_back, snapshot, version};
 use crate::journal::{BATCH_MAX, Journal, put_aside};
 
 impl Journal {
@@ -35,7 +35,7 @@ impl Journal {
     /// Makes all records so far durable, with one fdatasync.
     ///
     /// After the mark of a snapshot it also recycles the segments that hold only entries of that
-    /// snapshot.
+    /// snapshot. Of a long log it recycles the first 64 MiB, and the rest follows as new segments are needed.
     ///
     /// # Errors
     ///
@@ -118,6 +118,7 @@ impl Journal {
             Record::Identity(_) | Record::Ballot(_) | Record::Pledge(_) | Record::Commit(_) => {
                 self.push(Kind::Record, record)?;
                 self.state.apply(record);
+                self.discard_received_if_committed();
             }
         }
         Ok(())
@@ -125,9 +126,23 @@ impl Journal {
 
     /// Begins a segment of a newer format if `record` needs it.
     fn switch_format(&mut self, record: &Record) -> Result<(), WriteError> {
-        let before = self.format;
         let needed = record.format();
-        if needed <= before || needed > newest_format() || mutant!("journal-keeps-format") {
+        if needed > newest_format() || mutant!("journal-keeps-format") {
+            return Ok(());
+        }
+        self.raise_format(needed)
+    }
+
+    /// Makes older releases refuse this journal, because its state has become too large for them. Fails as
+    /// [`Self::write`] does.
+    #[doc(hidden)]
+    pub fn begin_large_format(&mut self) -> Result<(), WriteError> {
+        self.guarded(|journal| journal.raise_format(version::LARGE))
+    }
+
+    fn raise_format(&mut self, needed: u32) -> Result<(), WriteError> {
+        let before = self.format;
+        if needed <= before {
             return Ok(());
         }
         self.format = needed;
@@ -154,7 +169,12 @@ impl Journal {
             return self.queue_snapshot(&snapshot.clone().into());
         }
         self.cancel_snapshots();
-        snapshot::write(&mut *self.disk, snapshot)?;
+        if snapshot.is_detached() {
+            self.finish_received(snapshot)?;
+        } else {
+            self.discard_received_up_to(snapshot.last.index);
+            snapshot::writer::write(&mut *self.disk, &snapshot.clone().into())?;
+        }
         self.mark_snapshot(snapshot.last)
     }
 
@@ -218,7 +238,7 @@ impl Journal {
         Ok(())
     }
 
-    fn sync_guarded(&mut self) -> Result<(), WriteError> {
+    pub(super) fn sync_guarded(&mut self) -> Result<(), WriteError> {
         let length = self.batch.len();
         self.write_batch(length)?;
         if mutant!("ack-before-fsync") {
@@ -226,7 +246,7 @@ impl Journal {
         }
         self.sync_tail()?;
         self.reset_pace();
-        if self.snapshots.len() > 1 || self.has_covered() {
+        if self.snapshots.len() > 1 || (self.has_covered() && !self.has_more_to_recycle) {
             self.recycle().map_err(|source| WriteError::Disk { source })?;
         }
         Ok(())

@@ -3,11 +3,11 @@
 //! This is safe if the journal has the entries of the snapshot. The entries stay until the snapshot
 //! file is complete, so a start finds the same state in either.
 
-use quorate_core::{LogId, Record, Snapshot, SnapshotSource, mutant};
+use quorate_core::{LogId, LogIndex, Record, Snapshot, SnapshotSource, mutant};
 
 use crate::error::WriteError;
 use crate::format::frame::Kind;
-use crate::format::snapshot::SnapshotWriter;
+use crate::format::snapshot::writer::SnapshotWriter;
 use crate::journal::Journal;
 
 /// The snapshots that are being written in the background.
@@ -15,7 +15,7 @@ use crate::journal::Journal;
 pub(crate) struct PendingSnapshots {
     /// The snapshot that is being written. It is always completed. Otherwise frequent snapshots
     /// would interrupt each other, and none would be completed.
-    current: Option<SnapshotWriter>,
+    current: Option<(SnapshotWriter, SnapshotSource)>,
     /// The newest snapshot that arrived in the meantime.
     next: Option<SnapshotSource>,
 }
@@ -33,20 +33,39 @@ impl Journal {
         self.guarded(|journal| journal.queue_snapshot(snapshot))
     }
 
+    /// Whether a snapshot that includes the entry at `index` is written. `None` while that is open, because one is being
+    /// written or received.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_compacted(&self, index: LogIndex) -> Option<bool> {
+        let is_written = index <= self.terms.base().index;
+        let is_open = self.has_pending_snapshot() || self.received.is_some();
+        (is_written || !is_open).then_some(is_written)
+    }
+
     pub(crate) const fn has_pending_snapshot(&self) -> bool {
         self.pending_snapshots.current.is_some() || self.pending_snapshots.next.is_some()
     }
 
+    /// Whether a pending snapshot keeps overwritten values in memory until it is written.
+    pub(crate) fn has_lazy_snapshot(&self) -> bool {
+        let PendingSnapshots { current, next } = &self.pending_snapshots;
+        let current = current.iter().map(|(_, snapshot)| snapshot);
+        current.chain(next).any(SnapshotSource::is_lazy)
+    }
+
     /// Discards the unfinished snapshots.
-    pub(crate) fn cancel_snapshots(&mut self) {
-        if let Some(writer) = std::mem::take(&mut self.pending_snapshots).current {
+    #[doc(hidden)]
+    pub fn cancel_snapshots(&mut self) {
+        if let Some((writer, _)) = std::mem::take(&mut self.pending_snapshots).current {
             writer.remove_unfinished(&mut *self.disk);
         }
     }
 
     /// Whether `snapshot` is large and the journal has its entries.
     pub(crate) fn can_write_in_background(&self, snapshot: &Snapshot) -> bool {
-        snapshot.state.len() > self.options.piece_bytes && self.terms.contains(snapshot.last)
+        let is_large = snapshot.state.len() > self.options.piece_bytes;
+        is_large && !snapshot.is_detached() && self.terms.contains(snapshot.last)
     }
 
     /// Accepts `snapshot` for writing in the background.
@@ -58,6 +77,7 @@ impl Journal {
             let commit = Record::Commit(snapshot.last().index);
             self.push(Kind::Record, &commit)?;
             self.state.apply(&commit);
+            self.discard_received_if_committed();
         }
         let queued = self.pending_snapshots.next.as_ref();
         if queued.is_none_or(|queued| queued.last().index < snapshot.last().index) {
@@ -66,14 +86,14 @@ impl Journal {
         Ok(())
     }
 
-    /// Writes the next `bytes` of a snapshot. If all of them are written, gives the file its final
-    /// name and returns the last entry.
-    pub(crate) fn continue_snapshot(&mut self, bytes: usize) -> Result<Option<LogId>, WriteError> {
-        let mut writer = match self.pending_snapshots.current.take() {
-            Some(writer) => writer,
+    /// Writes the next piece of a snapshot, after the log has `grown` by that many bytes. If all of it is written,
+    /// gives the file its final name and returns the last entry.
+    pub(crate) fn continue_snapshot(&mut self, grown: usize) -> Result<Option<LogId>, WriteError> {
+        let (mut writer, snapshot) = match self.pending_snapshots.current.take() {
+            Some(current) => current,
             None => match self.pending_snapshots.next.take() {
                 Some(next) if next.last().index > self.terms.base().index => {
-                    SnapshotWriter::begin(&mut *self.disk, next)?
+                    (SnapshotWriter::for_source(&mut *self.disk, &next)?, next)
                 }
                 _ => return Ok(None),
             },
@@ -84,8 +104,16 @@ impl Journal {
             self.mark_snapshot(last)?;
             return Ok(Some(last));
         }
-        writer.write_and_sync(&mut *self.disk, bytes.saturating_mul(writer.pace()))?;
-        self.pending_snapshots.current = Some(writer);
+        let piece = self.options.piece_bytes;
+        let bytes = if snapshot.is_lazy() { lazy_piece(grown, piece) } else { grown.max(piece) };
+        writer.copy_and_sync(&mut *self.disk, &snapshot, bytes)?;
+        self.pending_snapshots.current = Some((writer, snapshot));
         Ok(None)
     }
+}
+
+/// The size of the next piece of a lazy snapshot. It is written 16 times faster than the log grows, so that few of its
+/// values are overwritten meanwhile. After a very large batch that would keep the next one waiting for too long.
+fn lazy_piece(grown: usize, piece: usize) -> usize {
+    grown.saturating_mul(16).clamp(piece.saturating_mul(8), piece.saturating_mul(64)).max(grown)
 }

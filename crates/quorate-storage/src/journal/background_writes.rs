@@ -44,17 +44,17 @@ impl Journal {
     /// Whether at least [`Options::piece_bytes`](crate::Options::piece_bytes) of records were
     /// written since the last background write. If the next piece is written now, even while
     /// records wait, a snapshot is complete before the log has grown by its size, and every new
-    /// segment finds a spare.
+    /// segment finds a spare. A lazy snapshot is always due.
     #[must_use]
     pub fn is_background_work_due(&self) -> bool {
-        self.counter - self.background.counter >= self.options.piece_bytes as u64
-            && self.has_background_work()
+        let has_grown = self.counter - self.background.counter >= self.options.piece_bytes as u64;
+        (has_grown || self.has_lazy_snapshot()) && self.has_background_work()
     }
 
     /// Writes and syncs the next piece of a snapshot and of a spare segment. The piece of the
     /// snapshot is as large as the records since the last call, at least
-    /// [`Options::piece_bytes`](crate::Options::piece_bytes). The piece of the spare is twice as
-    /// large.
+    /// [`Options::piece_bytes`](crate::Options::piece_bytes). That of a lazy snapshot is larger, and
+    /// that of the spare is twice as large.
     ///
     /// Returns the last entry of a completed snapshot. After the next [`Self::sync`]
     /// that snapshot replaces its entries, and their segments are recycled.
@@ -77,7 +77,7 @@ impl Journal {
                     filled => filled?,
                 }
             }
-            journal.continue_snapshot(usize::try_from(bytes).unwrap_or(usize::MAX))
+            journal.continue_snapshot(usize::try_from(grown).unwrap_or(usize::MAX))
         })
     }
 
@@ -95,18 +95,29 @@ impl Journal {
     }
 
     /// Makes sure that a new segment can begin. On a full disk an unfinished snapshot is removed,
-    /// because records are more important.
+    /// because records are more important, and so are all segments that wait to be recycled.
     pub(crate) fn ensure_spares(&mut self) -> Result<(), WriteError> {
         while self.spares.len() < SPARES_MIN {
             match self.fill_spare(u64::MAX) {
-                Err(WriteError::Full { .. }) if self.has_pending_snapshot() => {
-                    self.cancel_snapshots();
-                    self.disk.await_room();
+                Err(WriteError::Full { .. })
+                    if self.has_pending_snapshot() || self.has_more_to_recycle =>
+                {
+                    self.make_room()?;
                 }
                 filled => filled?,
             }
         }
         self.background.lacks_room = false;
+        Ok(())
+    }
+
+    /// Frees all space that the journal can do without, at once. All records must be synced.
+    pub(super) fn make_room(&mut self) -> Result<(), WriteError> {
+        self.cancel_snapshots();
+        if self.has_more_to_recycle {
+            self.recycle_up_to(u64::MAX).map_err(|source| WriteError::Disk { source })?;
+        }
+        self.disk.await_room();
         Ok(())
     }
 

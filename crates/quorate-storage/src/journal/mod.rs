@@ -5,10 +5,12 @@
 mod append_and_sync;
 mod background_snapshot;
 mod background_writes;
+pub(crate) mod detached_state;
 pub(crate) mod examine;
 mod flags;
 pub(crate) mod options;
 pub(crate) mod put_aside;
+mod receive_snapshot;
 pub(crate) mod recovery;
 mod replace_state;
 mod restore_backup;
@@ -24,6 +26,7 @@ use quorate_core::{Disk, DiskId, Recovered};
 use crate::error::OpenError;
 use crate::format::checkpoint::Checkpoint;
 use crate::format::segment::{Sealed, Tail};
+use crate::format::snapshot::writer::SnapshotWriter;
 use crate::journal::background_snapshot::PendingSnapshots;
 use crate::journal::background_writes::BackgroundWork;
 use crate::journal::options::Options;
@@ -54,7 +57,11 @@ pub struct Journal {
     pub(crate) snapshots: Vec<u64>,
     /// Snapshots that are being written in the background.
     pub(crate) pending_snapshots: PendingSnapshots,
+    /// The file of a leader's snapshot that is still arriving.
+    pub(crate) received: Option<SnapshotWriter>,
     pub(crate) background: BackgroundWork,
+    /// Whether the last recycling left segments for later.
+    pub(crate) has_more_to_recycle: bool,
     /// The state after all records so far, without the entries.
     pub(crate) state: Checkpoint,
     pub(crate) terms: Terms,

@@ -6,6 +6,7 @@ pub struct Options {
     pub(crate) segment_bytes: u64,
     pub(crate) spares_max: usize,
     pub(crate) piece_bytes: usize,
+    pub(crate) recovered_bytes_max: u64,
 }
 
 impl Options {
@@ -35,10 +36,24 @@ impl Options {
         self.piece_bytes = bytes.max(1);
         self
     }
+
+    /// Lets recovery leave a snapshot, or committed entries, of more than `bytes` on the disk. The recovered snapshot is
+    /// then detached, and the caller loads its state from [`Opened::detached`](crate::Opened::detached).
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn detach_above(mut self, bytes: u64) -> Self {
+        self.recovered_bytes_max = bytes;
+        self
+    }
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { segment_bytes: 8 << 20, spares_max: 2, piece_bytes: 256 << 10 }
+        Self {
+            segment_bytes: 8 << 20,
+            spares_max: 2,
+            piece_bytes: 256 << 10,
+            recovered_bytes_max: u64::MAX,
+        }
     }
 }

@@ -20,6 +20,7 @@ use crate::format::segment::{self, Head};
 use crate::format::{snapshot, version};
 use crate::journal::Journal;
 use crate::journal::examine::Examined;
+use crate::journal::options::Options;
 use crate::journal::recovery::{Inventory, Segment};
 
 /// How many journals may be put aside in one data directory. More would fill the disk. A disk that
@@ -117,7 +118,7 @@ impl ReadableParts {
     fn of(disk: &mut dyn Disk, inventory: &Inventory) -> Self {
         let mut remains = Self::default();
         for index in &inventory.snapshots {
-            if let Some(configuration) = snapshot::configuration(disk, *index) {
+            if let Some(configuration) = snapshot::reader::configuration(disk, *index) {
                 remains.configured(LogIndex(*index), configuration);
                 remains.commit = remains.commit.max(LogIndex(*index));
             }
@@ -188,9 +189,19 @@ impl Journal {
     /// Reads the journals that were put aside on `disk`, oldest first, each with the prefix of its
     /// file names. Changes nothing, and fails only if the files cannot be listed.
     pub fn examine_aside(disk: &mut dyn Disk) -> io::Result<Vec<(String, Examined)>> {
+        Self::examine_aside_with(disk, &Options::default())
+    }
+
+    /// Like [`examine_aside`](Self::examine_aside), but obeys [`Options::detach_above`].
+    #[doc(hidden)]
+    pub fn examine_aside_with(
+        disk: &mut dyn Disk,
+        options: &Options,
+    ) -> io::Result<Vec<(String, Examined)>> {
         let prefixes = prefixes(disk)?.into_iter();
         let examined = prefixes.map(|prefix| {
-            let examined = Self::examine(&mut View { disk: &mut *disk, prefix: &prefix });
+            let examined =
+                Self::examine_with(&mut View { disk: &mut *disk, prefix: &prefix }, options);
             (prefix, examined)
         });
         Ok(examined.collect())

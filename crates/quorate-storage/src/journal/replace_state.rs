@@ -1,6 +1,6 @@
 //! Replaces the whole state of a journal by a snapshot, for offline recovery.
 
-use quorate_core::{Ballot, BootstrapPromise, Identity, Snapshot};
+use quorate_core::{Ballot, BootstrapPromise, Identity, Snapshot, SnapshotSource};
 
 use crate::error::WriteError;
 use crate::format::checkpoint::Checkpoint;
@@ -29,14 +29,26 @@ impl Journal {
     /// only opening the journal again shows which state is valid. After any other error it is the
     /// old one.
     pub fn replace(
-        mut self,
+        self,
         identity: Identity,
         ballot: Ballot,
         pledge: BootstrapPromise,
         snapshot: &Snapshot,
     ) -> Result<(), WriteError> {
+        self.replace_from(identity, ballot, pledge, &snapshot.clone().into())
+    }
+
+    /// Like [`replace`](Self::replace), for a snapshot that may be lazy.
+    #[doc(hidden)]
+    pub fn replace_from(
+        mut self,
+        identity: Identity,
+        ballot: Ballot,
+        pledge: BootstrapPromise,
+        snapshot: &SnapshotSource,
+    ) -> Result<(), WriteError> {
         self.sync()?;
-        let last = snapshot.last;
+        let last = snapshot.last();
         let tip = self.terms.tip();
         // The new snapshot file must not overwrite the one that the old state needs.
         if last.index <= tip {
@@ -46,7 +58,7 @@ impl Journal {
                 commit: self.state.commit,
             });
         }
-        snapshot::write(&mut *self.disk, snapshot)?;
+        snapshot::writer::write(&mut *self.disk, snapshot)?;
         self.format = self.format.max(snapshot.format());
         self.state = Checkpoint::of_snapshot(identity, ballot, pledge, last);
         // The newest segment becomes valid with its name. Its head holds the complete state and

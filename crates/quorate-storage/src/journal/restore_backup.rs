@@ -4,7 +4,7 @@
 //! The last step renames it to the first segment of the journal. So a node starts with the whole
 //! state, or not at all.
 
-use quorate_core::{Ballot, BootstrapPromise, Disk, Identity, Snapshot};
+use quorate_core::{Ballot, BootstrapPromise, Disk, Identity, Snapshot, SnapshotSource};
 
 use crate::error::WriteError;
 use crate::format::checkpoint::Checkpoint;
@@ -57,14 +57,26 @@ impl Journal {
         pledge: BootstrapPromise,
         snapshot: &Snapshot,
     ) -> Result<(), WriteError> {
-        snapshot::write(disk, snapshot)?;
+        Self::finish_restore_from(disk, identity, ballot, pledge, &snapshot.clone().into())
+    }
+
+    /// Like [`finish_restore`](Self::finish_restore), for a snapshot that may be lazy.
+    #[doc(hidden)]
+    pub fn finish_restore_from(
+        disk: &mut dyn Disk,
+        identity: Identity,
+        ballot: Ballot,
+        pledge: BootstrapPromise,
+        snapshot: &SnapshotSource,
+    ) -> Result<(), WriteError> {
+        snapshot::writer::write(disk, snapshot)?;
         let head = Head {
             version: version::FIRST.max(snapshot.format()),
             generation: GENERATION,
             previous: Head::NO_PREVIOUS,
             base: 0,
             durable: 0,
-            checkpoint: Checkpoint::of_snapshot(identity, ballot, pledge, snapshot.last),
+            checkpoint: Checkpoint::of_snapshot(identity, ballot, pledge, snapshot.last()),
         };
         let restoring = Name::Restoring(GENERATION).text();
         let segment = Name::Segment(GENERATION).text();

@@ -56,7 +56,8 @@ impl Journal {
         let mut snapshots = inventory.snapshots.clone();
         snapshots.sort_unstable();
         let mut newest_first = snapshots.into_iter().rev();
-        let snapshot = newest_first.find_map(|index| snapshot::read_intact(&mut disk, index));
+        let snapshot =
+            newest_first.find_map(|index| snapshot::reader::read_intact(&mut disk, index));
         let mut entries: BTreeMap<LogIndex, Entry> = BTreeMap::new();
         for generation in inventory.segments.keys() {
             let Ok(segment) = Segment::read(&mut disk, *generation) else { continue };

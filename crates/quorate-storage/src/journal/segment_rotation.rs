@@ -9,6 +9,11 @@ use crate::format::file_names::Name;
 use crate::format::segment::{self, Head, Sealed, Tail};
 use crate::journal::Journal;
 
+/// How many bytes of segments are recycled with a new snapshot, and in each later step. The log of a large state has
+/// gigabytes. Freeing them at once stalls every sync for seconds, if the file system discards the blocks.
+const RECYCLED_AT_ONCE: u64 = 64 << 20;
+const RECYCLED_PER_STEP: u64 = 16 << 20;
+
 /// An open file that is about to become a segment.
 struct Spare {
     number: u64,
@@ -35,6 +40,10 @@ impl Journal {
     /// Begins a new segment with space for a frame of `size` bytes. The old segment is synced
     /// already.
     fn next_segment(&mut self, size: usize) -> Result<(), WriteError> {
+        // So the journal never grows while replaced segments are left.
+        if self.has_more_to_recycle {
+            self.recycle_up_to(1).map_err(|source| WriteError::Disk { source })?;
+        }
         self.begin_segment(self.tail.sealed.generation, size)
     }
 
@@ -104,16 +113,41 @@ impl Journal {
     }
 
     /// Recycles the segments and removes the snapshots that the newest snapshot replaces. The mark
-    /// of that snapshot is durable.
+    /// of that snapshot is durable. Segments beyond [`RECYCLED_AT_ONCE`] are left for later.
     pub(crate) fn recycle(&mut self) -> io::Result<()> {
+        self.recycle_up_to(RECYCLED_AT_ONCE)
+    }
+
+    /// Whether a snapshot has replaced more segments than were recycled so far. One is recycled with each new segment,
+    /// and further ones by [`recycle_more`](Self::recycle_more).
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn has_more_to_recycle(&self) -> bool {
+        self.has_more_to_recycle && !self.is_aside
+    }
+
+    /// Syncs, and recycles a few more segments. Fails as [`Self::sync`] does.
+    #[doc(hidden)]
+    pub fn recycle_more(&mut self) -> Result<(), WriteError> {
+        self.guarded(|journal| {
+            journal.sync_guarded()?;
+            journal.recycle_up_to(RECYCLED_PER_STEP).map_err(|source| WriteError::Disk { source })
+        })
+    }
+
+    pub(super) fn recycle_up_to(&mut self, bytes_max: u64) -> io::Result<()> {
         let mut freed = Vec::new();
+        let mut bytes = 0;
         while self.has_covered()
+            && bytes < bytes_max
             && let Some(sealed) = self.sealed.pop_front()
         {
+            bytes += sealed.capacity;
             if let Some(spare) = self.release(&sealed, freed.len())? {
                 freed.push(spare);
             }
         }
+        self.has_more_to_recycle = self.has_covered();
         let newest = self.state.covered().0;
         for index in self.snapshots.extract_if(.., |index| *index != newest) {
             self.disk.remove(&Name::Snapshot(index).text())?;

@@ -14,9 +14,10 @@ pub(crate) struct Terms {
 }
 
 impl Terms {
-    pub(crate) fn new(base: LogId, entries: &[Entry]) -> Self {
+    /// `ids` are in order, and include the last entry and the first of each term.
+    pub(crate) fn new(base: LogId, ids: impl Iterator<Item = LogId>) -> Self {
         let mut terms = Self { base, runs: Vec::new(), tip: base.index };
-        terms.append(entries);
+        terms.extend(ids);
         terms
     }
 
@@ -34,9 +35,13 @@ impl Terms {
         while self.runs.last().is_some_and(|run| run.index >= first.id.index) {
             self.runs.pop();
         }
-        for Entry { id, .. } in entries {
+        self.extend(entries.iter().map(|entry| entry.id));
+    }
+
+    fn extend(&mut self, ids: impl Iterator<Item = LogId>) {
+        for id in ids {
             if self.runs.last().is_none_or(|run| run.term != id.term) {
-                self.runs.push(*id);
+                self.runs.push(id);
             }
             self.tip = id.index;
         }

@@ -6,6 +6,7 @@ mod conformance;
 mod failing;
 mod format;
 mod invariants;
+mod large_states;
 mod model;
 mod real_disk;
 mod scenarios;

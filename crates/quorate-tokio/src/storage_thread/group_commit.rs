@@ -23,24 +23,25 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
         let on_disk = self.durability == Durability::Fsync;
         let mut batch = Batch { on_disk, ..Batch::default() };
         let mut next = Some(first);
-        while let Some(job) = next {
-            let written = match &job.work {
-                Work::Write(_, record) => self.journal.write(record),
-                Work::Compact(snapshot) => self.journal.compact(snapshot),
+        while let Some(Job { work, bytes, on_disk }) = next {
+            let (written, submitted) = match work {
+                Work::Write(token, record) => (self.journal.write(&record), Some((token, record))),
+                Work::Task(task) => (task(&mut self.journal), None),
             };
             if let Err(error) = written {
                 batch.failed = Some(error);
                 break;
             }
-            batch.add(&job);
+            let (token, record) = submitted.unzip();
+            batch.add(token, bytes, on_disk);
             // The sync after a snapshot frees the segments that it replaces, so it must not be
             // delayed.
-            let is_snapshot = matches!(job.work, Work::Write(_, Record::Snapshot(_)));
+            let is_snapshot = matches!(record, Some(Record::Snapshot(_)));
             if is_snapshot || batch.bytes >= BATCH_BYTES {
                 break;
             }
-            next = match job.work {
-                Work::Write(_, Record::Commit(_)) if batch.records == 1 && !patience.is_zero() => {
+            next = match record {
+                Some(Record::Commit(_)) if batch.records == 1 && !patience.is_zero() => {
                     jobs.recv_timeout(patience).ok()
                 }
                 _ => jobs.try_recv().ok(),
@@ -93,13 +94,11 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    const fn add(&mut self, job: &Job) {
-        self.on_disk |= job.on_disk;
+    fn add(&mut self, token: Option<Token>, bytes: u64, on_disk: bool) {
+        self.on_disk |= on_disk;
         self.records += 1;
-        self.bytes += job.bytes;
-        if let Work::Write(token, _) = job.work {
-            self.last = Some(token);
-        }
+        self.bytes += bytes;
+        self.last = token.or(self.last);
     }
 }
 

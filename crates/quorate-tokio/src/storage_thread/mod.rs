@@ -11,7 +11,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
-use quorate_core::{BootClock, Clock, Durability, Instant, Record, SnapshotSource, Token};
+use quorate_core::{BootClock, Clock, Durability, Instant, Record, Token};
 use quorate_storage::{Journal, WriteError};
 
 #[cfg(feature = "simulated")]
@@ -148,16 +148,20 @@ impl StorageThread {
         self.enqueue(Work::Write(token, record), true)
     }
 
-    /// Submits a snapshot for [`Journal::compact`]. Nothing is reported for it.
+    /// Runs `task` on the journal, in order with the records. Nothing is reported for it, unless it fails. That ends the
+    /// thread like the failure of a record.
     #[doc(hidden)]
-    pub fn compact(&self, snapshot: SnapshotSource) -> Result<(), StorageEnded> {
-        self.enqueue(Work::Compact(snapshot), false)
+    pub fn run(
+        &self,
+        task: impl FnOnce(&mut Journal) -> Result<(), WriteError> + Send + 'static,
+    ) -> Result<(), StorageEnded> {
+        self.enqueue(Work::Task(Box::new(task)), false)
     }
 
     fn enqueue(&self, work: Work, on_disk: bool) -> Result<(), StorageEnded> {
         let bytes = match &work {
             Work::Write(_, record) => record_bytes(record),
-            Work::Compact(_) => 0,
+            Work::Task(_) => 0,
         };
         self.gauges.queued(bytes);
         #[cfg(feature = "simulated")]
@@ -222,8 +226,10 @@ struct Job {
 
 enum Work {
     Write(Token, Record),
-    Compact(SnapshotSource),
+    Task(Box<Task>),
 }
+
+type Task = dyn FnOnce(&mut Journal) -> Result<(), WriteError> + Send;
 
 struct Worker<F: Fn(Result<Token, StorageError>)> {
     journal: Journal,
@@ -232,6 +238,8 @@ struct Worker<F: Fn(Result<Token, StorageError>)> {
     synced: Instant,
     /// When the last piece of background work was written.
     background_work_at: Instant,
+    /// When segments were last recycled in a step of their own.
+    recycled_at: Instant,
     gauges: Arc<Gauges>,
     report: Report<F>,
 }
@@ -252,7 +260,15 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
     fn new(journal: Journal, durability: Durability, gauges: Arc<Gauges>, on_done: F) -> Self {
         let now = BootClock.now();
         let report = Report(on_done);
-        Self { journal, durability, synced: now, background_work_at: now, gauges, report }
+        Self {
+            journal,
+            durability,
+            synced: now,
+            background_work_at: now,
+            recycled_at: now,
+            gauges,
+            report,
+        }
     }
 
     fn run(mut self, jobs: &Receiver<Job>) -> Journal {
@@ -262,9 +278,12 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
             let is_unsynced = self.journal.is_unsynced();
             let has_background_work = self.journal.has_background_work();
             let next = if has_background_work {
-                jobs.recv_timeout(if is_idle { Duration::ZERO } else { PAUSE })
+                let is_due = is_idle || self.journal.is_background_work_due();
+                jobs.recv_timeout(if is_due { Duration::ZERO } else { PAUSE })
             } else if is_unsynced {
                 jobs.recv_timeout(SYNC_EVERY)
+            } else if self.journal.has_more_to_recycle() {
+                jobs.recv_timeout(RECYCLE_EVERY)
             } else if is_marked {
                 jobs.recv().map_err(|_| RecvTimeoutError::Disconnected)
             } else {
@@ -313,8 +332,21 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
         Ok(())
     }
 
+    fn recycle_if_due(&mut self) -> Result<(), WriteError> {
+        if !self.journal.has_more_to_recycle() || BootClock.now() - self.recycled_at < RECYCLE_EVERY
+        {
+            return Ok(());
+        }
+        let began = self.gauges.begin();
+        let result = self.journal.recycle_more();
+        self.gauges.end(began, &Batch::default(), false);
+        self.recycled_at = began;
+        result
+    }
+
     /// Work after the report of a batch: a delayed sync, or the next piece of background work.
     fn do_deferred_work(&mut self, is_idle: bool) -> Result<(), WriteError> {
+        self.recycle_if_due()?;
         let is_sync_due = self.journal.is_unsynced() && BootClock.now() - self.synced >= SYNC_EVERY;
         let is_due = || {
             is_idle
@@ -436,13 +468,16 @@ const MARK_DURABLE_AFTER: Duration = Duration::from_secs(1);
 
 /// How long the queue must be empty before background work begins. The work then continues until a
 /// record arrives. The pause is longer than a write takes through a cluster; otherwise each sync of
-/// that write could wait for background work.
+/// that write could wait for background work. Work that is due doesn't wait for a pause.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The longest delay of background work while the queue is never empty. If only the growth of the
 /// log counted, a large snapshot could take hours while all records are small, and the next start
 /// would have to read them all.
 const BACKGROUND_WORK_EVERY: Duration = Duration::from_millis(50);
+
+/// The time between two steps of recycling the long log that a large snapshot has replaced.
+const RECYCLE_EVERY: Duration = Duration::from_millis(200);
 
 /// The longest time between the report of an entry and its sync, with [`Durability::Memory`].
 const SYNC_EVERY: Duration = Duration::from_millis(100);

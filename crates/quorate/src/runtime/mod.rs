@@ -21,7 +21,7 @@ mod link;
 mod upgrades;
 
 pub use diagnosis::{Level, StopGuard, Verdict, is_primary_failing};
-pub use driver::{DiskLease, NodeBuilder, StartError};
+pub use driver::{DiskLease, LoadProgress, NodeBuilder, StartError};
 pub use error::{ReadError, StopReason, TransferError, WriteError};
 pub use handles::{
     Cluster, ClusterInfo, Failover, InitError, LeaderNode, Node, NodeLag, NotReady, RecoverError,

@@ -1,8 +1,8 @@
 //! `/v1/init`, `/v1/restore` and `/v1/recover`: create and recover a cluster of ephemeral nodes.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
-use bytes::Bytes;
 use quorate::InitError;
 use quorate::offline::Backup;
 use quorate_core::ClusterId;
@@ -18,10 +18,10 @@ pub(crate) async fn init(State(app): State<App>) -> Result<Response, Problem> {
 }
 
 /// `POST /v1/restore`
-pub(crate) async fn restore(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
-    let backup = tokio::task::spawn_blocking(move || Backup::from_bytes(&body)).await;
-    let backup = backup.map_err(|error| Problem::internal(&app, error.to_string()))?;
-    let backup = backup.map_err(|error| Problem::bad_request(&app, error.to_string()))?;
+pub(crate) async fn restore(
+    State(app): State<App>,
+    Extension(backup): Extension<Backup>,
+) -> Result<Response, Problem> {
     created(&app, app.node.init_from(backup).await)
 }
 

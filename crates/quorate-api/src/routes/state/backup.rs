@@ -1,9 +1,15 @@
 //! `/v1/backup`: a consistent snapshot of the shared state, as a file.
 
+use std::convert::Infallible;
+
+use axum::body::Body;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use futures_util::stream;
 use quorate::BackupError;
+use tokio::task::spawn_blocking;
 
 use crate::app::App;
 use crate::http::problem::Problem;
@@ -13,13 +19,30 @@ pub(crate) async fn download(State(app): State<App>) -> Result<Response, Problem
         BackupError::Read(error) => Problem::from_read_error(&app, &error),
         error => Problem::internal(&app, error.to_string()).with_status(503),
     })?;
-    let bytes = tokio::task::spawn_blocking(move || backup.to_bytes()).await;
-    let Ok(Ok(bytes)) = bytes else {
-        return Err(Problem::internal(&app, BackupError::TooLarge.to_string()));
-    };
+    let file = spawn_blocking(move || backup.file()).await;
+    let file = file.map_err(|error| Problem::internal(&app, error.to_string()))?;
     let headers = [
-        (header::CONTENT_TYPE, "application/octet-stream"),
-        (header::CONTENT_DISPOSITION, "attachment; filename=\"quorate.backup\""),
+        (header::CONTENT_TYPE, "application/octet-stream".to_owned()),
+        (header::CONTENT_DISPOSITION, "attachment; filename=\"quorate.backup\"".to_owned()),
+        (header::CONTENT_LENGTH, file.size().to_string()),
     ];
-    Ok((headers, bytes).into_response())
+    let pieces = stream::unfold(Pieces(Some(Box::new(file))), |mut pieces| async {
+        // A fast reader must not keep other requests from running.
+        tokio::task::yield_now().await;
+        let piece = pieces.0.as_mut()?.next()?;
+        Some((Ok::<_, Infallible>(piece), pieces))
+    });
+    Ok((headers, Body::from_stream(pieces)).into_response())
+}
+
+/// The rest of a backup. It is dropped on another thread, because that frees all values which were overwritten meanwhile.
+struct Pieces(Option<Box<dyn Iterator<Item = Bytes> + Send>>);
+
+impl Drop for Pieces {
+    fn drop(&mut self) {
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let file = self.0.take();
+            runtime.spawn_blocking(|| drop(file));
+        }
+    }
 }

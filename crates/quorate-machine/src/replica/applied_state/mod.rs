@@ -10,6 +10,8 @@ use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
 use crate::applier::background_work::EncodedState;
+use crate::applier::journal_size::JournalSize;
+use crate::applier::loaded_state::LoadedState;
 use crate::applier::{Applier, Batch};
 use crate::effect::Effect;
 use crate::replica::apply_lag::ApplyLag;
@@ -29,6 +31,13 @@ pub(crate) struct State {
     applier: Applier,
     /// The index at which the next snapshot is taken.
     snapshot_at: Option<LogIndex>,
+    /// Whether the next snapshot goes to the disk, however small the journal is.
+    must_store: bool,
+    journal: JournalSize,
+    /// Whether the driver carries out [`DiskTask`](crate::applier::disk_task::DiskTask)s.
+    streams: bool,
+    /// The last entry of the newest snapshot that a leader has sent.
+    installing: LogIndex,
     /// Why no further entry can be applied.
     failure: Option<Unreadable>,
     /// When entries were applied last, and how many bytes of them at that moment.
@@ -51,12 +60,16 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(crate) fn new(applier: Applier) -> Self {
+    pub(crate) fn new(LoadedState { applier, journal, version }: LoadedState) -> Self {
         Self {
-            version: applier.active_version(),
+            version,
             tickets: RecentTickets::new(applier.applied().index),
             applier,
             snapshot_at: None,
+            must_store: false,
+            journal,
+            streams: false,
+            installing: LogIndex::ZERO,
             failure: None,
             applied: (Instant::ZERO, 0),
             resume_at: None,
@@ -73,6 +86,10 @@ impl State {
         self.uses_batches = true;
     }
 
+    pub(crate) const fn stream_large_states(&mut self) {
+        self.streams = true;
+    }
+
     /// Whether a state machine runs outside of the node's loop, so that it can fall behind.
     pub(crate) const fn runs_batches(&self) -> bool {
         self.uses_batches && self.applier.store().state_machine().is_some()
@@ -81,7 +98,8 @@ impl State {
     /// Whether the state machine of this stopping node still has work to do.
     pub(crate) fn is_finishing(&self) -> bool {
         let has_more = self.last_to_run.is_some_and(|last| !self.applier.reaches(last));
-        !self.applier.is_whole() || (self.runs_batches() && has_more)
+        let is_busy = !self.applier.is_whole() || (self.runs_batches() && has_more);
+        is_busy && !self.applier.is_unloaded()
     }
 
     /// Starts no batch after `last`, so that the state machine is at rest for the snapshot at shutdown.
@@ -115,7 +133,7 @@ impl State {
 
     /// Measures how far the state machine is behind `log`.
     pub(crate) fn measure_lag(&mut self, now: Instant, log: &Log) {
-        if self.runs_batches() {
+        if self.runs_batches() && !self.applier.is_unloaded() {
             let applied = self.applier.applied().index;
             self.lag.measure(now, applied, self.applier.waits_for_batch(), log);
             self.commands.applied(applied);
@@ -196,6 +214,7 @@ impl State {
             self.replayed_at = Some(now);
         }
         self.applied = (now, bytes + entry.size_bytes());
+        self.journal.add(&entry);
         match self.applier.apply(&entry) {
             Ok(reply) => {
                 if reply.is_some() {
@@ -217,6 +236,9 @@ impl State {
 
     /// The answer to `query`.
     pub(crate) fn find(&self, query: &Query) -> Answer {
+        if self.applier.is_unloaded() {
+            return Answer::Failed(Failure::Behind);
+        }
         let revision = self.applier.store().revision();
         Answer::Found { found: self.applier.query(query), revision }
     }
@@ -225,6 +247,9 @@ impl State {
     pub(crate) fn find_ahead(&self, query: &Query, log: &Log) -> Answer {
         let applied = self.applier.applied().index;
         let tip = log.tip().index;
+        if applied < log.first_index().previous() {
+            return Answer::Failed(Failure::Behind);
+        }
         if tip.0 - applied.0 > DIRTY_MAX {
             return Answer::Failed(Failure::Overloaded);
         }

@@ -1,8 +1,12 @@
 //! Takes snapshots of the applied state, and replaces the state by a leader's snapshot.
 
 use quorate_core::{LogIndex, Outbox, Snapshot, buggify, mutant};
+use quorate_replication::Replicator;
 
 use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
+use crate::applier::disk_task::{DiskTask, StateToLoad};
+use crate::applier::lazy_snapshot::LazySnapshot;
+use crate::applier::{Applier, StateImage};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::replica::applied_state::State;
@@ -17,8 +21,18 @@ impl State {
     /// the log begins after the snapshot.
     pub(crate) fn install(&mut self, snapshot: Snapshot, out: &mut Outbox<Effect>) {
         self.snapshot_at = None;
+        self.installing = snapshot.last.index;
+        self.journal.restart(snapshot.state_bytes());
+        let own = self.applier.own().cloned();
+        if snapshot.is_detached() {
+            // The two states together may not fit into memory.
+            let replaced = self.applier.unload();
+            self.forget_lag();
+            let state = StateToLoad { snapshot, own, replaced };
+            return out.push(DiskTask::Load(Box::new(state)).into());
+        }
         let is_large = snapshot.state.len() as u64 > INLINE_STATE_BYTES_MAX;
-        let encoded = EncodedState::new(snapshot, self.applier.own().cloned());
+        let encoded = EncodedState::new(snapshot, own);
         if is_large || buggify("a state is decoded apart") {
             out.push(Effect::Decode(encoded));
         } else {
@@ -28,44 +42,39 @@ impl State {
 
     /// Replaces the state by a newer one of the leader, or takes back the state machine from a batch.
     pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
-        let decoded = match state.0 {
-            Done::Snapshot(_, decoded) => decoded.map(|applier| *applier),
+        match state.0 {
+            Done::Snapshot(_, Ok(newer)) => self.replace_state(*newer, out),
+            // A later snapshot has replaced this one, and perhaps removed its file.
+            Done::Snapshot(last, Err(_)) if last.index < self.installing => {}
+            // Continuing would apply later entries to an older state.
+            Done::Snapshot(_, Err(error)) => self.failure = Some(error),
             Done::Batch(batch) => {
                 self.commands.measured(batch.commands, batch.took);
                 if let Err(error) = self.applier.finish_batch(*batch) {
                     self.failure = Some(error);
                 }
-                return;
             }
             Done::Lazy(_) | Done::First(_) => unreachable!("the log takes it"),
-        };
-        match decoded {
-            Ok(newer)
-                if !self.applier.reaches(newer.applied().index)
-                    || mutant!("snapshot-goes-back") =>
-            {
-                self.tickets = RecentTickets::new(newer.applied().index);
-                let replaced = std::mem::replace(&mut self.applier, newer);
-                if replaced.store().bytes() > INLINE_STATE_BYTES_MAX {
-                    out.push(Effect::Discard(ReplacedState::new(replaced)));
-                }
-                out.push(Effect::Event(NodeEvent::Installed { last: self.applier.applied() }));
-                self.release_encoded_snapshot(out);
-            }
-            // A later snapshot was decoded earlier.
-            Ok(_) => {}
-            // The snapshot is intact by its checksums, but this release cannot read it. Continuing would
-            // apply later entries to an older state.
-            Err(error) => self.failure = Some(error),
         }
     }
 
-    /// Called when the state was just decoded. The driver may answer with a lazy snapshot of it, which replaces the
-    /// encoded one in the log.
-    pub(crate) fn release_encoded_snapshot(&self, out: &mut Outbox<Effect>) {
-        let image = self.applier.image();
-        if image.is_large() {
-            out.push(Effect::Encode(image));
+    fn replace_state(&mut self, mut state: Applier, out: &mut Outbox<Effect>) {
+        let index = state.applied().index;
+        // Snapshots may be decoded in any order.
+        let is_outdated = if self.applier.is_unloaded() {
+            index < self.installing
+        } else {
+            self.applier.reaches(index) && !mutant!("snapshot-goes-back")
+        };
+        if !is_outdated {
+            self.tickets = RecentTickets::new(index);
+            std::mem::swap(&mut self.applier, &mut state);
+        }
+        if state.store().bytes() > INLINE_STATE_BYTES_MAX {
+            out.push(Effect::Discard(ReplacedState::new(state)));
+        }
+        if !is_outdated {
+            out.push(Effect::Event(NodeEvent::Installed { last: self.applier.applied() }));
         }
     }
 
@@ -74,9 +83,23 @@ impl State {
         self.snapshot_at = Some(at);
     }
 
+    /// Whether a snapshot would make the journal much shorter.
+    pub(crate) fn has_long_journal(&self) -> bool {
+        self.journal.wants_snapshot(self.applier.store())
+    }
+
+    /// Lets the next snapshot go to the disk in any case.
+    pub(crate) const fn store_next_snapshot(&mut self) {
+        self.must_store = true;
+    }
+
     /// The wanted snapshot, as soon as the state has reached its index. The driver encodes the snapshot
     /// of a large state.
-    pub(crate) fn take_snapshot(&mut self, out: &mut Outbox<Effect>) -> Option<Snapshot> {
+    pub(crate) fn take_snapshot(
+        &mut self,
+        replicator: &Replicator,
+        out: &mut Outbox<Effect>,
+    ) -> Option<Snapshot> {
         if !self.applier.is_whole() {
             return None;
         }
@@ -89,15 +112,48 @@ impl State {
         if !is_wanted && !is_upgraded {
             return None;
         }
-        let image = self.applier.image();
-        // The size of the program's own state is unknown.
+        let must_store = std::mem::take(&mut self.must_store) || is_upgraded;
+        let mut image = self.applier.image();
         let store = self.applier.store();
-        let is_large = store.bytes() > INLINE_STATE_BYTES_MAX || store.state_machine().is_some();
-        if is_large || buggify("a state is encoded apart") {
+        if self.streams && image.is_large() {
+            image.is_for_journal = must_store || self.has_long_journal();
+            image.is_for_followers = replicator.awaits_state();
+            return self.take_large_snapshot(image, out);
+        }
+        self.journal.restart(store.bytes());
+        // The size of the program's own state is unknown.
+        let is_slow = store.bytes() > INLINE_STATE_BYTES_MAX || store.state_machine().is_some();
+        if is_slow || buggify("a state is encoded apart") {
             // Encoding on the loop would silence this node for so long that a follower would campaign.
             out.push(Effect::Encode(image));
             return None;
         }
         image.encode()
+    }
+
+    /// The log needs only a detached snapshot to free its entries. The state is encoded only if the journal or a follower
+    /// needs it, because overwritten values stay in memory until then.
+    fn take_large_snapshot(
+        &mut self,
+        image: StateImage,
+        out: &mut Outbox<Effect>,
+    ) -> Option<Snapshot> {
+        // Followers will need the entries after the image, so the log must not drop them meanwhile.
+        let detached = (!image.is_for_followers).then(|| image.detached());
+        if image.is_for_journal {
+            self.journal.restart(self.applier.store().bytes());
+        }
+        if image.is_for_journal || image.is_for_followers {
+            out.push(Effect::Encode(image));
+        }
+        detached
+    }
+
+    /// Passes `snapshot` on to the journal, if it was taken for that.
+    pub(crate) fn store(&mut self, snapshot: &LazySnapshot, out: &mut Outbox<Effect>) {
+        if snapshot.is_for_journal {
+            self.journal.measured(snapshot.source.state_len() as u64, snapshot.other_bytes);
+            out.push(DiskTask::Store(snapshot.source.clone()).into());
+        }
     }
 }

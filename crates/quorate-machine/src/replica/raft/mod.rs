@@ -1,13 +1,14 @@
 //! [`RaftReplica`]: the election, the log and the shared state of a node, and the disk that backs them.
 
 mod diverged_state;
+mod snapshots;
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::{
     Change, ClusterId, Configuration, DiskId, DiskLossRisk, Entry, Identity, Instant, Lane, LogId,
-    LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng, Snapshot,
+    LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng,
     StateDigest, Token, mutant,
 };
 use quorate_dist_state::{Command, KeyChange, Reply};
@@ -20,7 +21,7 @@ use quorate_replication::{
 };
 
 use crate::applier::Applier;
-use crate::applier::background_work::{DecodedState, Done};
+use crate::applier::loaded_state::LoadedState;
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
@@ -28,7 +29,6 @@ use crate::replica::applied_state::State;
 use crate::replica::disk_trust::DiskTrust;
 use crate::replica::witness::check_kind;
 use crate::setup::{NodeError, NodeSetup};
-use crate::state_machine::NamedStateMachine;
 
 /// The election, the log and the shared state, on one disk.
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl RaftReplica {
     /// unreadable.
     pub(crate) fn recover(
         setup: &NodeSetup,
-        own: Option<NamedStateMachine>,
+        mut state: LoadedState,
         recovered: &Recovered,
         seed: u64,
         now: Instant,
@@ -69,9 +69,11 @@ impl RaftReplica {
         }
         let is_witness = setup.tags.kind == MemberKind::Witness;
         check_kind(is_witness, recovered)?;
-        let mut applier = Applier::new(setup.limits.clone()).with(own);
-        if !is_witness && let Some(snapshot) = &recovered.snapshot {
-            applier.install(snapshot)?;
+        if !is_witness
+            && let Some(snapshot) = &recovered.snapshot
+            && snapshot.last != state.applier.applied()
+        {
+            state.install(snapshot.clone().into(), snapshot.state_bytes())?;
         }
         let config = setup.election.clone();
         let ballot = recovered.ballot.clone();
@@ -97,7 +99,7 @@ impl RaftReplica {
         };
         Ok(Self {
             consensus: Consensus::new(Elected(voter), replicator),
-            state: State::new(applier),
+            state: State::new(state),
             config,
             identity,
             disk_trust,
@@ -280,10 +282,6 @@ impl RaftReplica {
         self.consensus.bootstrap_in_format(now, configuration, format);
     }
 
-    pub(crate) fn bootstrap_at(&mut self, now: Instant, snapshot: Snapshot) {
-        self.consensus.bootstrap_at(now, snapshot);
-    }
-
     pub(crate) const fn is_quiet(&self) -> bool {
         self.consensus.is_quiet()
     }
@@ -453,68 +451,9 @@ impl RaftReplica {
         Some((entry, reply))
     }
 
-    /// The log wants a snapshot as soon as the state has reached `at`.
-    pub(crate) fn snapshot_wanted(&mut self, now: Instant, at: LogIndex, out: &mut Outbox<Effect>) {
-        if !self.is_witness() {
-            self.state.want_snapshot(at);
-            // The state may have passed `at` already.
-            return self.take_snapshot(now, out);
-        }
-        let no_state = Snapshot::no_state(self.log().format());
-        if let Some(snapshot) = self.log().snapshot_of(self.log().commit(), no_state) {
-            self.replicate(now, replication::Input::Snapshotted(snapshot));
-        }
-    }
-
-    /// Takes the wanted snapshot as soon as the state has reached its index.
-    pub(crate) fn take_snapshot(&mut self, now: Instant, out: &mut Outbox<Effect>) {
-        if !self.replicator().has_diverged()
-            && let Some(snapshot) = self.state.take_snapshot(out)
-        {
-            self.encoded(now, snapshot, out);
-        }
-    }
-
-    /// Replaces the log up to `snapshot`, unless the state has diverged.
-    pub(crate) fn encoded(&mut self, now: Instant, snapshot: Snapshot, out: &mut Outbox<Effect>) {
-        self.compact(out, |raft| raft.replicate(now, replication::Input::Snapshotted(snapshot)));
-    }
-
-    fn compact(&mut self, out: &mut Outbox<Effect>, compact: impl FnOnce(&mut Self)) {
-        if self.replicator().has_diverged() {
-            return;
-        }
-        let before = self.log().snapshot_index();
-        compact(self);
-        // A newer snapshot of the leader may have been installed meanwhile.
-        let index = self.log().snapshot_index();
-        if index > before {
-            out.push(Effect::Event(NodeEvent::Compacted { index }));
-        }
-    }
-
-    /// Replaces the state by a snapshot of the leader.
-    pub(crate) fn install(&mut self, snapshot: Snapshot, out: &mut Outbox<Effect>) {
-        // A witness has no state to replace.
-        if !self.is_witness() {
-            self.state.install(snapshot, out);
-        }
-    }
-
-    /// The driver has finished slow work.
-    pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
-        match state.0 {
-            Done::Lazy(lazy) => {
-                let (source, head) = *lazy;
-                self.compact(out, |raft| raft.consensus.compact_lazily(source, head));
-            }
-            Done::Snapshot(..) | Done::Batch(_) | Done::First(_) => self.state.decoded(state, out),
-        }
-    }
-
     /// Whether this node has a state that a reader may see.
     pub(crate) const fn has_state(&self) -> bool {
-        !self.is_witness() && !self.is_diverged()
+        !self.is_witness() && !self.is_diverged() && !self.applier().is_unloaded()
     }
 }
 

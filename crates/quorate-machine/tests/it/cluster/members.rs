@@ -8,7 +8,7 @@ use quorate_core::{
     BootEpoch, Change, ClusterId, Configuration, DiskId, Instant, LogView as _, Machine as _,
     MemberKind, Outbox, Recovered, Rng,
 };
-use quorate_dist_state::{Answer, Failure, Request};
+use quorate_dist_state::{Answer, Failure, Op, Request};
 use quorate_election::{Message as Vote, Role};
 use quorate_machine::{
     AutopilotConfig, Effect, NamedStateMachine, NodeEvent, NodeInput, PeerMessage,
@@ -16,7 +16,7 @@ use quorate_machine::{
 use quorate_membership::{self as gossip, Channel, Membership, Packet, Tags};
 use quorate_replication::{ConsistencyLevel as Level, Message as Log};
 
-use crate::test_node::{DISK, TestNode, id, membership, set_strong};
+use crate::test_node::{DISK, TestNode, id, membership, set_strong, write};
 
 /// The tested leader `a`, and other nodes that gossip, vote and acknowledge correctly.
 pub(crate) struct Scene {
@@ -209,6 +209,39 @@ fn sent(
 }
 
 const SECOND_DISK: DiskId = DiskId(2);
+
+#[test]
+fn a_voter_gets_more_time_to_restart_if_the_state_is_large() {
+    let members = [("a", MemberKind::Voter), ("b", MemberKind::Voter), ("c", MemberKind::Voter)];
+    let replace_after = Duration::from_secs(20);
+    // 30 s per GiB.
+    for (mib, seconds) in [(0, 0), (70, 2)] {
+        let mut scene =
+            Scene::new(&members, AutopilotConfig { replace_after, ..AutopilotConfig::default() });
+        for name in ["b", "c", "d"] {
+            scene.start(name, FIRST, MemberKind::Voter);
+        }
+        scene.run(10);
+        for key in 0..mib {
+            let op = Op::Set { key: vec![b'k', key].into(), value: vec![0; 1 << 20].into() };
+            scene.node.ask(key.into(), LATE, write(op, Level::Quorum));
+            if key % 35 == 34 {
+                scene.run(1);
+            }
+        }
+        scene.kill("c");
+        let is_live = |scene: &Scene| {
+            scene.node.node.membership().member(&id("c")).is_some_and(|c| c.state.is_live())
+        };
+        while is_live(&scene) {
+            scene.run(1);
+        }
+        scene.run(18 + seconds);
+        assert!(scene.node.node.log().configuration().votes(&id("c")), "{mib} MiB");
+        scene.run(3);
+        assert!(!scene.node.node.log().configuration().votes(&id("c")), "{mib} MiB");
+    }
+}
 
 #[test]
 fn a_late_witness_joins_a_cluster_with_a_lone_voter() {

@@ -1,8 +1,8 @@
 //! `quoratectl restore`: makes a new cluster from a backup.
 
-use std::fs;
-use std::io::{self, Read as _};
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quorate::offline::{Backup, restore};
@@ -39,16 +39,16 @@ impl Restore {
     pub(crate) fn run(self) -> Result<(), CommandError> {
         let Self { file, node_id, data_dir, earlier_recoveries } = self;
         let wrong = |error: String| CommandError::Usage(format!("{}: {error}", file.display()));
-        let bytes = if file.as_os_str() == "-" { read_stdin() } else { fs::read(&file) };
-        let bytes = bytes.map_err(|error| wrong(error.to_string()))?;
-        if bytes.is_empty() {
+        let mut input = open(&file).map_err(|error| wrong(error.to_string()))?;
+        let start = input.fill_buf().map_err(|error| wrong(error.to_string()))?;
+        if start.is_empty() {
             return Err(wrong("it is empty, so the backup has failed".to_owned()));
         }
-        if bytes.starts_with(GZIP) {
+        if start.starts_with(GZIP) {
             let text = "it is compressed: use `gunzip <FILE | quoratectl restore - ..`";
             return Err(wrong(text.to_owned()));
         }
-        let backup = Backup::from_bytes(&bytes).map_err(|error| wrong(error.to_string()))?;
+        let backup = Backup::read_from(input).map_err(|error| wrong(error.to_string()))?;
         let recovery = restore(&data_dir, node_id, &backup, earlier_recoveries)?;
         let statement = recovery.carry_out()?;
         let node = &statement.node;
@@ -67,8 +67,9 @@ impl Restore {
 /// The magic number of `gzip` files.
 const GZIP: &[u8] = &[0x1f, 0x8b];
 
-fn read_stdin() -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    io::stdin().lock().read_to_end(&mut bytes)?;
-    Ok(bytes)
+fn open(file: &Path) -> io::Result<Box<dyn BufRead>> {
+    if file.as_os_str() == "-" {
+        return Ok(Box::new(io::stdin().lock()));
+    }
+    Ok(Box::new(BufReader::new(File::open(file)?)))
 }

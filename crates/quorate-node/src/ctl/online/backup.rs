@@ -1,14 +1,15 @@
 //! `quoratectl backup`: stores the shared state of a running cluster in a file.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
+use std::io::{self, BufReader, ErrorKind, IsTerminal as _, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use quorate::offline;
+use quorate::{Revision, offline};
 
 use super::Api;
+use super::http_client::cut_short;
 use crate::exit::CommandError;
 use crate::output::print_line;
 use crate::platform;
@@ -41,27 +42,54 @@ impl Backup {
                 file.display()
             )));
         }
-        let bytes = api.send("GET", "/v1/backup", None, DOWNLOAD_MAX)?;
-        let backup = offline::Backup::from_bytes(&bytes);
-        let backup = backup.map_err(|error| CommandError::Failed(error.to_string()))?;
+        let download = api.download("/v1/backup", DOWNLOAD_MAX)?;
         if to_stdout {
             let failed =
                 |error| format!("standard output: {error}; what was written is not a backup");
-            return platform::print_durably(&bytes)
+            return platform::print_durably(|stdout| copy(download, stdout).map(drop))
                 .map_err(|error| CommandError::Failed(failed(error)));
         }
         let failed = |error| format!("{}: {error}; there is no backup", file.display());
-        write(file, &bytes).map_err(|error| CommandError::Failed(failed(error)))?;
-        let revision = backup.revision();
-        let size = bytes.len().div_ceil(1024);
-        print_line(&format!("{}: revision {revision}, {size} KiB", file.display()));
+        let (revision, bytes) =
+            write(file, download).map_err(|error| CommandError::Failed(failed(error)))?;
+        print_line(&format!(
+            "{}: revision {revision}, {} KiB",
+            file.display(),
+            bytes.div_ceil(1024)
+        ));
         Ok(())
+    }
+}
+
+/// Copies a backup and checks it. Returns its revision and its size in bytes.
+fn copy(download: impl Read, output: &mut File) -> io::Result<(Revision, u64)> {
+    let mut copying = Copying { download, output, bytes: 0 };
+    let revision = offline::Backup::check(BufReader::with_capacity(256 << 10, &mut copying))?;
+    Ok((revision, copying.bytes))
+}
+
+/// Writes all that is read from `download` to `output`.
+struct Copying<'a, R> {
+    download: R,
+    output: &'a mut File,
+    bytes: u64,
+}
+
+impl<R: Read> Read for Copying<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.download.read(buffer).map_err(|error| {
+            let text = format!("{}. Try again, or query another node", cut_short(&error));
+            io::Error::new(error.kind(), text)
+        })?;
+        self.output.write_all(&buffer[..count])?;
+        self.bytes += count as u64;
+        Ok(count)
     }
 }
 
 /// Writes the new file `path`. If this fails or the process exits early, there is no such file. Only its
 /// owner can read it.
-fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn write(path: &Path, download: impl Read) -> io::Result<(Revision, u64)> {
     let mut draft = path.as_os_str().to_owned();
     draft.push(".part");
     let mut options = platform::private_file()?;
@@ -70,29 +98,35 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if matches!(part.try_lock(), Err(TryLockError::WouldBlock)) {
         return Err(io::Error::other("another backup to this file is running"));
     }
-    let written = complete_draft(&mut part, Path::new(&draft), path, bytes);
+    let written = complete_draft(&mut part, Path::new(&draft), path, download);
     if written.is_err() {
         // The draft may have filled the disk. If this fails, the next backup overwrites it.
         let _ = fs::remove_file(&draft);
     }
-    written?;
+    let written = written?;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     // Some file systems cannot sync a directory. The backup is complete nevertheless.
     let _ = File::open(directory.unwrap_or_else(|| Path::new(".")))
         .and_then(|directory| directory.sync_all());
-    Ok(())
+    Ok(written)
 }
 
-/// Writes `bytes` to `file`, which is open at `draft`, and renames it to `path`.
-fn complete_draft(file: &mut File, draft: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
+/// Copies `download` to `file`, which is open at `draft`, and renames it to `path`.
+fn complete_draft(
+    file: &mut File,
+    draft: &Path,
+    path: &Path,
+    download: impl Read,
+) -> io::Result<(Revision, u64)> {
     if path.exists() {
         return Err(ErrorKind::AlreadyExists.into());
     }
     file.set_len(0)?;
-    file.write_all(bytes)?;
+    let copied = copy(download, file)?;
     file.sync_all()?;
-    fs::rename(draft, path)
+    fs::rename(draft, path)?;
+    Ok(copied)
 }
 
 /// Enough for the largest state over a slow network.
-const DOWNLOAD_MAX: Duration = Duration::from_secs(600);
+const DOWNLOAD_MAX: Duration = Duration::from_secs(3_600);

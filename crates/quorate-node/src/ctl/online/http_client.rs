@@ -2,7 +2,8 @@
 //! tries the next one.
 
 use std::convert::Infallible;
-use std::io::{BufRead, BufReader};
+use std::fmt::Display;
+use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,7 +16,7 @@ use serde_json::Value;
 use ureq::http::uri::Authority;
 use ureq::http::{HeaderValue, Response, StatusCode};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::{Agent, Body, Proxy, Timeout};
+use ureq::{Agent, AsSendBody, Body, Proxy, SendBody, Timeout};
 
 use super::proxy::is_direct;
 use crate::exit::CommandError;
@@ -128,39 +129,33 @@ impl Api {
         wait: Duration,
     ) -> Result<Vec<u8>, CommandError> {
         let body = body.map(Value::to_string).unwrap_or_default();
-        self.send_bytes(method, path, body.as_bytes(), wait)
+        read_whole(method, self.request(method, path, body.as_bytes(), wait, Some(wait))?)
     }
 
-    /// Like [`call`](Self::call), for a POST request whose body is a file.
+    /// Like [`call`](Self::call), for a POST request whose body is a file of any size. The file can be read only once, so
+    /// it goes to the first node that is running.
     pub(crate) fn upload(
         &self,
         path: &str,
-        file: &[u8],
+        mut file: impl Read,
         wait: Duration,
     ) -> Result<Value, CommandError> {
-        self.send_bytes("POST", path, file, wait).map(|answer| parse(&answer))
+        self.get("/v1/status")?;
+        let addresses: Vec<String> = self.addresses().flat_map(with_ports).collect();
+        let address = &addresses[self.current.load(Ordering::Relaxed)];
+        let timeouts = Timeouts { connect: wait, response: wait, whole: Some(wait) };
+        let body = SendBody::from_reader(&mut file);
+        let answer = self.request_one(address, "POST", path, body, timeouts)?;
+        read_whole("POST", answer).map(|answer| parse(&answer))
     }
 
-    fn send_bytes(
+    /// Sends a GET request for a file of any size. It must be read within `wait`.
+    pub(crate) fn download(
         &self,
-        method: &str,
         path: &str,
-        body: &[u8],
         wait: Duration,
-    ) -> Result<Vec<u8>, CommandError> {
-        let mut answer = self.request(method, path, body, wait, Some(wait))?;
-        let body = answer.with_config().limit(ANSWER_MAX).read_to_vec();
-        let ended = |error| {
-            format!(
-                "the response was cut short ({error}): the node has stopped, or the network failed"
-            )
-        };
-        body.map_err(|error| match method {
-            "GET" => {
-                CommandError::Failed(format!("{}. Try again, or query another node", ended(error)))
-            }
-            _ => CommandError::Unknown(ended(error)),
-        })
+    ) -> Result<impl Read + use<>, CommandError> {
+        Ok(self.request("GET", path, &[], RESPONSE_MAX, Some(wait))?.into_reader())
     }
 
     /// Sends a GET request for an endless stream of lines.
@@ -188,8 +183,8 @@ impl Api {
             // A read gets the full time at each node, because a node that hangs uses all of it.
             let left = if method == "GET" { wait } else { end.since(BootClock.now()) };
             let connect = if others > 0 { CONNECT_WITHIN.min(left / (others + 1)) } else { left };
-            let timeouts =
-                Timeouts { connect, response: left, whole: whole.is_some().then_some(left) };
+            let whole = if method == "GET" { whole } else { Some(left) };
+            let timeouts = Timeouts { connect, response: left, whole };
             match self.request_one(&addresses[index], method, path, body, timeouts) {
                 Err(error @ CommandError::Later(_)) => {
                     first_error.get_or_insert(error);
@@ -209,7 +204,7 @@ impl Api {
         address: &str,
         method: &str,
         path: &str,
-        body: &[u8],
+        body: impl AsSendBody,
         timeouts: Timeouts,
     ) -> Result<Body, CommandError> {
         let mut request = ureq::http::Request::builder();
@@ -355,6 +350,19 @@ fn accept(mut answer: Response<Body>) -> Result<Body, CommandError> {
     }
 }
 
+fn read_whole(method: &str, mut answer: Body) -> Result<Vec<u8>, CommandError> {
+    answer.with_config().limit(ANSWER_MAX).read_to_vec().map_err(|error| match method {
+        "GET" => {
+            CommandError::Failed(format!("{}. Try again, or query another node", cut_short(&error)))
+        }
+        _ => CommandError::Unknown(cut_short(&error)),
+    })
+}
+
+pub(super) fn cut_short(error: &impl Display) -> String {
+    format!("the response was cut short ({error}): the node has stopped, or the network failed")
+}
+
 /// Whether no connection was made, so that the node cannot have received the request.
 fn is_unsent(error: &ureq::Error) -> bool {
     match error {
@@ -379,7 +387,10 @@ fn parse(answer: &[u8]) -> Value {
 /// How long a connection to a node may take if there is another node to try.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 
-/// The largest response is a backup.
+/// How long a node may take to prepare the download of the largest state.
+const RESPONSE_MAX: Duration = Duration::from_secs(600);
+
+/// The largest response that is read into memory, in bytes.
 const ANSWER_MAX: u64 = 2 << 30;
 
 /// Percent-encodes `text` as one path segment.

@@ -1,7 +1,7 @@
 //! `quoratectl init`: creates a cluster of ephemeral nodes.
 
-use std::fs;
-use std::io::{self, Read as _};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub(crate) struct Init {
 impl Init {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         let answer = match &self.from {
-            Some(file) => api.upload("/v1/restore", &read_backup(file)?, RESTORE_MAX)?,
+            Some(file) => api.upload("/v1/restore", open_backup(file)?, RESTORE_MAX)?,
             None => api.call("POST", "/v1/init", None, WAIT_MAX)?,
         };
         if !api.output.print_json(&answer) {
@@ -43,24 +43,24 @@ impl Init {
     }
 }
 
-fn read_backup(file: &Path) -> Result<Vec<u8>, CommandError> {
+/// Opens the backup. A regular file is checked first; the node checks a pipe, which can be read only once.
+fn open_backup(file: &Path) -> Result<Box<dyn BufRead>, CommandError> {
     let refuse = |why: String| CommandError::Refused(format!("{}: {why}", file.display()));
-    let read = if file.as_os_str() == "-" {
-        let mut bytes = Vec::new();
-        io::stdin().read_to_end(&mut bytes).map(|_| bytes)
-    } else {
-        fs::read(file)
-    };
-    let bytes = read.map_err(|error| refuse(error.to_string()))?;
-    if bytes.is_empty() {
+    let open = || File::open(file).map(BufReader::new).map_err(|error| refuse(error.to_string()));
+    let is_stdin = file.as_os_str() == "-";
+    let mut input: Box<dyn BufRead> =
+        if is_stdin { Box::new(io::stdin().lock()) } else { Box::new(open()?) };
+    if input.fill_buf().map_err(|error| refuse(error.to_string()))?.is_empty() {
         return Err(refuse("it is empty. To pass a backup to a pod, use `kubectl exec -i`".into()));
     }
-    Backup::from_bytes(&bytes).map_err(|error| refuse(error.to_string()))?;
-    Ok(bytes)
+    if !is_stdin && file.is_file() {
+        Backup::check(open()?).map_err(|error| refuse(error.to_string()))?;
+    }
+    Ok(input)
 }
 
 /// The node first queries its peer discovery and all other nodes, some of which may be silent.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Enough for the largest backup over a slow network.
-const RESTORE_MAX: Duration = Duration::from_secs(600);
+const RESTORE_MAX: Duration = Duration::from_secs(3_600);

@@ -84,6 +84,10 @@ pub(crate) struct Peer {
     /// forever.
     leaves: Option<(LogIndex, Instant)>,
     transfer: Option<SnapshotTransfer>,
+    /// Whether the peer was sent a large state, and has not applied the log up to the newest snapshot since.
+    is_catching_up: bool,
+    /// When the peer last acknowledged new entries or a new chunk, or a large state became ready for it.
+    advanced_at: Instant,
     /// Whether the peer is a witness and gets entries without their content.
     pub(crate) is_witness: bool,
     /// The append times of missing entries that the log has compacted.
@@ -142,6 +146,8 @@ impl Peer {
             probed: 0,
             leaves: None,
             transfer: None,
+            is_catching_up: false,
+            advanced_at: Instant::ZERO,
             is_witness: false,
             append_times: AppendTimes([None; 3]),
         }
@@ -173,6 +179,14 @@ impl Peer {
     /// The last entry of the snapshot that is being sent. The peer will need the entries after it.
     pub(crate) fn snapshot_in_transfer(&self) -> Option<LogIndex> {
         self.transfer.as_ref().map(|transfer| transfer.snapshot.last().index)
+    }
+
+    pub(crate) const fn is_catching_up(&self) -> bool {
+        self.is_catching_up
+    }
+
+    pub(crate) const fn advanced_at(&self) -> Instant {
+        self.advanced_at
     }
 
     /// The index after which the peer needs the entries of the log.
@@ -223,6 +237,9 @@ impl Peer {
             probed,
             leaves,
             transfer,
+            is_catching_up,
+            // Only decides how long the log keeps entries.
+            advanced_at: _,
             is_witness,
             // Only reported to operators.
             append_times: _,
@@ -240,7 +257,7 @@ impl Peer {
         )
             .hash(hasher);
         (inflight, inflight_bytes, lane, probed, transfer, is_witness).hash(hasher);
-        (streamed_from, fruitless).hash(hasher);
+        (streamed_from, fruitless, is_catching_up).hash(hasher);
         leaves.map(|(index, since)| (index, now.since(since))).hash(hasher);
         ask_at.map(|at| at.since(now)).hash(hasher);
     }
@@ -286,10 +303,12 @@ impl Peer {
         }
         self.commit_known = self.commit_known.max(commit);
         self.commit_sent = self.commit_sent.max(commit);
+        self.is_catching_up &= self.commit_known < context.log.snapshot_index();
         let progress = matched > self.matched;
         if progress {
             self.adapt_timeout(context);
             self.fruitless = 0;
+            self.advanced_at = context.now;
         }
         self.matched = self.matched.max(matched);
         self.next = self.next.max(self.matched.next());
@@ -380,7 +399,7 @@ impl Peer {
             self.ask(context, out);
             return;
         }
-        if self.next <= context.log.base().index || self.mode == Mode::Snapshot {
+        if self.needs_snapshot(context.log) {
             self.send_snapshot(context, out);
         } else {
             self.send_entries(context, out);

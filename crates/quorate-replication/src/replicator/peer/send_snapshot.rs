@@ -3,7 +3,7 @@
 
 use std::hash::Hash;
 
-use quorate_core::{Lane, LogId, Outbox, SnapshotSource, buggify};
+use quorate_core::{Instant, Lane, LogId, Outbox, SnapshotSource, buggify};
 
 use crate::io::Output;
 use crate::log::Log;
@@ -25,7 +25,34 @@ pub(super) struct SnapshotTransfer {
     head: SnapshotHead,
 }
 
+impl SnapshotTransfer {
+    const fn new(snapshot: SnapshotSource, head: SnapshotHead) -> Self {
+        Self { snapshot, next: Some(0), received: 0, answered: false, is_asked: false, head }
+    }
+}
+
 impl Peer {
+    pub(super) fn needs_snapshot(&self, log: &Log) -> bool {
+        self.next <= log.base().index || self.mode == Mode::Snapshot
+    }
+
+    /// Whether this peer responds, and needs a state that is not being sent yet.
+    pub(crate) fn awaits_state(&self, log: &Log) -> bool {
+        let responds = self.mode != Mode::Probing;
+        responds && self.needs_snapshot(log) && self.transfer.is_none() && !self.is_witness
+    }
+
+    pub(crate) fn begin_lazy_transfer(
+        &mut self,
+        now: Instant,
+        snapshot: SnapshotSource,
+        head: SnapshotHead,
+    ) {
+        self.transfer = Some(SnapshotTransfer::new(snapshot, head));
+        self.is_catching_up = true;
+        self.advanced_at = now;
+    }
+
     /// Processes a snapshot reply: the peer has the first `received` bytes.
     ///
     /// Answers may arrive out of order, so within an attempt only higher values count. The first
@@ -55,6 +82,9 @@ impl Peer {
         } else if let Some(next) = &mut transfer.next {
             *next = received.max(*next);
         }
+        if received > transfer.received {
+            self.advanced_at = context.now;
+        }
         transfer.answered = true;
         transfer.received = received;
         self.adapt_timeout(context);
@@ -67,17 +97,21 @@ impl Peer {
         self.transfer.take_if(|transfer| transfer.snapshot.last().index < log.base().index);
     }
 
+    /// A new transfer of the newest snapshot; `None` if the log doesn't have its state.
+    fn transfer_of_newest(&self, log: &Log) -> Option<SnapshotTransfer> {
+        let (newest, head) = log.snapshot().zip(log.snapshot_head())?;
+        if self.is_witness {
+            Some(SnapshotTransfer::new(newest.without_state().into(), head.without_state()))
+        } else if newest.is_detached() {
+            None
+        } else {
+            Some(SnapshotTransfer::new(newest.clone().into(), head.clone()))
+        }
+    }
+
     pub(super) fn send_snapshot(&mut self, context: SendContext<'_>, out: &mut Outbox<Output>) {
-        let log = context.log;
-        let Some((newest, head)) = log.snapshot_source().zip(log.snapshot_head()) else { return };
-        let mut transfer = self.transfer.take().unwrap_or_else(|| SnapshotTransfer {
-            snapshot: if self.is_witness { newest.without_state() } else { newest.clone() },
-            next: Some(0),
-            received: 0,
-            answered: false,
-            is_asked: false,
-            head: if self.is_witness { head.without_state() } else { head.clone() },
-        });
+        let transfer = self.transfer.take().or_else(|| self.transfer_of_newest(context.log));
+        let Some(mut transfer) = transfer else { return };
         if self.mode != Mode::Snapshot {
             // Resume an interrupted transfer at the last confirmed byte.
             self.start_over(Mode::Snapshot);

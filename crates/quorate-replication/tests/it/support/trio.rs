@@ -32,6 +32,8 @@ pub(crate) struct Trio {
     pub(crate) mute: Option<usize>,
     /// The bytes of snapshots that were sent.
     pub(crate) snapshot_bytes: usize,
+    /// The number of snapshots that were written.
+    pub(crate) snapshot_records: usize,
 }
 
 pub(crate) fn members() -> Configuration {
@@ -50,7 +52,14 @@ impl Trio {
             reported: Vec::new(),
         };
         let nodes = disks.into_iter().enumerate().map(node).collect();
-        Self { nodes, now, wire: VecDeque::new(), mute: None, snapshot_bytes: 0 }
+        Self {
+            nodes,
+            now,
+            wire: VecDeque::new(),
+            mute: None,
+            snapshot_bytes: 0,
+            snapshot_records: 0,
+        }
     }
 
     /// Elects the node `at` with the votes of all.
@@ -90,6 +99,7 @@ impl Trio {
                         inputs.push_back(Input::Persisted { tip: entries.last().unwrap().id });
                     }
                     Output::Persist(Record::Snapshot(snapshot)) => {
+                        self.snapshot_records += 1;
                         inputs.push_back(Input::Persisted { tip: snapshot.last });
                     }
                     Output::Send { to, message, .. } => {

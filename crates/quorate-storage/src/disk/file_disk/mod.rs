@@ -1,16 +1,16 @@
 //! A data directory in the file system, locked by one process.
 
 pub(crate) mod directory_lock;
+mod freeing;
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
-use std::thread::{self, JoinHandle};
 
 use quorate_core::{Disk, DiskFile};
 
 use crate::disk::file_disk::directory_lock::{DirectoryLock, LOCK};
+use crate::disk::file_disk::freeing::Freeing;
 use crate::disk::path_error::with_path;
 use crate::disk::platform::{self, FileExt as _, open_directory, private_file};
 
@@ -23,8 +23,7 @@ pub struct FileDisk {
     path: PathBuf,
     directory: File,
     _lock: DirectoryLock,
-    /// The thread that [frees](free) the space of removed files, and the channel to it.
-    freeing: Option<(mpsc::Sender<File>, Option<JoinHandle<()>>)>,
+    freeing: Option<Freeing>,
 }
 
 impl FileDisk {
@@ -92,22 +91,13 @@ impl Disk for FileDisk {
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
         let Some(file) = self.on(name, platform::remove_file)? else { return Ok(()) };
-        let (removed, _) = self.freeing.get_or_insert_with(|| {
-            let (removed, files) = mpsc::channel();
-            // If the thread cannot be started, the file is closed here. That frees the space, too,
-            // but takes longer.
-            let thread = thread::Builder::new().name("quorate-free".to_owned());
-            (removed, thread.spawn(|| free(files)).ok())
-        });
-        let _ = removed.send(file);
+        self.freeing.get_or_insert_with(Freeing::start).free(file);
         Ok(())
     }
 
     fn await_room(&mut self) {
-        if let Some((removed, Some(thread))) = self.freeing.take() {
-            drop(removed);
-            // The thread cannot panic, and its result is not needed.
-            let _ = thread.join();
+        if let Some(freeing) = self.freeing.take() {
+            freeing.finish();
         }
     }
 
@@ -115,21 +105,6 @@ impl Disk for FileDisk {
         self.directory.sync_all().map_err(|error| with_path(error, &self.path, &self.path))
     }
 }
-
-/// Frees the space of removed files in steps of [`FREED_AT_ONCE`] bytes. Some file systems need a
-/// second to free 1 GiB at once, and every fsync waits meanwhile.
-fn free(files: mpsc::Receiver<File>) {
-    for file in files {
-        let mut length = file.metadata().map_or(0, |file| file.len());
-        while length > 0 {
-            length = length.saturating_sub(FREED_AT_ONCE);
-            // If this fails, the space is freed when the file is closed.
-            let _ = file.set_len(length);
-        }
-    }
-}
-
-const FREED_AT_ONCE: u64 = 4 << 20;
 
 pub(crate) struct RealFile {
     pub(crate) file: File,

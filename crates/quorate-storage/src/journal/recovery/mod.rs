@@ -20,6 +20,7 @@ use crate::format::frame::{self, Kind, Position};
 use crate::format::segment::{BadHead, Head, Sealed, read_all, read_head};
 use crate::format::{codec, rolled_back, snapshot, version};
 use crate::journal::Journal;
+use crate::journal::detached_state::DetachedState;
 use crate::journal::options::Options;
 use crate::journal::put_aside::{self, PutAside};
 use crate::journal::recovery::torn_tail::{Torn, rewrite_tail};
@@ -41,6 +42,9 @@ pub struct Opened {
     /// The damaged journal that was put aside. The new journal holds only the identity of the node
     /// then.
     pub put_aside: Option<PutAside>,
+    /// Where the state is, if the recovered snapshot is detached: see [`Options::detach_above`].
+    #[doc(hidden)]
+    pub detached: Option<DetachedState>,
 }
 
 /// The journal files of a data directory.
@@ -100,12 +104,12 @@ pub(crate) fn open(
     }
     // Everything is read and checked before anything is changed.
     let mut put_aside = None;
-    let (live, snapshot) = match (read_all_records(&mut *disk, &inventory), next) {
+    let (live, snapshot) = match (read_all_records(&mut *disk, &inventory, &options), next) {
         (Err(damage), Some(next)) if damage.is_damage() => {
             put_aside =
                 Some(put_aside::put_aside_if_replaceable(&mut *disk, &inventory, next, damage)?);
             inventory = Inventory::take(&*disk)?;
-            read_all_records(&mut *disk, &inventory)?
+            read_all_records(&mut *disk, &inventory, &options)?
         }
         (result, _) => result?,
     };
@@ -123,20 +127,26 @@ pub(crate) fn open(
 pub(crate) fn read_all_records(
     disk: &mut dyn Disk,
     inventory: &Inventory,
+    options: &Options,
 ) -> Result<(Option<LiveSegments>, Option<Snapshot>), OpenError> {
     if inventory.restoring {
         return Err(OpenError::RestoreUnfinished);
     }
-    let live = match inventory.segments.keys().next_back().copied() {
-        Some(newest) => Some(read_segments(disk, inventory, newest)?),
-        None if inventory.snapshots.is_empty() => None,
-        None => return Err(OpenError::JournalMissing),
-    };
-    let snapshot = match live.as_ref().and_then(|live| live.replay.state.snapshot) {
-        Some(last) => Some(snapshot::read(disk, last)?),
+    if inventory.segments.is_empty() && inventory.snapshots.is_empty() {
+        return Ok((None, None));
+    }
+    let bytes_max = options.recovered_bytes_max;
+    let mut live = read_segments(disk, inventory, bytes_max)?;
+    let snapshot = match live.replay.state.snapshot {
+        Some(last) => Some(snapshot::reader::read(disk, last, bytes_max)?),
         None => None,
     };
-    Ok((live, snapshot))
+    let entries = live.replay.skipped.clone();
+    if entries.is_some() || snapshot.as_ref().is_some_and(Snapshot::is_detached) {
+        let file = snapshot.as_ref().map(|snapshot| (snapshot.last, snapshot.state_bytes()));
+        live.opened.detached = Some(DetachedState { file, entries });
+    }
+    Ok((Some(live), snapshot))
 }
 
 impl Inventory {
@@ -234,16 +244,15 @@ impl Inventory {
     }
 }
 
-/// Reads the newest segment and its predecessors, and replays their records.
-fn read_segments(
+/// The generation and the first counter of the newest segment and its predecessors, oldest first.
+///
+/// If a predecessor is missing, a snapshot holds its entries, or the replay finds the gap.
+pub(crate) fn live_chain(
     disk: &mut dyn Disk,
     inventory: &Inventory,
-    newest: u64,
-) -> Result<LiveSegments, OpenError> {
-    // Follow the heads from the newest segment back to the first. If a predecessor is missing, a
-    // snapshot holds its entries, or the replay finds the gap.
-    let mut chain: VecDeque<(u64, u64)> = VecDeque::new();
-    let mut generation = newest;
+) -> Result<VecDeque<(u64, u64)>, OpenError> {
+    let mut chain = VecDeque::new();
+    let mut generation = inventory.segments.keys().next_back().copied().unwrap_or_default();
     while inventory.segments.contains_key(&generation) {
         let name = Name::Segment(generation).text();
         let head = read_head(&*disk.open(&name)?)?;
@@ -251,12 +260,23 @@ fn read_segments(
         chain.push_front((generation, head.base));
         generation = head.previous;
     }
+    Ok(chain)
+}
+
+/// Reads the live segments, and replays their records. `bytes_max` is that of [`Replay::new`].
+fn read_segments(
+    disk: &mut dyn Disk,
+    inventory: &Inventory,
+    bytes_max: u64,
+) -> Result<LiveSegments, OpenError> {
+    let mut chain = live_chain(disk, inventory)?;
     let mut opened = Opened { segments: chain.len(), ..Opened::default() };
     let mut sealed = VecDeque::new();
     let mut replay: Option<Replay> = None;
     while let Some((generation, _)) = chain.pop_front() {
         let segment = Segment::read(disk, generation)?;
-        let replay = replay.get_or_insert_with(|| Replay::new(segment.head.checkpoint.clone()));
+        let replay =
+            replay.get_or_insert_with(|| Replay::new(segment.head.checkpoint.clone(), bytes_max));
         let end = segment.replay(replay, &mut opened.records)?;
         let capacity = segment.bytes.len() as u64;
         match chain.front() {
@@ -270,12 +290,11 @@ fn read_segments(
                 if !replay.is_whole() {
                     return Err(segment.damaged(segment.start, Damage::EntriesMissing));
                 }
-                let replay = std::mem::replace(replay, Replay::new(Checkpoint::default()));
+                let replay = std::mem::replace(replay, Replay::new(Checkpoint::default(), 0));
                 return Ok(LiveSegments { replay, opened, sealed, last: segment, end });
             }
         }
     }
-    // Unreachable: the newest segment is in the inventory, so the loop above returns.
     Err(OpenError::JournalMissing)
 }
 
@@ -287,7 +306,7 @@ impl Segment {
         Ok(Self { head, name, start, bytes })
     }
 
-    fn damaged(&self, offset: usize, damage: Damage) -> OpenError {
+    pub(crate) fn damaged(&self, offset: usize, damage: Damage) -> OpenError {
         OpenError::Damaged { segment: self.name.clone(), offset: offset as u64, damage }
     }
 

@@ -75,7 +75,7 @@ pub(super) fn rewrite_tail(
         live.as_ref().map(|live| live.end).unwrap_or_default();
     let (replay, opened, sealed) = match live {
         Some(live) => (live.replay, live.opened, live.sealed),
-        None => (Replay::new(Checkpoint::default()), Opened::default(), VecDeque::new()),
+        None => (Replay::new(Checkpoint::default(), u64::MAX), Opened::default(), VecDeque::new()),
     };
     let tail = Tail {
         sealed: Sealed { generation: head.generation, highest, capacity: size },
@@ -94,8 +94,10 @@ pub(super) fn rewrite_tail(
         spares: std::mem::take(&mut inventory.spares),
         snapshots: inventory.snapshots.clone(),
         pending_snapshots: PendingSnapshots::default(),
+        received: None,
         background: BackgroundWork::none(counter),
-        terms: Terms::new(base, &replay.entries),
+        has_more_to_recycle: false,
+        terms: Terms::new(base, replay.ids()),
         state: replay.state.clone(),
         batch: Vec::new(),
         counter,

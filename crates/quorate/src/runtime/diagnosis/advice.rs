@@ -142,7 +142,7 @@ fn of_links(status: &NodeStatus, now: Instant, is_refused: bool) -> Vec<String> 
     if !deaf.is_empty() {
         problems.push(format!(
             "there are connections to {deaf}, but their gossip cannot be read: compare the options \
-             cluster.keyring and cluster.name"
+             cluster.keyring and cluster.name, unless the node is still loading a large state"
         ));
     }
     problems

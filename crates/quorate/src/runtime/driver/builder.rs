@@ -10,6 +10,7 @@ use quorate_machine::NamedStateMachine;
 use quorate_raft::StateMachine;
 
 use super::disk_lease::DiskLease;
+use super::load_progress::LoadProgress;
 use super::start_error::StartError;
 use crate::runtime::handles::Node;
 
@@ -36,6 +37,7 @@ pub(super) struct Parts {
     pub(super) disk_lease: Option<DiskLease>,
     pub(super) peers: Option<Part<dyn PeerSource>>,
     pub(super) failover: Option<Part<dyn LockService>>,
+    pub(super) progress: Option<LoadProgress>,
 }
 
 impl Parts {
@@ -87,6 +89,7 @@ impl NodeBuilder {
             disk_lease: None,
             peers: None,
             failover: None,
+            progress: None,
         };
         Self { config, parts, of: PhantomData }
     }
@@ -164,6 +167,13 @@ impl<S> NodeBuilder<S> {
     /// Publishes `host:port` of this node's API, for clients of other nodes. By default that is `api.advertise`.
     pub fn api_address(mut self, address: impl Into<String>) -> Self {
         self.parts.api = Some(address.into());
+        self
+    }
+
+    /// Publishes in `progress` how far the start is with loading a large state.
+    #[doc(hidden)]
+    pub fn load_progress(mut self, progress: LoadProgress) -> Self {
+        self.parts.progress = Some(progress);
         self
     }
 

@@ -1,6 +1,7 @@
 //! The node's driver: carries out the effects that the machine emits, and logs its events.
 
 use std::error::Error;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,22 +10,25 @@ use parking_lot::Mutex;
 use quorate_core::{Instant, Lane, NodeId, Record, Token};
 use quorate_dist_state::{Answer, Failure};
 use quorate_election::BootstrapStatus;
+use quorate_machine::internal::{DiskTask, StateToLoad};
 use quorate_machine::{
-    Effect, EncodedState, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus,
+    DecodedState, Effect, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus,
     PeerMessage,
 };
 use quorate_membership::{self as membership, Channel};
+use quorate_storage::{Journal, WriteError};
 use quorate_tokio::{
     Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, blocking,
     encode_packet,
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tracing::Level;
 
 use super::disk_lease::DiskLease;
 use super::dns_lookups::{Lookups, resolve};
 use super::known_peers::KnownPeers;
+use super::load_progress::Reporter;
 use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
 use crate::runtime::diagnosis::SizeLog;
@@ -71,6 +75,16 @@ impl Storage {
         let thread = self.0.as_ref().ok_or(StorageEnded)?;
         if on_disk { thread.submit_to_disk(token, record) } else { thread.submit(token, record) }
     }
+
+    /// Runs `task` on the storage thread, in order with the records.
+    pub(super) fn run(
+        &self,
+        task: impl FnOnce(&mut Journal) -> Result<(), WriteError> + Send + 'static,
+    ) -> Result<(), StopReason> {
+        let queued = self.0.as_ref().ok_or(StorageEnded).and_then(|thread| thread.run(task));
+        // The thread has reported separately why it ended.
+        queued.map_err(|error| StopReason::Storage(error.to_string()))
+    }
 }
 
 impl Drop for Storage {
@@ -100,18 +114,48 @@ impl Performer {
         }
     }
 
-    /// Decodes a snapshot outside of the loop, and passes the state to the node.
-    fn decode_in_background(&self, state: EncodedState) {
-        let inputs = self.inner.calls.inputs().clone();
+    fn run_on_disk(&self, now: Instant, task: DiskTask) -> Result<(), StopReason> {
+        match task {
+            DiskTask::Store(snapshot) => {
+                self.snapshots.submitted(now, snapshot.last().index);
+                self.storage.run(move |it| it.compact(&snapshot))
+            }
+            DiskTask::Receive(piece) => self.storage.run(move |it| it.receive(&piece)),
+            DiskTask::ReceiveWhole(whole) => self.storage.run(move |it| it.receive_whole(&whole)),
+            DiskTask::Load(state) => self.load_in_background(*state),
+        }
+    }
+
+    /// Loads the snapshot of the last record from its file, and passes the state to the node.
+    fn load_in_background(&self, state: StateToLoad) -> Result<(), StopReason> {
+        let last = state.snapshot().last;
+        let (opened, file) = oneshot::channel();
+        self.storage.run(move |journal| {
+            // An error means that the node has stopped.
+            let _ = opened.send(journal.open_snapshot(last));
+            Ok(())
+        })?;
+        let inner = self.inner.clone();
         let stop_sender = self.stop_sender.clone();
         tokio::spawn(async move {
-            match blocking(|| catching(|| state.decode())).await {
-                Ok(Ok(state)) => drop(inputs.send(NodeInput::Decoded(state).into()).await),
-                // Without this state the node can apply nothing more.
-                Ok(Err(panic)) => drop(stop_sender.try_send(panic)),
-                Err(_) => drop(stop_sender.try_send(StopReason::RuntimeEnded)),
-            }
+            // If the storage thread has ended, it has stopped the node too.
+            let Ok(file) = file.await else { return };
+            let node = inner.clone();
+            let load = move || {
+                let mut reporter = Reporter::new(|text| {
+                    let text =
+                        format!("{} has received the leader's state, and is {text}", node.me);
+                    node.symptoms.set_outside_problem("loading", Some(text));
+                });
+                let report = |done, total| reporter.report("snapshot", done, total);
+                let loaded =
+                    state.load(file.map(|it| it.reporting(report)).map_err(io::Error::other));
+                node.symptoms.set_outside_problem("loading", None);
+                loaded
+            };
+            decode(load, inner, stop_sender).await;
         });
+        Ok(())
     }
 
     /// Logs an event, records what the health summary needs of it, and publishes it.
@@ -169,6 +213,39 @@ impl Performer {
             });
             self.inner.symptoms.set_outside_problem("seeds", problem);
         }
+    }
+
+    /// Repeats a snapshot that failed or was discarded, and switches the format when the state has outgrown it.
+    fn tend_snapshots(&mut self, now: Instant, machine: &NodeMachine) -> Result<(), StopReason> {
+        if let Some(image) = self.snapshots.to_retry(now, machine) {
+            self.perform(now, Effect::Encode(image))?;
+        }
+        if let Some(confirm) = self.snapshots.to_confirm(now) {
+            self.storage.run(|journal| {
+                confirm(journal);
+                Ok(())
+            })?;
+        }
+        if self.snapshots.outgrows_format_4(machine) {
+            self.storage.run(Journal::begin_large_format)?;
+        }
+        Ok(())
+    }
+
+    fn note_other_cap(&self, machine: &NodeMachine) {
+        let me = &self.inner.me;
+        let ours = self.inner.config.limits.state_bytes;
+        let problem = machine.other_state_cap().map(|(member, theirs)| match theirs {
+            Some(theirs) => format!(
+                "`limits.state_bytes` is {ours} on {me} but {theirs} on {member}, so the cluster keeps its cap: set the \
+                 same value on all nodes"
+            ),
+            None => format!(
+                "the new `limits.state_bytes` is not in force, because {member} is away: start it with the same value, \
+                 or remove it"
+            ),
+        });
+        self.inner.symptoms.set_outside_problem("cap", problem);
     }
 
     /// Warns once if the cluster has another priority for this member than its configuration.
@@ -249,7 +326,13 @@ impl Perform<NodeMachine> for Performer {
                 tokio::spawn(resolve(name, resolver, lookups, self.inner.clone()));
             }
             Effect::Encode(image) => self.snapshots.take(now, image, self.inner.clone()),
-            Effect::Decode(state) => self.decode_in_background(state),
+            Effect::Decode(work) => match work.into_disk_task() {
+                Ok(task) => self.run_on_disk(now, task)?,
+                Err(work) => {
+                    let stop_sender = self.stop_sender.clone();
+                    tokio::spawn(decode(|| work.decode(), self.inner.clone(), stop_sender));
+                }
+            },
             Effect::Discard(state) => drop(tokio::spawn(blocking(|| drop(state)))),
             Effect::Connect { peer, address } => {
                 self.inner.network.transport().set_peer(peer, address);
@@ -289,14 +372,8 @@ impl Perform<NodeMachine> for Performer {
         if !machine.is_finishing() {
             self.inner.stop.has_transferred();
         }
-        if let Some(image) = self.snapshots.to_retry(now, machine) {
-            self.perform(now, Effect::Encode(image))?;
-        }
-        if let Some(snapshot) = self.snapshots.unsubmitted(machine)
-            && let Some(thread) = &self.storage.0
-        {
-            thread.compact(snapshot).map_err(|error| StopReason::Storage(error.to_string()))?;
-        }
+        self.tend_snapshots(now, machine)?;
+        self.note_other_cap(machine);
         self.inner.symptoms.turned(now, machine);
         let conflict = machine.state_machine_conflict().map(|event| event.describe().text);
         self.inner.symptoms.set_outside_problem("state machine", conflict);
@@ -323,6 +400,20 @@ impl Perform<NodeMachine> for Performer {
         // Last, because a response to a reader contains the revision of the status.
         self.inner.waits.keys().reached(machine.store().revision());
         Ok(())
+    }
+}
+
+/// Runs `work` outside of the loop, and passes the state to the node.
+async fn decode(
+    work: impl FnOnce() -> DecodedState + Send + 'static,
+    inner: Arc<Inner>,
+    stop_sender: mpsc::Sender<StopReason>,
+) {
+    match blocking(|| catching(work)).await {
+        Ok(Ok(state)) => drop(inner.calls.inputs().send(NodeInput::Decoded(state).into()).await),
+        // Without this state the node can apply nothing more.
+        Ok(Err(panic)) => drop(stop_sender.try_send(panic)),
+        Err(_) => drop(stop_sender.try_send(StopReason::RuntimeEnded)),
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use quorate_core::{Clock as _, Machine as _, Outbox, Record};
+use quorate_core::{Clock as _, Machine as _, Outbox, Record, SnapshotSource};
 use quorate_dist_state::{Answer, Failure};
 use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine};
 use quorate_offline::Recovery;
@@ -211,15 +211,22 @@ async fn serve(
 /// Saves the program's state machine, so that the next build does not replay old commands under new rules. Returns whether
 /// a snapshot was submitted.
 async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer) -> bool {
-    if !machine.is_state_whole() {
+    if !machine.is_state_whole() && machine.state_machine_version().is_some() {
         tracing::warn!(
-            "commands are still running, so there is no last snapshot and the next start replays the log"
+            "the state machine is still busy, so there is no last snapshot and the next start replays the log"
         );
     }
     let Some(image) = machine.state_machine_version().and_then(|_| machine.copy_state()) else {
         return false;
     };
-    let snapshot = match blocking(|| catching(|| image.try_encode())).await {
+    let encode = || {
+        if image.is_large() {
+            Ok(image.split()?.into_source(drop))
+        } else {
+            image.try_encode().map(Into::into)
+        }
+    };
+    let snapshot: SnapshotSource = match blocking(|| catching(encode)).await {
         Ok(Ok(Ok(snapshot))) => snapshot,
         Ok(Ok(Err(error))) => {
             tracing::error!(
@@ -231,6 +238,15 @@ async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer
         // The panic hook has reported it.
         _ => return false,
     };
+    if snapshot.is_lazy() {
+        let store = move |journal: &mut Journal| {
+            // Completing an earlier snapshot first would double the time.
+            journal.cancel_snapshots();
+            journal.compact(&snapshot)
+        };
+        return performer.storage.run(store).is_ok();
+    }
+    let snapshot = snapshot.encode();
     // The journal may still be writing a snapshot of the same state.
     let mut is_submitted = machine.log().snapshot_index() == snapshot.last.index;
     let mut out = Outbox::new();

@@ -7,6 +7,7 @@ mod dns_lookups;
 mod effects;
 mod event_loop;
 mod known_peers;
+mod load_progress;
 mod named_master;
 mod peer_discovery;
 mod power_loss;
@@ -18,4 +19,5 @@ mod transport_events;
 
 pub use self::builder::NodeBuilder;
 pub use self::disk_lease::DiskLease;
+pub use self::load_progress::LoadProgress;
 pub use self::start_error::StartError;

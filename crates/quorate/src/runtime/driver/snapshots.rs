@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{Instant, LogIndex, RestoreError, SnapshotSource};
+use quorate_core::{FORMAT_4_STATE_BYTES_MAX, Instant, LogIndex, RestoreError};
 use quorate_machine::{NodeInput, NodeMachine, StateImage};
 use quorate_replication::SnapshotHead;
+use quorate_storage::Journal;
 use quorate_tokio::blocking;
 use tokio::runtime::Handle;
 
@@ -17,8 +18,10 @@ use crate::runtime::inner::Inner;
 pub(super) struct Snapshots {
     /// When to try a failed snapshot again. The log asks only once.
     retry_at: Arc<Mutex<Option<Instant>>>,
-    /// The last index of the newest lazy snapshot that was passed to the journal.
-    submitted: LogIndex,
+    /// The last index of a snapshot that the journal may not have written yet, and when to check that.
+    unconfirmed: Arc<Mutex<Option<(LogIndex, Instant)>>>,
+    /// Whether the journal has been told that the state is too large for older releases.
+    is_beyond_format_4: bool,
 }
 
 impl Snapshots {
@@ -44,7 +47,7 @@ impl Snapshots {
                 format!("{} cannot take a snapshot, so its log keeps growing: {error}", inner.me);
             tracing::error!("{text}");
             inner.symptoms.set_outside_problem("snapshot", Some(text));
-            *retry_at.lock() = Some(now + Duration::from_secs(30));
+            *retry_at.lock() = Some(now + RETRY_AFTER);
         });
     }
 
@@ -60,16 +63,39 @@ impl Snapshots {
         machine.copy_state()
     }
 
-    /// The log's lazy snapshot, if the journal has not been given it yet.
-    pub(super) fn unsubmitted(&mut self, machine: &NodeMachine) -> Option<SnapshotSource> {
-        let newest = machine.log().snapshot_source()?;
-        if newest.encoded().is_some() || newest.last().index <= self.submitted {
-            return None;
-        }
-        self.submitted = newest.last().index;
-        Some(newest.clone())
+    /// The snapshot up to `index` was passed to the journal.
+    pub(super) fn submitted(&self, now: Instant, index: LogIndex) {
+        *self.unconfirmed.lock() = Some((index, now + RETRY_AFTER));
+    }
+
+    /// A check for the storage thread, if one is due. The journal discards a snapshot when the disk is full, and the node
+    /// would take the next one only after the log has grown by the size of the state.
+    pub(super) fn to_confirm(&self, now: Instant) -> Option<impl FnOnce(&Journal) + use<>> {
+        let (index, _) = self.unconfirmed.lock().take_if(|(_, at)| *at <= now)?;
+        let unconfirmed = self.unconfirmed.clone();
+        let retry_at = self.retry_at.clone();
+        Some(move |journal: &Journal| match journal.has_compacted(index) {
+            Some(true) => {}
+            Some(false) => *retry_at.lock() = Some(now + RETRY_DISCARDED_AFTER),
+            None => {
+                unconfirmed.lock().get_or_insert((index, now + RETRY_AFTER));
+            }
+        })
+    }
+
+    /// Whether the state has just become too large for older releases.
+    pub(super) fn outgrows_format_4(&mut self, machine: &NodeMachine) -> bool {
+        let is_new = !self.is_beyond_format_4 && machine.store().bytes() > FORMAT_4_STATE_BYTES_MAX;
+        self.is_beyond_format_4 |= is_new;
+        is_new
     }
 }
+
+/// How long after a failed snapshot the next one is taken.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+/// The further wait after a discarded one, because each attempt may fill the disk.
+const RETRY_DISCARDED_AFTER: Duration = Duration::from_secs(90);
 
 fn encode(image: StateImage, runtime: Handle) -> Result<Vec<NodeInput>, RestoreError> {
     if image.is_large() {

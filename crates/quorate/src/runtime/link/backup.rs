@@ -19,7 +19,7 @@ pub enum BackupError {
     /// This node is a witness, or is copying the state from another node.
     #[error("this node has no complete copy of the state: query another data node")]
     Incomplete,
-    /// The state is larger than 1 GiB.
+    /// The sessions and locks alone take more than 1 GiB.
     #[error("the state is too large for a backup: copy the data directory of a stopped node")]
     TooLarge,
     /// The program's state machine cannot be saved.
@@ -35,7 +35,7 @@ impl CopyState for Embedded {
         let (image, newest) = self.in_newest_state(wait, copy).await?;
         let image = image.ok_or(BackupError::Incomplete)?;
         let cluster = self.inner.published.status().cluster.ok_or(BackupError::Incomplete)?;
-        let encoding = quorate_tokio::blocking(move || image.try_encode());
+        let encoding = quorate_tokio::blocking(move || image.split());
         let snapshot = encoding.await.map_err(|_| BackupError::Incomplete)?.map_err(|error| {
             if self.inner.dry_runs.is_some() {
                 BackupError::StateMachine(error.0)

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_config::Config;
-use quorate_core::{Disk, Identity, Record, Recovered};
+use quorate_core::{Disk, Identity, Record, Recovered, large_state_bytes};
 use quorate_storage::{FileDisk, Journal, Options, PutAside};
 
 use super::identity::identify;
@@ -12,13 +12,13 @@ use super::run_blocking;
 use crate::runtime::driver::builder::Part;
 use crate::runtime::driver::disk_id::new_disk;
 use crate::runtime::driver::known_peers::{Addresses, KnownPeers, Writer};
+use crate::runtime::driver::load_progress::LoadProgress;
 use crate::runtime::driver::power_loss::{PowerMark, handle_power_loss};
 use crate::runtime::driver::start_error::StartError;
 use crate::runtime::driver::state_machine;
 
-/// The open data directory, or the disk that takes its place. If the start fails, the fields are dropped in this order.
+/// The open data directory besides its journal. If the start fails, the fields are dropped in this order.
 pub(super) struct DataDir {
-    pub(super) journal: Journal,
     pub(super) mark: Option<PowerMark>,
     /// The file of known peers, with its writer.
     pub(super) known_peers: Option<(KnownPeers, Writer)>,
@@ -29,6 +29,7 @@ pub(super) struct DataDir {
 
 /// What earlier runs have left in the data directory.
 pub(super) struct Stored {
+    pub(super) journal: Journal,
     /// The contents of the journal, with the identity of this start.
     pub(super) recovered: Recovered,
     /// Whether a node has run on this disk before.
@@ -44,9 +45,10 @@ impl DataDir {
         config: &Config,
         disk: Option<Part<dyn Disk>>,
         has_state_machine: bool,
+        progress: &LoadProgress,
     ) -> Result<(Self, Stored), StartError> {
         let path = if disk.is_some() { None } else { config.node.data_dir.clone() };
-        let (mut journal, mut recovered) = open_journal(config, disk).await?;
+        let (mut journal, mut recovered) = open_journal(config, disk, progress.clone()).await?;
         log_damage(&journal);
         let (addresses, known_peers) = KnownPeers::open(path.as_deref());
         let durability = config.replication.durability;
@@ -78,26 +80,30 @@ impl DataDir {
             let unwritten = |source| quorate_storage::WriteError::Disk { source };
             mark.write(durability).map_err(unwritten)?;
         }
-        let stored = Stored { recovered, was_used, is_checked, known_peers: addresses };
-        Ok((Self { journal, mark, known_peers, path, identity }, stored))
+        let stored = Stored { journal, recovered, was_used, is_checked, known_peers: addresses };
+        Ok((Self { mark, known_peers, path, identity }, stored))
     }
 }
 
 async fn open_journal(
     config: &Config,
     disk: Option<Part<dyn Disk>>,
+    progress: LoadProgress,
 ) -> Result<(Journal, Recovered), StartError> {
     let options = Options::default().segment_bytes(config.storage.segment_bytes);
+    let options = options.detach_above(large_state_bytes());
     let directory = config.node.data_dir.clone();
     let is_temporary = directory == config.temporary_data_dir();
     let open = move || {
-        let disk = match disk {
+        let mut disk = match disk {
             Some(Part(disk)) => disk,
             None => {
                 let open = if is_temporary { FileDisk::open_own } else { FileDisk::open };
                 Box::new(open(directory.ok_or(StartError::NoDataDir)?)?)
             }
         };
+        // If the disk fails, opening the journal says so.
+        progress.checking(Journal::bytes_on(&mut *disk).unwrap_or(0));
         Ok(Journal::open_or_put_aside(disk, options, new_disk())?)
     };
     run_blocking(open).await?

@@ -2,6 +2,7 @@
 
 use quorate_config::Config;
 use quorate_core::MemberKind;
+use quorate_machine::internal::publish_state_cap;
 use quorate_membership::Tags;
 
 use crate::runtime::driver::peer_discovery;
@@ -17,6 +18,7 @@ pub(super) fn gossip_tags(config: &Config, api: Option<String>, has_peer_source:
         },
         ..Tags::default()
     };
+    publish_state_cap(&mut tags, config.limits.state_bytes);
     if has_peer_source {
         peer_discovery::forbid_bootstrap(config, &mut tags);
     }

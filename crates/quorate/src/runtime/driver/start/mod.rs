@@ -7,6 +7,7 @@ mod data_dir;
 mod gossip_tags;
 mod identity;
 mod lease_timing_change;
+mod memory_limit;
 mod preflight;
 mod reconfigure;
 mod replay;
@@ -21,6 +22,7 @@ use quorate_tokio::{BoxedFuture, Joinable, blocking, entropy};
 use self::cluster_port::{ClusterPort, Credentials, close_on_error};
 use self::data_dir::DataDir;
 use self::gossip_tags::gossip_tags;
+use self::memory_limit::warn_if_cap_exceeds_memory;
 use self::replay::{MachineOptions, replay};
 use self::wiring::WiredNode;
 use super::builder::{NodeBuilder, Part, Parts};
@@ -47,14 +49,18 @@ impl NodeBuilder {
             failover,
             own_thread,
             initial_format,
+            progress,
         } = parts;
         for note in config.notes() {
             tracing::warn!("{note}");
         }
+        warn_if_cap_exceeds_memory(&config);
         let tags = gossip_tags(&config, api, peers.is_some());
         let credentials = Credentials::load(&config)?;
 
-        let (data_dir, stored) = DataDir::open(&config, disk, state_machine.is_some()).await?;
+        let progress = progress.unwrap_or_default();
+        let (data_dir, stored) =
+            DataDir::open(&config, disk, state_machine.is_some(), &progress).await?;
         let identity = &data_dir.identity;
 
         let seed = entropy();
@@ -64,7 +70,8 @@ impl NodeBuilder {
             port.transport.set_joinable(Joinable::Nothing);
         }
 
-        let options = MachineOptions { state_machine, founders, tags, initial_format, own_thread };
+        let options =
+            MachineOptions { state_machine, founders, tags, initial_format, own_thread, progress };
         let replayed = replay(&config, identity, stored, options, &port.transport, seed).await;
         let replayed = close_on_error(&port.transport, replayed).await?;
 

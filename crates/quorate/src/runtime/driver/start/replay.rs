@@ -4,12 +4,16 @@ use std::sync::Arc;
 
 use quorate_config::Config;
 use quorate_core::{BootstrapProposal, Clock as _, Identity, Instant, Machine as _, Outbox};
-use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup};
+use quorate_machine::internal::LoadedState;
+use quorate_machine::{Effect, NamedStateMachine, NodeError, NodeInput, NodeMachine, NodeSetup};
 use quorate_membership::Tags;
+use quorate_offline::{LoadError, load_state};
+use quorate_storage::Journal;
 use quorate_tokio::{BootClock, Transport};
 
 use super::data_dir::Stored;
 use super::run_blocking;
+use crate::runtime::driver::load_progress::{LoadProgress, Reporter};
 use crate::runtime::driver::start_error::StartError;
 use crate::runtime::driver::state_machine::supervise;
 use crate::runtime::error::catching;
@@ -25,10 +29,12 @@ pub(super) struct MachineOptions {
     pub(super) tags: Tags,
     pub(super) initial_format: u32,
     pub(super) own_thread: bool,
+    pub(super) progress: LoadProgress,
 }
 
 /// The state of a node that is ready to run.
 pub(super) struct Replayed {
+    pub(super) journal: Journal,
     pub(super) machine: NodeMachine,
     /// The effects of the start, which the loop carries out first.
     pub(super) first_effects: Vec<Effect>,
@@ -51,8 +57,9 @@ pub(super) async fn replay(
     transport: &Transport,
     seed: u64,
 ) -> Result<Replayed, StartError> {
-    let Stored { recovered, was_used, is_checked, known_peers } = stored;
-    let MachineOptions { state_machine, founders, tags, initial_format, own_thread } = options;
+    let Stored { mut journal, recovered, was_used, is_checked, known_peers } = stored;
+    let MachineOptions { state_machine, founders, tags, initial_format, own_thread, progress } =
+        options;
     let clock = BootClock::new();
     let setup = NodeSetup {
         me: identity.node.clone(),
@@ -82,26 +89,32 @@ pub(super) async fn replay(
             let dry_runs = state_machine
                 .map(|state_machine| supervise(state_machine, &config, is_checked, symptoms, seed));
             let state_machine = dry_runs.as_ref().map(|runs| runs.state_machine.clone());
+            let mut state = LoadedState::new(setup.limits.clone(), state_machine);
+            // A witness refuses a directory with data.
+            if !config.cluster.witness {
+                load_detached(&mut journal, &mut state, &progress)?;
+            }
             let mut out = Outbox::new();
             let now = clock.now();
             let machine = NodeMachine::with_initial_format(
                 setup,
-                state_machine,
+                state,
                 initial_format,
                 &recovered,
                 seed,
                 now,
                 &mut out,
             )?;
-            Ok::<_, StartError>(NewMachine { machine, dry_runs, out, now })
+            Ok::<_, StartError>(NewMachine { journal, machine, dry_runs, out, now })
         }
     };
     let caught = run_blocking(|| catching(recover)).await?;
-    let NewMachine { mut machine, dry_runs, mut out, now } =
+    let NewMachine { journal, mut machine, dry_runs, mut out, now } =
         caught.map_err(|panic| StartError::StateMachine(panic.to_string()))??;
     #[cfg(feature = "multi-master")]
     let merged = open_multi_master_data(config, &identity.node).await?;
 
+    machine.stream_large_states();
     if own_thread {
         machine.run_commands_in_batches();
     }
@@ -110,6 +123,7 @@ pub(super) async fn replay(
         machine.handle(now, NodeInput::Gossip(known), &mut out);
     }
     Ok(Replayed {
+        journal,
         machine,
         first_effects: out.drain().collect(),
         started_at: now,
@@ -122,8 +136,24 @@ pub(super) async fn replay(
     })
 }
 
+/// Loads the state into `state`, if it is so large that the journal has left it on the disk. Blocks.
+fn load_detached(
+    journal: &mut Journal,
+    state: &mut LoadedState,
+    progress: &LoadProgress,
+) -> Result<(), StartError> {
+    let Some(detached) = journal.opened().detached.clone() else { return Ok(()) };
+    let mut reporter = Reporter::new(|text| progress.set(text));
+    let report = |what, done, total| reporter.report(what, done, total);
+    load_state(journal.disk(), &detached, state, report).map_err(|error| match error {
+        LoadError::Disk(error) => error.into(),
+        LoadError::State(why) => NodeError::from(why).into(),
+    })
+}
+
 /// The result of the blocking part of [`replay`].
 struct NewMachine {
+    journal: Journal,
     machine: NodeMachine,
     dry_runs: Option<DryRuns>,
     out: Outbox<Effect>,

@@ -71,7 +71,7 @@ impl WiredNode {
         let (sender, inputs) = mpsc::channel(INPUTS_MAX);
         let (stop_sender, stop_receiver) = mpsc::channel(1);
         let storage = start_storage(
-            data_dir.journal,
+            replayed.journal,
             config.replication.durability,
             sender.clone(),
             stop_sender.clone(),

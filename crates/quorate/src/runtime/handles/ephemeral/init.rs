@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::LimitsConfig;
 use quorate_core::{BootClock, Clock as _, ClusterId, ClusterRecord, NodeId, entropy, since_1970};
 use quorate_machine::internal::{Creator, FirstState};
 use quorate_offline::Backup;
@@ -145,7 +146,7 @@ pub(crate) async fn first_state(
     let state_machine = inner.dry_runs.as_ref().map(|runs| runs.state_machine.clone());
     let restored = quorate_tokio::blocking(move || {
         let creator = Creator { status: &status, disk, since_1970: since_1970() };
-        FirstState::restored(cluster, creator, backup.snapshot(), state_machine)
+        FirstState::restored(cluster, creator, backup.snapshot().clone(), state_machine)
     });
     restored.await.unwrap_or_else(|error| Err(error.to_string())).map_err(InitError::Backup)
 }
@@ -159,7 +160,8 @@ pub(crate) async fn create(
 ) -> Result<ClusterId, InitError> {
     intent.keep();
     inner.send(state.into()).await;
-    let end = BootClock.now() + CREATE_MAX;
+    let multiple = inner.config.limits.state_bytes.div_ceil(LimitsConfig::default().state_bytes);
+    let end = BootClock.now() + CREATE_MAX * multiple as u32;
     while BootClock.now() < end && !inner.stop.ended().is_set() {
         let status = inner.published.status();
         match status.cluster {
@@ -174,5 +176,5 @@ pub(crate) async fn create(
 /// How long `init` waits for another node to create its cluster or give up.
 const OTHER_CREATOR_MAX: Duration = Duration::from_secs(10);
 
-/// Enough to write the largest state to a slow disk.
+/// Enough to write a state of the default cap to a slow disk, and to load it from there.
 const CREATE_MAX: Duration = Duration::from_secs(60);

@@ -1,0 +1,64 @@
+//! Work with the snapshot file of a large state, for a driver that
+//! [streams such states](crate::NodeMachine::stream_large_states).
+
+use std::io::{self, Read};
+
+use quorate_core::{RestoreError, Snapshot, SnapshotPiece, SnapshotSource};
+use quorate_dist_state::{ImageItems, Limits};
+
+use super::Applier;
+use super::background_work::{DecodedState, Done};
+use super::split_snapshot::SplitSnapshot;
+use crate::state_machine::{NamedStateMachine, Unreadable};
+
+/// The driver passes each task to its journal, in order with the records.
+#[derive(Debug, Clone)]
+pub enum DiskTask {
+    /// Write a snapshot of this node's state in the background.
+    Store(SnapshotSource),
+    /// Write the next piece of the leader's snapshot.
+    Receive(SnapshotPiece),
+    /// Write all pieces of the snapshot with which this node creates a cluster.
+    ReceiveWhole(SnapshotSource),
+    /// Open the snapshot of the last record, and answer with [`StateToLoad::load`].
+    Load(Box<StateToLoad>),
+}
+
+/// A detached snapshot that replaces the state of the node.
+#[derive(Debug, Clone)]
+pub struct StateToLoad {
+    pub(crate) snapshot: Snapshot,
+    /// The state machine of this program.
+    pub(crate) own: Option<NamedStateMachine>,
+    /// The keys of the former state.
+    pub(crate) replaced: ImageItems,
+}
+
+impl StateToLoad {
+    /// The detached snapshot.
+    #[must_use]
+    pub const fn snapshot(&self) -> &Snapshot {
+        &self.snapshot
+    }
+
+    /// Frees the former state, and then reads the new one from `file`. O(state).
+    #[must_use]
+    pub fn load(self, file: io::Result<impl Read>) -> DecodedState {
+        let Self { snapshot, own, replaced } = self;
+        drop(replaced);
+        DecodedState(Done::Snapshot(snapshot.last, load(&snapshot, own, file)))
+    }
+}
+
+fn load(
+    snapshot: &Snapshot,
+    own: Option<NamedStateMachine>,
+    file: io::Result<impl Read>,
+) -> Result<Box<Applier>, Unreadable> {
+    let unreadable = |why| RestoreError(format!("cannot load the leader's snapshot: {why}"));
+    let file = file.map_err(|error| unreadable(error.to_string()))?;
+    let state = SplitSnapshot::read(snapshot, file).map_err(|error| unreadable(error.0))?;
+    let mut applier = Applier::new(Limits::default()).with(own);
+    applier.install_split(state)?;
+    Ok(Box::new(applier))
+}

@@ -1,0 +1,64 @@
+//! Frees the space of removed files in the background, in small steps.
+//!
+//! Some file systems need a second to free 1 GiB, and every fsync waits meanwhile.
+
+use std::fs::File;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+/// The bytes that are freed in one step, and the pause that lets syncs through before the next one.
+const STEP_BYTES: u64 = 4 << 20;
+const PAUSE: Duration = Duration::from_millis(25);
+
+/// How many removed files may wait to be freed. Each of them holds a file descriptor.
+const WAITING_MAX: usize = 64;
+
+/// The thread that frees removed files.
+#[derive(Debug)]
+pub(super) struct Freeing {
+    files: mpsc::SyncSender<File>,
+    /// `None` if it could not be started.
+    thread: Option<JoinHandle<()>>,
+    is_urgent: Arc<AtomicBool>,
+}
+
+impl Freeing {
+    pub(super) fn start() -> Self {
+        let (files, waiting) = mpsc::sync_channel(WAITING_MAX);
+        let is_urgent = Arc::new(AtomicBool::new(false));
+        let run = {
+            let is_urgent = is_urgent.clone();
+            move || waiting.iter().for_each(|file| shrink(&file, &is_urgent))
+        };
+        let thread = thread::Builder::new().name("quorate-free".to_owned()).spawn(run).ok();
+        Self { files, thread, is_urgent }
+    }
+
+    /// Frees `file`, which no longer has a name.
+    pub(super) fn free(&self, file: File) {
+        // If the thread is too busy or missing, the file is closed here. That frees the space too, but at once.
+        let _ = self.files.try_send(file);
+    }
+
+    /// Waits until all files are freed, without the pauses.
+    pub(super) fn finish(self) {
+        self.is_urgent.store(true, Ordering::Relaxed);
+        drop(self.files);
+        // The thread cannot panic, and its result is not needed.
+        let _ = self.thread.map(JoinHandle::join);
+    }
+}
+
+fn shrink(file: &File, is_urgent: &AtomicBool) {
+    let mut length = file.metadata().map_or(0, |file| file.len());
+    while length > 0 {
+        length = length.saturating_sub(STEP_BYTES);
+        // If this fails, the space is freed when the file is closed.
+        let _ = file.set_len(length);
+        if length > 0 && !is_urgent.load(Ordering::Relaxed) {
+            thread::park_timeout(PAUSE);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Warns if a state of the configured cap would not fit into the memory of the machine or the container.
+
+use std::fs;
+use std::path::Path;
+
+use quorate_config::Config;
+
+pub(super) fn warn_if_cap_exceeds_memory(config: &Config) {
+    let holds_state = config.state.enabled && !config.cluster.witness;
+    // A simulated run must not depend on the machine that it runs on.
+    if !holds_state || quorate_tokio::simulated_disk().is_some() {
+        return;
+    }
+    let needed = config.limits.state_bytes / 2 * 3;
+    if let Some(available) = memory_limit(Path::new("/"))
+        && available < needed
+    {
+        tracing::warn!(
+            "a full state needs at least {} MiB of memory, but this node has {} MiB, so it may be killed before writes are \
+             refused: lower `limits.state_bytes` on all nodes, or give them more memory",
+            needed >> 20,
+            available >> 20,
+        );
+    }
+}
+
+/// The lowest of the machine's memory and the limits of this process's cgroups, in bytes; `None` except on Linux.
+fn memory_limit(root: &Path) -> Option<u64> {
+    let read = |path: &Path| fs::read_to_string(root.join(path)).unwrap_or_default();
+    let meminfo = read(Path::new("proc/meminfo"));
+    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let mut lowest = total.trim_end_matches("kB").trim().parse::<u64>().ok()? << 10;
+    for line in read(Path::new("proc/self/cgroup")).lines() {
+        let (mount, file, group) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
+            [_, "", group] => ("sys/fs/cgroup", "memory.max", group),
+            [_, "memory", group] => ("sys/fs/cgroup/memory", "memory.limit_in_bytes", group),
+            _ => continue,
+        };
+        // The limit may be on any ancestor, and a container may see its own group as the root.
+        for group in Path::new(group.trim_start_matches('/')).ancestors() {
+            let limit = read(&Path::new(mount).join(group).join(file));
+            lowest = lowest.min(limit.trim().parse().unwrap_or(u64::MAX));
+        }
+    }
+    Some(lowest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit_with(files: &[(&str, &str)]) -> Option<u64> {
+        let root = tempfile::tempdir().unwrap();
+        for (path, text) in files {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        memory_limit(root.path())
+    }
+
+    #[test]
+    fn the_lowest_limit_of_the_machine_and_the_cgroups_counts() {
+        let machine = ("proc/meminfo", "MemTotal:        4096 kB\nMemFree:  1 kB\n");
+        assert_eq!(limit_with(&[]), None);
+        assert_eq!(limit_with(&[machine]), Some(4 << 20));
+
+        let service = ("proc/self/cgroup", "0::/a.slice/b.service\n");
+        let own = ("sys/fs/cgroup/a.slice/b.service/memory.max", "max\n");
+        let parent = ("sys/fs/cgroup/a.slice/memory.max", "1000\n");
+        assert_eq!(limit_with(&[machine, service, own]), Some(4 << 20));
+        assert_eq!(limit_with(&[machine, service, own, parent]), Some(1_000));
+
+        let container = ("proc/self/cgroup", "5:cpu:/docker/1\n4:memory:/docker/1\n");
+        let root = ("sys/fs/cgroup/memory/memory.limit_in_bytes", "2000\n");
+        assert_eq!(limit_with(&[machine, container, root]), Some(2_000));
+    }
+}
