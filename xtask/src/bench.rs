@@ -13,6 +13,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
                                  real processes, compared with etcd, Redis and PostgreSQL
   failover                       real processes: how long clients wait for the next primary
   embedded                       real processes, compared with hiqlite and openraft
+  large                          memory, disk and restarts with a large state, compared with etcd
   sizes                          one node with many callers that wait for a lock or watch keys
   typed                          collections, compared with the raw calls
   postgres                       the shared state in PostgreSQL, compared with plain upserts

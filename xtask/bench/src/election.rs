@@ -134,8 +134,7 @@ impl Bench {
 
     /// Part 2: measures planned leadership transfers.
     async fn transfer_leadership(&self, systems: &[System], rng: &mut Rng) -> Result<(), String> {
-        let systems: Vec<&System> =
-            systems.iter().filter(|system| system.can_transfer_leadership()).collect();
+        let systems: Vec<&System> = systems.iter().filter(|system| system.is_quorate()).collect();
         let mut found: Vec<Histogram<u64>> = systems.iter().map(|_| histogram()).collect();
         let bar = progress(self.hand_overs as usize * systems.len());
         for _ in 0..self.hand_overs {

@@ -42,6 +42,27 @@ impl HttpConnection {
         self.exchange().await.map(|_| ())
     }
 
+    /// Sets all `keys` to `value` in one transaction.
+    pub(crate) async fn put_together(
+        &mut self,
+        keys: &[String],
+        value: &str,
+    ) -> Result<(), String> {
+        let set = |key| format!("{{\"set\":{{\"key\":\"{key}\",\"value\":\"{value}\"}}}}");
+        let body = format!("{{\"then\":[{}]}}", keys.iter().map(set).collect::<Vec<_>>().join(","));
+        let json = "content-type: application/json\r\n";
+        self.begin(format_args!("POST /v1/txn"), json, body.as_bytes());
+        self.exchange().await.map(drop)
+    }
+
+    /// The revision of this node's own state.
+    pub(crate) async fn applied_revision(&mut self) -> Result<u64, String> {
+        self.begin(format_args!("GET /v1/status"), "", b"");
+        let status: serde_json::Value =
+            serde_json::from_slice(self.exchange().await?).map_err(|error| error.to_string())?;
+        status["meta"]["revision"].as_u64().ok_or_else(|| "a status without a revision".to_owned())
+    }
+
     /// Sends `request`, and returns the body of an answer with status 200.
     async fn exchange(&mut self) -> Result<&[u8], String> {
         let lost = |error: io::Error| format!("the connection to quorate was lost: {error}");

@@ -8,6 +8,7 @@ mod election;
 mod etcd;
 mod failover;
 mod http;
+mod large;
 mod load;
 mod locks;
 mod machine_limits;
@@ -51,6 +52,7 @@ struct Cli {
 enum Bench {
     State(state::Bench),
     Locks(locks::Bench),
+    Large(large::Bench),
     Election(election::Bench),
     Failover(failover::Bench),
     Merged(merged::Bench),
@@ -65,6 +67,7 @@ impl Bench {
         match self {
             Self::State(bench) => bench.run().await,
             Self::Locks(bench) => bench.run().await,
+            Self::Large(bench) => bench.run().await,
             Self::Election(bench) => bench.run().await,
             Self::Failover(bench) => bench.run(),
             Self::Merged(bench) => bench.run().await,

@@ -86,7 +86,7 @@ impl System {
         Self::start(&format!("quorate, {preset}"), options)
     }
 
-    fn start(name: &str, options: ClusterOptions) -> Result<Self, String> {
+    pub(crate) fn start(name: &str, options: ClusterOptions) -> Result<Self, String> {
         let options = ClusterOptions { name: CLUSTER.into(), ..options };
         let cluster = Cluster::start(options).map_err(|error| format!("quorated: {error}"))?;
         if cluster.wait_ready(FORM_MAX).is_none() {
@@ -169,13 +169,22 @@ impl System {
 
     /// The client address of each node, and the position of the leader in this list.
     pub(crate) async fn leader(&self) -> Result<(Vec<String>, usize), String> {
+        let leader = match &self.kind {
+            Kind::Quorate(cluster) => {
+                cluster.wait_ready(FORM_MAX).ok_or("quorate has no leader")?
+            }
+            Kind::Etcd(cluster) => cluster.wait_ready().await?,
+        };
+        Ok((self.addresses(), leader))
+    }
+
+    /// The client address of each node.
+    pub(crate) fn addresses(&self) -> Vec<String> {
         match &self.kind {
             Kind::Quorate(cluster) => {
-                let nodes = (0..cluster.len()).map(|node| cluster.api_address(node).to_owned());
-                let leader = cluster.wait_ready(FORM_MAX).ok_or("quorate has no leader")?;
-                Ok((nodes.collect(), leader))
+                (0..cluster.len()).map(|node| cluster.api_address(node).to_owned()).collect()
             }
-            Kind::Etcd(cluster) => Ok((cluster.addresses(), cluster.wait_ready().await?)),
+            Kind::Etcd(cluster) => cluster.addresses(),
         }
     }
 
@@ -209,16 +218,27 @@ impl System {
 
     /// Restarts a killed node, and waits until all nodes are ready.
     pub(crate) async fn restart(&mut self, node: usize) -> Result<(), String> {
-        let started = match &mut self.kind {
-            Kind::Quorate(cluster) => cluster.start_node(node).map_err(|error| error.to_string()),
-            Kind::Etcd(cluster) => cluster.start_member(node),
-        };
-        started?;
+        self.start_node(node)?;
         self.leader().await.map(|_| ())
     }
 
-    /// Whether [`HttpConnection::transfer_leadership`] works with this system.
-    pub(crate) const fn can_transfer_leadership(&self) -> bool {
+    /// Restarts a killed node without waiting for it.
+    pub(crate) fn start_node(&mut self, node: usize) -> Result<(), String> {
+        match &mut self.kind {
+            Kind::Quorate(cluster) => cluster.start_node(node).map_err(|error| error.to_string()),
+            Kind::Etcd(cluster) => cluster.start_member(node),
+        }
+    }
+
+    /// The data directory of a quorate node.
+    pub(crate) fn data_dir(&self, node: usize) -> Option<PathBuf> {
+        match &self.kind {
+            Kind::Quorate(cluster) => Some(cluster.data_dir(node).to_owned()),
+            Kind::Etcd(_) => None,
+        }
+    }
+
+    pub(crate) const fn is_quorate(&self) -> bool {
         matches!(self.kind, Kind::Quorate(_))
     }
 

@@ -34,6 +34,24 @@ impl EtcdConnection {
     pub(crate) async fn status(&mut self) -> Result<StatusAnswer, String> {
         self.api.call(STATUS, Status {}).await
     }
+
+    /// The revision of this node's own state.
+    pub(crate) async fn applied_revision(&mut self) -> Result<u64, String> {
+        Ok(self.status().await?.header.map_or(0, |header| header.revision as u64))
+    }
+
+    /// Sets all `keys` to `value` in one transaction.
+    pub(crate) async fn put_together(
+        &mut self,
+        keys: &[String],
+        value: &str,
+    ) -> Result<(), String> {
+        let put = |key: &String| Put { key: key.as_str().into(), value: value.into(), lease: 0 };
+        let success = keys.iter().map(|key| Request::Put(put(key)).into()).collect();
+        let txn = Txn { compare: Vec::new(), success, failure: Vec::new() };
+        let _: TxnAnswer = self.api.call(TXN, txn).await?;
+        Ok(())
+    }
 }
 
 impl Connection for EtcdConnection {
