@@ -6,7 +6,8 @@ use crate::error::{Damage, OpenError};
 use crate::format::skipped_entries::SkippedEntries;
 use crate::format::snapshot::reader::SnapshotReader;
 use crate::journal::Journal;
-use crate::journal::recovery::{Inventory, Segment, live_chain};
+use crate::journal::recovery::chain::Chain;
+use crate::journal::recovery::{Inventory, Segment};
 
 /// Where the state of a recovered, detached snapshot is: in a snapshot file, in committed entries after it, or both.
 ///
@@ -55,8 +56,10 @@ impl DetachedState {
         let inventory = Inventory::take(disk).map_err(OpenError::from)?;
         let mut next = skipped.first;
         let mut damage = OpenError::JournalMissing;
-        for (generation, _) in live_chain(disk, &inventory)? {
-            let segment = Segment::read(disk, generation)?;
+        let mut chain = Chain::read(disk, &inventory)?;
+        chain.skip_up_to(skipped.first.previous());
+        for link in chain.links {
+            let segment = Segment::read(disk, link.generation)?;
             for record in segment.readable() {
                 let Record::Entries(entries) = record else { continue };
                 for entry in &entries {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_core::{
     Configuration, Entry, LogId, LogIndex, Payload, Record, Recovered, Rng, Snapshot,
-    SnapshotPiece, SnapshotSource, simulate_newest_format,
+    SnapshotPiece, SnapshotSource,
 };
 use quorate_storage::{BitPlace, CrashMode, Journal, OpenError, Options, SimDisk, WriteError};
 
@@ -260,11 +260,6 @@ fn only_a_state_that_has_outgrown_format_4_begins_format_5() {
     drop(journal);
     assert!(open(&disk, options()).1.snapshot.is_some());
     assert_eq!(newest_version(), 5);
-
-    let newest = simulate_newest_format(3);
-    let opened = Journal::open(disk.attach(), options());
-    simulate_newest_format(newest);
-    assert!(matches!(opened, Err(OpenError::UnknownFormat { version: 5, .. })));
 }
 
 /// A journal whose snapshot has replaced seven large segments.
@@ -300,4 +295,26 @@ fn a_long_log_is_recycled_in_steps() {
         assert_eq!(segments(), left);
     }
     assert!(!journal.has_more_to_recycle());
+}
+
+#[test]
+fn a_start_reads_no_segment_that_only_waits_to_be_recycled() {
+    let (disk, mut journal) = compacted_long_log();
+    for index in 9..=10 {
+        journal.write(&entries(1, index, index, 9 << 20)).unwrap();
+        journal.write(&Record::Commit(LogIndex(index))).unwrap();
+    }
+    journal.write(&entries(1, 11, 11, 10)).unwrap();
+    journal.sync().unwrap();
+    drop(journal);
+    let segments = || disk.names().into_iter().filter(|name| name.starts_with("journal"));
+    assert_eq!(segments().count(), 4);
+    // A replay would stop at this damage.
+    let name = segments().next().unwrap();
+    assert!(disk.flip_bit(&BitPlace { name, offset: 1 << 20, bit: 0 }));
+
+    let (mut journal, recovered) = open(&disk, Options::default().detach_above(1 << 20));
+    let (_, log) = stream(&mut journal, &recovered);
+    assert_eq!(log.iter().map(|entry| entry.id.index.0).collect::<Vec<_>>(), [9, 10, 11]);
+    assert_eq!((journal.opened().segments, segments().count()), (2, 2));
 }

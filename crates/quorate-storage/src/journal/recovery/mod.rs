@@ -6,6 +6,7 @@
 //! segment has a new generation and zeros after its records, so no old record can be read as part
 //! of it.
 
+pub(crate) mod chain;
 pub(crate) mod torn_tail;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -17,12 +18,13 @@ use crate::error::{Damage, OpenError, is_full};
 use crate::format::checkpoint::{Checkpoint, InconsistentRecords, Replay, SnapshotMark};
 use crate::format::file_names::Name;
 use crate::format::frame::{self, Kind, Position};
-use crate::format::segment::{BadHead, Head, Sealed, read_all, read_head};
+use crate::format::segment::{BadHead, Head, Sealed, read_all};
 use crate::format::{codec, rolled_back, snapshot, version};
 use crate::journal::Journal;
 use crate::journal::detached_state::DetachedState;
 use crate::journal::options::Options;
 use crate::journal::put_aside::{self, PutAside};
+use crate::journal::recovery::chain::{Chain, Link};
 use crate::journal::recovery::torn_tail::{Torn, rewrite_tail};
 
 /// What [`Journal::open`] found.
@@ -244,44 +246,27 @@ impl Inventory {
     }
 }
 
-/// The generation and the first counter of the newest segment and its predecessors, oldest first.
-///
-/// If a predecessor is missing, a snapshot holds its entries, or the replay finds the gap.
-pub(crate) fn live_chain(
-    disk: &mut dyn Disk,
-    inventory: &Inventory,
-) -> Result<VecDeque<(u64, u64)>, OpenError> {
-    let mut chain = VecDeque::new();
-    let mut generation = inventory.segments.keys().next_back().copied().unwrap_or_default();
-    while inventory.segments.contains_key(&generation) {
-        let name = Name::Segment(generation).text();
-        let head = read_head(&*disk.open(&name)?)?;
-        let (head, _) = valid_head(&head, generation)?;
-        chain.push_front((generation, head.base));
-        generation = head.previous;
-    }
-    Ok(chain)
-}
-
 /// Reads the live segments, and replays their records. `bytes_max` is that of [`Replay::new`].
 fn read_segments(
     disk: &mut dyn Disk,
     inventory: &Inventory,
     bytes_max: u64,
 ) -> Result<LiveSegments, OpenError> {
-    let mut chain = live_chain(disk, inventory)?;
-    let mut opened = Opened { segments: chain.len(), ..Opened::default() };
+    let mut chain = Chain::read(disk, inventory)?;
     let mut sealed = VecDeque::new();
+    for Link { generation, capacity, .. } in chain.skip_up_to(chain.covered) {
+        sealed.push_back(Sealed { generation, highest: chain.covered, capacity });
+    }
+    let mut opened = Opened { segments: chain.links.len(), ..Opened::default() };
     let mut replay: Option<Replay> = None;
-    while let Some((generation, _)) = chain.pop_front() {
+    while let Some(Link { generation, capacity, .. }) = chain.links.pop_front() {
         let segment = Segment::read(disk, generation)?;
         let replay =
             replay.get_or_insert_with(|| Replay::new(segment.head.checkpoint.clone(), bytes_max));
         let end = segment.replay(replay, &mut opened.records)?;
-        let capacity = segment.bytes.len() as u64;
-        match chain.front() {
+        match chain.links.front() {
             // The next segment began only after all of this one was durable.
-            Some((_, base)) if *base != end.counter => {
+            Some(next) if next.base != end.counter => {
                 return Err(segment.damaged(end.offset, Damage::Record));
             }
             Some(_) => sealed.push_back(Sealed { generation, highest: end.highest, capacity }),
