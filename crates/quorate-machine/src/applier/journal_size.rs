@@ -1,6 +1,6 @@
 //! [`JournalSize`]: decides when a large state is written to the disk.
 
-use quorate_core::Entry;
+use quorate_core::{Entry, large_state_bytes};
 use quorate_dist_state::Store;
 
 /// Replaying an entry takes about as long as decoding this many bytes of a snapshot, apart from its command.
@@ -14,10 +14,14 @@ pub(crate) struct JournalSize {
     /// The part of the last snapshot besides the keys. Most of it is the program's state machine, whose size is otherwise
     /// unknown.
     other_bytes: u64,
+    /// The largest size that the store reaches while the journal is replayed.
+    peak_bytes: u64,
 }
 
 impl JournalSize {
-    pub(crate) fn add(&mut self, entry: &Entry) {
+    /// `entry` is about to be applied to `store`.
+    pub(crate) fn add(&mut self, entry: &Entry, store: &Store) {
+        self.peak_bytes = self.peak_bytes.max(store.bytes());
         self.entry_bytes += entry.size_bytes() as u64 + REPLAY_COST_BYTES;
     }
 
@@ -25,6 +29,7 @@ impl JournalSize {
     pub(crate) const fn restart(&mut self, bytes: u64) {
         self.snapshot_bytes = bytes;
         self.entry_bytes = 0;
+        self.peak_bytes = 0;
     }
 
     /// That snapshot turned out to have `bytes`, of which `other_bytes` are not keys and values.
@@ -37,5 +42,11 @@ impl JournalSize {
     /// a state that only grows needs none.
     pub(crate) fn wants_snapshot(&self, store: &Store) -> bool {
         self.snapshot_bytes + self.entry_bytes >= 2 * (store.bytes() + self.other_bytes)
+    }
+
+    /// Whether a restart would need far more memory than `store`, because most of a large state was deleted. Deletes are
+    /// tiny entries, so the log may not ask for a snapshot for a long time.
+    pub(crate) fn has_shrunk(&self, store: &Store) -> bool {
+        self.peak_bytes >= 2 * (store.bytes() + self.other_bytes) + large_state_bytes()
     }
 }

@@ -62,8 +62,8 @@ impl LoadedState {
         {
             return self.apply(&Entry { payload: Payload::Noop, ..entry.clone() });
         }
+        self.journal.add(entry, self.applier.store());
         self.applier.apply(entry)?;
-        self.journal.add(entry);
         self.version = self.version.or_else(|| self.applier.active_version());
         Ok(())
     }

@@ -21,11 +21,16 @@ async fn write_round(node: &Node, round: u8) {
     }
 }
 
+async fn catch_up(node: &Node) {
+    let written = node.state().within(PATIENCE).set("marker", "").await;
+    let seen = written.expect("the cluster works").mod_revision;
+    until("the node has applied it", || Some(node.status().revision) >= seen).await;
+}
+
 /// Checks the node's own copy, once it has caught up.
 async fn assert_has_round(node: &Node, round: u8) {
+    catch_up(node).await;
     let state = node.state().within(PATIENCE);
-    let seen = state.set("marker", "").await.expect("the cluster works").mod_revision;
-    until("the node has applied it", || Some(node.status().revision) >= seen).await;
     for key in 0..KEYS {
         let query = Query::Get { key: format!("key {key}").into() };
         let found = state.read(query, ReadLevel::Local).await;
@@ -97,6 +102,23 @@ async fn a_log_too_long_for_memory_is_replayed_by_a_start_and_by_a_recovery() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleting_most_of_a_large_state_shortens_the_journal() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let data = directory.path().join("a");
+    let config = member(directory.path(), "a", None).flag("storage.compact_bytes", "100000000");
+    let node = started(config).await;
+    write_round(&node, 1).await;
+    for key in 1..KEYS {
+        node.state().within(PATIENCE).delete(format!("key {key}")).await.expect("it is deleted");
+    }
+    let has_small_snapshot = || {
+        let snapshot = inspect(&data).ok().and_then(|found| found.snapshot);
+        snapshot.is_some_and(|(_, bytes)| (200_000..2_000_000).contains(&bytes))
+    };
+    until("a snapshot replaces the log", has_small_snapshot).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_backup_is_restored_offline_and_on_an_ephemeral_node() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = started(member(directory.path(), "a", None)).await;
@@ -144,4 +166,21 @@ async fn a_new_cap_takes_effect_only_when_all_members_have_it() {
     first.shutdown().await;
     let first = start("a", Some(second.address()), "2MiB").await;
     tokio::time::timeout(PATIENCE, async { while !fits(&first).await {} }).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_is_away_holds_up_a_new_cap_and_is_named() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let config = |id, seed| with_lasting_leader(member(directory.path(), id, seed));
+    let first = started(config("a", None)).await;
+    let second = started(config("b", Some(first.address()))).await;
+    catch_up(&second).await;
+    second.shutdown().await;
+    first.shutdown().await;
+
+    let first = started(config("a", None).flag("limits.state_bytes", "1MiB")).await;
+    until_advised(&first, "is not in force, because b is away").await;
+    for key in ["first", "second"] {
+        first.state().within(PATIENCE).set(key, vec![0; 600_000]).await.expect("it fits");
+    }
 }

@@ -214,7 +214,7 @@ impl State {
             self.replayed_at = Some(now);
         }
         self.applied = (now, bytes + entry.size_bytes());
-        self.journal.add(&entry);
+        self.journal.add(&entry, self.applier.store());
         match self.applier.apply(&entry) {
             Ok(reply) => {
                 if reply.is_some() {

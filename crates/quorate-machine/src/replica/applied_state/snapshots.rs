@@ -109,10 +109,11 @@ impl State {
         let is_upgraded = previous
             .is_some_and(|before| Some(before) < version && !mutant!("upgrade-without-snapshot"));
         let is_wanted = self.snapshot_at.take_if(|at| self.applier.reaches(*at)).is_some();
-        if !is_wanted && !is_upgraded {
+        let has_shrunk = self.streams && self.journal.has_shrunk(self.applier.store());
+        if !is_wanted && !is_upgraded && !has_shrunk {
             return None;
         }
-        let must_store = std::mem::take(&mut self.must_store) || is_upgraded;
+        let must_store = std::mem::take(&mut self.must_store) || is_upgraded || has_shrunk;
         let mut image = self.applier.image();
         let store = self.applier.store();
         if self.streams && image.is_large() {
