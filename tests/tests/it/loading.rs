@@ -1,11 +1,12 @@
-//! What the API says while a node loads a large state.
+//! What a node says while it receives or loads a large state.
 
 use std::sync::{Condvar, Mutex};
 
 use quorate::{Applied, Node, StateMachine};
-use quorate_tests::{Client, PATIENCE, wait_until};
+use quorate_tests::{Client, ClusterOptions, PATIENCE, wait_until};
 use serde::{Deserialize, Serialize};
 
+use crate::common::ready_cluster;
 use crate::embedded::{address, config, quoratectl};
 
 /// Its command waits while the gate is closed, which holds up the replay of the log.
@@ -69,4 +70,16 @@ async fn a_loading_node_is_live_and_tells_its_progress() {
     set_closed(false);
     starting.await.expect("no panic").expect("it starts").shutdown().await;
     node.shutdown().await;
+}
+
+#[test]
+fn a_node_that_receives_a_large_state_says_so() {
+    let (mut cluster, _) = ready_cluster(ClusterOptions::of(1));
+    let value = "v".repeat(1 << 20);
+    for key in 0..40 {
+        cluster.client(0).put_with_retry(&key.to_string(), &value);
+    }
+    let new = cluster.add_node().expect("free ports");
+    cluster.start_node(new).expect("it starts");
+    cluster.until(|| cluster.log(new).contains("n2 is receiving the leader's state").then_some(()));
 }

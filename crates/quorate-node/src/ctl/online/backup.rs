@@ -78,7 +78,10 @@ struct Copying<'a, R> {
 impl<R: Read> Read for Copying<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.download.read(buffer).map_err(|error| {
-            let text = format!("{}. Try again, or query another node", cut_short(&error));
+            let text = format!(
+                "{}, or the output accepted nothing for 30 s. Try again, or query another node",
+                cut_short(&error)
+            );
             io::Error::new(error.kind(), text)
         })?;
         self.output.write_all(&buffer[..count])?;

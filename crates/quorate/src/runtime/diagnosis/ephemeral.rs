@@ -111,8 +111,8 @@ fn beside_cluster(survey: &Survey, status: &NodeStatus) -> Option<Vec<String>> {
     }
     let other = survey.in_a_cluster().next()?;
     Some(vec![format!(
-        "{} at {} has the data of the cluster {}. This node joins that cluster once it has a leader, unless a \
-         registry names another one. If it gets no leader within 30 s, the status names the next step.",
+        "{} at {} has the data of the cluster {}. This node joins that cluster once its leader has sent the state, unless a \
+         registry names another one. If the cluster gets no leader within 30 s, the status names the next step.",
         other.node, other.address, other.cluster?
     )])
 }

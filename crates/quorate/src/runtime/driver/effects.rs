@@ -1,7 +1,6 @@
 //! The node's driver: carries out the effects that the machine emits, and logs its events.
 
 use std::error::Error;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,29 +9,24 @@ use parking_lot::Mutex;
 use quorate_core::{Instant, Lane, NodeId, Record, Token};
 use quorate_dist_state::{Answer, Failure};
 use quorate_election::BootstrapStatus;
-use quorate_machine::internal::{DiskTask, StateToLoad};
-use quorate_machine::{
-    DecodedState, Effect, EventDescription, NodeEvent, NodeInput, NodeMachine, NodeStatus,
-    PeerMessage,
-};
+use quorate_machine::{Effect, EventDescription, NodeEvent, NodeMachine, NodeStatus, PeerMessage};
 use quorate_membership::{self as membership, Channel};
 use quorate_storage::{Journal, WriteError};
 use quorate_tokio::{
     Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, blocking,
     encode_packet,
 };
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tracing::Level;
 
 use super::disk_lease::DiskLease;
 use super::dns_lookups::{Lookups, resolve};
 use super::known_peers::KnownPeers;
-use super::load_progress::Reporter;
 use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
 use crate::runtime::diagnosis::SizeLog;
-use crate::runtime::error::{StopReason, catching};
+use crate::runtime::error::StopReason;
 use crate::runtime::inner::Inner;
 
 pub(super) struct Performer {
@@ -114,50 +108,6 @@ impl Performer {
         }
     }
 
-    fn run_on_disk(&self, now: Instant, task: DiskTask) -> Result<(), StopReason> {
-        match task {
-            DiskTask::Store(snapshot) => {
-                self.snapshots.submitted(now, snapshot.last().index);
-                self.storage.run(move |it| it.compact(&snapshot))
-            }
-            DiskTask::Receive(piece) => self.storage.run(move |it| it.receive(&piece)),
-            DiskTask::ReceiveWhole(whole) => self.storage.run(move |it| it.receive_whole(&whole)),
-            DiskTask::Load(state) => self.load_in_background(*state),
-        }
-    }
-
-    /// Loads the snapshot of the last record from its file, and passes the state to the node.
-    fn load_in_background(&self, state: StateToLoad) -> Result<(), StopReason> {
-        let last = state.snapshot().last;
-        let (opened, file) = oneshot::channel();
-        self.storage.run(move |journal| {
-            // An error means that the node has stopped.
-            let _ = opened.send(journal.open_snapshot(last));
-            Ok(())
-        })?;
-        let inner = self.inner.clone();
-        let stop_sender = self.stop_sender.clone();
-        tokio::spawn(async move {
-            // If the storage thread has ended, it has stopped the node too.
-            let Ok(file) = file.await else { return };
-            let node = inner.clone();
-            let load = move || {
-                let mut reporter = Reporter::new(|text| {
-                    let text =
-                        format!("{} has received the leader's state, and is {text}", node.me);
-                    node.symptoms.set_outside_problem("loading", Some(text));
-                });
-                let report = |done, total| reporter.report("snapshot", done, total);
-                let loaded =
-                    state.load(file.map(|it| it.reporting(report)).map_err(io::Error::other));
-                node.symptoms.set_outside_problem("loading", None);
-                loaded
-            };
-            decode(load, inner, stop_sender).await;
-        });
-        Ok(())
-    }
-
     /// Logs an event, records what the health summary needs of it, and publishes it.
     fn handle_event(&mut self, now: Instant, event: NodeEvent) -> Result<(), StopReason> {
         self.log_rate_limited(now, &event);
@@ -213,23 +163,6 @@ impl Performer {
             });
             self.inner.symptoms.set_outside_problem("seeds", problem);
         }
-    }
-
-    /// Repeats a snapshot that failed or was discarded, and switches the format when the state has outgrown it.
-    fn tend_snapshots(&mut self, now: Instant, machine: &NodeMachine) -> Result<(), StopReason> {
-        if let Some(image) = self.snapshots.to_retry(now, machine) {
-            self.perform(now, Effect::Encode(image))?;
-        }
-        if let Some(confirm) = self.snapshots.to_confirm(now) {
-            self.storage.run(|journal| {
-                confirm(journal);
-                Ok(())
-            })?;
-        }
-        if self.snapshots.outgrows_format_4(machine) {
-            self.storage.run(Journal::begin_large_format)?;
-        }
-        Ok(())
     }
 
     fn note_other_cap(&self, machine: &NodeMachine) {
@@ -326,13 +259,7 @@ impl Perform<NodeMachine> for Performer {
                 tokio::spawn(resolve(name, resolver, lookups, self.inner.clone()));
             }
             Effect::Encode(image) => self.snapshots.take(now, image, self.inner.clone()),
-            Effect::Decode(work) => match work.into_disk_task() {
-                Ok(task) => self.run_on_disk(now, task)?,
-                Err(work) => {
-                    let stop_sender = self.stop_sender.clone();
-                    tokio::spawn(decode(|| work.decode(), self.inner.clone(), stop_sender));
-                }
-            },
+            Effect::Decode(work) => self.start_work(now, work)?,
             Effect::Discard(state) => drop(tokio::spawn(blocking(|| drop(state)))),
             Effect::Connect { peer, address } => {
                 self.inner.network.transport().set_peer(peer, address);
@@ -400,20 +327,6 @@ impl Perform<NodeMachine> for Performer {
         // Last, because a response to a reader contains the revision of the status.
         self.inner.waits.keys().reached(machine.store().revision());
         Ok(())
-    }
-}
-
-/// Runs `work` outside of the loop, and passes the state to the node.
-async fn decode(
-    work: impl FnOnce() -> DecodedState + Send + 'static,
-    inner: Arc<Inner>,
-    stop_sender: mpsc::Sender<StopReason>,
-) {
-    match blocking(|| catching(work)).await {
-        Ok(Ok(state)) => drop(inner.calls.inputs().send(NodeInput::Decoded(state).into()).await),
-        // Without this state the node can apply nothing more.
-        Ok(Err(panic)) => drop(stop_sender.try_send(panic)),
-        Err(_) => drop(stop_sender.try_send(StopReason::RuntimeEnded)),
     }
 }
 

@@ -15,6 +15,7 @@ mod snapshots;
 mod start;
 mod start_error;
 mod state_machine;
+mod state_work;
 mod transport_events;
 
 pub use self::builder::NodeBuilder;

@@ -106,3 +106,32 @@ fn encode(image: StateImage, runtime: Handle) -> Result<Vec<NodeInput>, RestoreE
     let head = SnapshotHead::of(&snapshot);
     Ok(vec![NodeInput::Encoded(snapshot), NodeInput::Described(head)])
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::{ClusterTime, Configuration, LogId, Record, Snapshot};
+    use quorate_storage::{Options, SimDisk};
+
+    use super::*;
+
+    #[test]
+    fn only_a_snapshot_that_the_journal_has_discarded_is_taken_again() {
+        let (mut journal, _) = Journal::open(SimDisk::new().attach(), Options::default()).unwrap();
+        let written = Snapshot {
+            last: LogId::new(1, 5),
+            time: ClusterTime::ZERO,
+            configuration: Configuration::default(),
+            state: "state".into(),
+        };
+        journal.write(&Record::Snapshot(written)).unwrap();
+        let second = |count: u64| Instant::from_millis(count * 1_000);
+        for (index, retry_at) in [(5, None), (6, Some(second(120)))] {
+            let snapshots = Snapshots::default();
+            snapshots.submitted(second(0), LogIndex(index));
+            assert!(snapshots.to_confirm(second(29)).is_none());
+            snapshots.to_confirm(second(30)).unwrap()(&journal);
+            assert_eq!(*snapshots.retry_at.lock(), retry_at);
+            assert!(snapshots.to_confirm(second(90)).is_none());
+        }
+    }
+}

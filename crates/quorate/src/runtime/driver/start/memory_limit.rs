@@ -11,12 +11,13 @@ pub(super) fn warn_if_cap_exceeds_memory(config: &Config) {
     if !holds_state || quorate_tokio::simulated_disk().is_some() {
         return;
     }
-    let needed = config.limits.state_bytes / 2 * 3;
+    // The peak with values of 256 bytes.
+    let needed = config.limits.state_bytes / 4 * 7;
     if let Some(available) = memory_limit(Path::new("/"))
         && available < needed
     {
         tracing::warn!(
-            "a full state needs at least {} MiB of memory, but this node has {} MiB, so it may be killed before writes are \
+            "a full state needs about {} MiB of memory, but this node has {} MiB, so it may be killed before writes are \
              refused: lower `limits.state_bytes` on all nodes, or give them more memory",
             needed >> 20,
             available >> 20,

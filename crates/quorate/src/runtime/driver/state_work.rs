@@ -1,0 +1,134 @@
+//! The driver's work on whole states: storing, receiving, loading and decoding them outside of the node's loop.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_core::{Instant, SnapshotPiece};
+use quorate_machine::internal::{DiskTask, StateToLoad};
+use quorate_machine::{DecodedState, Effect, EncodedState, NodeInput, NodeMachine};
+use quorate_storage::Journal;
+use quorate_tokio::{Perform as _, blocking};
+use tokio::sync::{mpsc, oneshot};
+
+use super::effects::Performer;
+use super::load_progress::Reporter;
+use crate::runtime::error::{StopReason, catching};
+use crate::runtime::inner::Inner;
+
+/// A transfer without a new piece for this long has probably been given up.
+const TRANSFER_SHOWN_FOR: Duration = Duration::from_secs(5);
+
+impl Performer {
+    /// Passes `work` to the storage thread if it needs the disk, and to another thread if not.
+    pub(super) fn start_work(&self, now: Instant, work: EncodedState) -> Result<(), StopReason> {
+        match work.into_disk_task() {
+            Ok(task) => self.run_on_disk(now, task),
+            Err(work) => {
+                let stop_sender = self.stop_sender.clone();
+                tokio::spawn(decode(|| work.decode(), self.inner.clone(), stop_sender));
+                Ok(())
+            }
+        }
+    }
+
+    fn run_on_disk(&self, now: Instant, task: DiskTask) -> Result<(), StopReason> {
+        match task {
+            DiskTask::Store(snapshot) => {
+                self.snapshots.submitted(now, snapshot.last().index);
+                self.storage.run(move |it| it.compact(&snapshot))
+            }
+            DiskTask::Receive(piece) => {
+                self.show_transfer(&piece);
+                self.storage.run(move |it| it.receive(&piece))
+            }
+            DiskTask::ReceiveWhole(whole) => self.storage.run(move |it| it.receive_whole(&whole)),
+            DiskTask::Load(state) => self.load_in_background(*state),
+        }
+    }
+
+    /// Shows in the health summary how much of the leader's snapshot has arrived with `piece`.
+    fn show_transfer(&self, piece: &SnapshotPiece) {
+        let total = piece.of.state_bytes();
+        let done = piece.offset + piece.data.len() as u64;
+        let text = format!(
+            "{} is receiving the leader's state, and has {} of {} MiB: wait, because a restart begins the transfer again",
+            self.inner.me,
+            done >> 20,
+            total >> 20
+        );
+        let shown_for = if done < total { TRANSFER_SHOWN_FOR } else { Duration::ZERO };
+        self.inner.symptoms.incident("transfer", &text, shown_for);
+    }
+
+    /// Loads the snapshot of the last record from its file, and passes the state to the node.
+    fn load_in_background(&self, state: StateToLoad) -> Result<(), StopReason> {
+        let last = state.snapshot().last;
+        let (opened, file) = oneshot::channel();
+        self.storage.run(move |journal| {
+            // An error means that the node has stopped.
+            let _ = opened.send(journal.open_snapshot(last));
+            Ok(())
+        })?;
+        let inner = self.inner.clone();
+        let stop_sender = self.stop_sender.clone();
+        tokio::spawn(async move {
+            // If the storage thread has ended, it has stopped the node too.
+            let Ok(file) = file.await else { return };
+            let node = inner.clone();
+            let load = move || {
+                let mut reporter = Reporter::new(|text| {
+                    let text =
+                        format!("{} has received the leader's state, and is {text}", node.me);
+                    node.symptoms.set_outside_problem("loading", Some(text));
+                });
+                let report = |done, total| reporter.report("snapshot", done, total);
+                let loaded =
+                    state.load(file.map(|it| it.reporting(report)).map_err(io::Error::other));
+                node.symptoms.set_outside_problem("loading", None);
+                loaded
+            };
+            decode(load, inner, stop_sender).await;
+        });
+        Ok(())
+    }
+
+    /// Repeats a snapshot that failed or was discarded, and switches the format when the state has outgrown it.
+    pub(super) fn tend_snapshots(
+        &mut self,
+        now: Instant,
+        machine: &NodeMachine,
+    ) -> Result<(), StopReason> {
+        if let Some(image) = self.snapshots.to_retry(now, machine) {
+            self.perform(now, Effect::Encode(image))?;
+        }
+        if let Some(confirm) = self.snapshots.to_confirm(now) {
+            self.storage.run(|journal| {
+                confirm(journal);
+                Ok(())
+            })?;
+        }
+        if self.snapshots.outgrows_format_4(machine) {
+            tracing::info!(
+                "the state is larger than 1 GiB, so the data directory has format 5, and a release that reads only \
+                 format 4 can no longer open it"
+            );
+            self.storage.run(Journal::begin_large_format)?;
+        }
+        Ok(())
+    }
+}
+
+/// Runs `work` outside of the loop, and passes the state to the node.
+async fn decode(
+    work: impl FnOnce() -> DecodedState + Send + 'static,
+    inner: Arc<Inner>,
+    stop_sender: mpsc::Sender<StopReason>,
+) {
+    match blocking(|| catching(work)).await {
+        Ok(Ok(state)) => drop(inner.calls.inputs().send(NodeInput::Decoded(state).into()).await),
+        // Without this state the node can apply nothing more.
+        Ok(Err(panic)) => drop(stop_sender.try_send(panic)),
+        Err(_) => drop(stop_sender.try_send(StopReason::RuntimeEnded)),
+    }
+}
