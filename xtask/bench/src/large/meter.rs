@@ -1,7 +1,7 @@
 //! Measures one phase of `bench large`, and prints its row.
 
 use std::fs;
-use std::io::{Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::net::TcpStream;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
@@ -21,6 +21,9 @@ pub(super) const HEADER: &str =
 const SETTLE_STEPS_MAX: usize = 60;
 
 const PROBE_EVERY: Duration = Duration::from_millis(10);
+
+/// Stands for the time of a probe that has failed.
+const FAILED: Duration = Duration::MAX;
 
 pub(super) struct Meter {
     begun: Instant,
@@ -53,8 +56,11 @@ impl Meter {
             }
         }
         let peak = self.pids.iter().map(|pid| peak_memory_mib(*pid)).fold(0.0, f64::max);
-        let slowest = self.probes.into_iter().map(Probe::slowest).max();
-        let slowest = slowest.map_or_else(String::new, |it| format!("{} ms", it.as_millis()));
+        let slowest = match self.probes.into_iter().map(Probe::slowest).max() {
+            Some(FAILED) => "failed".to_owned(),
+            Some(slowest) => format!("{} ms", slowest.as_millis()),
+            None => String::new(),
+        };
         let term = system.term().map_or_else(|_| String::new(), |term| term.to_string());
         say(&format!(
             "| {phase} | {:.1} s | {} MiB | {} MiB | {slowest} | {term} |",
@@ -91,7 +97,11 @@ impl Probe {
             while stopped.recv_timeout(PROBE_EVERY) == Err(RecvTimeoutError::Timeout) {
                 let begun = now();
                 // A node that is down refuses the connection at once.
-                let _ = request_livez(&address);
+                if let Ok(stream) = TcpStream::connect(&address)
+                    && !is_live(stream).unwrap_or(false)
+                {
+                    return FAILED;
+                }
                 slowest = slowest.max(now() - begun);
             }
             slowest
@@ -101,13 +111,12 @@ impl Probe {
 
     fn slowest(self) -> Duration {
         drop(self.stop);
-        self.thread.join().unwrap_or(Duration::MAX)
+        self.thread.join().unwrap_or(FAILED)
     }
 }
 
-fn request_livez(address: &str) -> std::io::Result<usize> {
-    let mut stream = TcpStream::connect(address)?;
+fn is_live(mut stream: TcpStream) -> io::Result<bool> {
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     stream.write_all(b"GET /livez HTTP/1.1\r\nhost: bench\r\nconnection: close\r\n\r\n")?;
-    stream.read_to_end(&mut Vec::new())
+    Ok(io::read_to_string(stream)?.starts_with("HTTP/1.1 200"))
 }
