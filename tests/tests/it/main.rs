@@ -1,5 +1,6 @@
 //! End-to-end tests with real processes, sockets and disks.
 
+mod backup_upload;
 mod cli;
 mod client_protocol;
 mod common;

@@ -16,7 +16,7 @@ use crate::ephemeral;
 use crate::replica::raft::RaftReplica;
 use crate::state_machine::NamedStateMachine;
 
-/// Several times what a restart takes with values of 1 KiB, because small keys and slow disks take longer.
+/// About three times what a restart takes with values of 1 KiB, because small values and slow disks take longer.
 const LOAD_SECONDS_PER_GIB: u64 = 30;
 
 /// A view of the log's configuration, of gossip, and of the connections.

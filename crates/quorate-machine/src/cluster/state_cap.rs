@@ -14,7 +14,8 @@ use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
 use crate::replica::raft::RaftReplica;
 
-/// The cap in bytes, until the members agree on another one.
+/// The cap in bytes, until the members agree on another one. Older releases always use it, so unlike the default of the
+/// option, it can never change.
 const DEFAULT_BYTES: u64 = 512 << 20;
 
 /// The gossip tag with a node's cap in bytes.

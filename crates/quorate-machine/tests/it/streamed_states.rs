@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    ClusterTime, Configuration, Entry, Instant, LogId, Payload, Record, Snapshot, Term,
+    ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Record,
+    Snapshot, Term,
 };
 use quorate_dist_state::{Answer, Command, Found, Limits, Op, Query, ReadLevel, Request, Revision};
 use quorate_election::Role;
 use quorate_machine::internal::{Applier, DiskTask, StateToLoad};
-use quorate_machine::{Effect, NodeInput, PeerMessage};
+use quorate_machine::{Effect, NodeInput, PeerMessage, StateImage};
 use quorate_replication::{Config, ConsistencyLevel, Message as Log, SnapshotHead};
 
+use crate::scenarios::leader_of_three;
 use crate::test_node::{LATE, TestNode, id, write};
 
 const MIB: usize = 1 << 20;
@@ -36,6 +38,15 @@ fn snapshot(keys: u8, fill: u8, index: u64) -> Snapshot {
     let members = Configuration::of_voters(["a", "b", "c"].map(id));
     state.begin_anew(LogId::new(1, index), Revision(index), members);
     state.image().encode().expect("it fits")
+}
+
+/// What the driver makes of `image`.
+fn encoded(image: StateImage) -> NodeInput {
+    if image.is_large() {
+        NodeInput::Decoded(image.encode_lazily(drop).expect("it fits"))
+    } else {
+        NodeInput::Encoded(image.encode().expect("it fits"))
+    }
 }
 
 fn follower() -> TestNode {
@@ -192,10 +203,7 @@ fn a_large_state_goes_to_the_disk_only_when_that_halves_the_journal() {
             node.run_until(node.now + Duration::from_millis(1), true);
             for effect in std::mem::take(&mut node.effects) {
                 let Effect::Encode(image) = effect else { continue };
-                node.handle(match image.is_large() {
-                    true => NodeInput::Decoded(image.encode_lazily(drop).unwrap()),
-                    false => NodeInput::Encoded(image.encode().unwrap()),
-                });
+                node.handle(encoded(image));
             }
             stored += node.disk_tasks().len();
         }
@@ -206,4 +214,45 @@ fn a_large_state_goes_to_the_disk_only_when_that_halves_the_journal() {
     assert_eq!(write_keys(0..44).0, 0);
     assert_eq!(write_keys(0..20).0, 1);
     assert_eq!(write_keys(0..24).0, 0);
+}
+
+/// Its followers have the whole log. If each `is_loading`, they have applied almost nothing.
+fn leader_of_large_state(is_loading: bool) -> TestNode {
+    let mut node = leader_of_three(Config { compact_log_bytes: 2 * MIB, ..Config::default() });
+    node.node.stream_large_states();
+    node.connect("b");
+    let acknowledge_all = |node: &mut TestNode, commit| {
+        let term = node.node.voter().term();
+        let matched = node.node.log().tip().index;
+        for follower in ["b", "c"] {
+            let appended = Log::Appended { term, attempt: 1, matched, commit };
+            node.receive(follower, PeerMessage::Replication(appended));
+        }
+        node.run_until(node.now + Duration::from_millis(1), true);
+    };
+    for key in 0..2 * KEYS {
+        node.ask(1, LATE, write(set(key, 1, MIB), ConsistencyLevel::Quorum));
+        node.run_until(node.now + Duration::from_millis(3), true);
+        acknowledge_all(&mut node, LogIndex(1));
+        for effect in std::mem::take(&mut node.effects) {
+            if let Effect::Encode(image) = effect {
+                node.handle(encoded(image));
+            }
+        }
+    }
+    assert!(node.node.log().snapshot().is_some_and(Snapshot::is_detached));
+    if !is_loading {
+        let commit = node.node.log().commit();
+        acknowledge_all(&mut node, commit);
+    }
+    node
+}
+
+#[test]
+fn a_stopping_leader_does_not_transfer_to_a_follower_that_is_still_loading() {
+    for is_loading in [true, false] {
+        let mut node = leader_of_large_state(is_loading);
+        node.handle(NodeInput::Stop);
+        assert_eq!(node.node.is_transferring_leadership(), !is_loading);
+    }
 }

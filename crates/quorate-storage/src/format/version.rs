@@ -26,3 +26,13 @@ pub(crate) fn reads(version: u32) -> bool {
 pub(crate) const fn of_state(bytes: u64, format: u32) -> u32 {
     if bytes > FORMAT_4_STATE_BYTES_MAX { LARGE } else { format }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_keeps_its_format_up_to_1_gib() {
+        assert_eq!([of_state(0, 3), of_state(1 << 30, 4), of_state((1 << 30) + 1, 4)], [3, 4, 5]);
+    }
+}

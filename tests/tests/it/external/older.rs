@@ -82,3 +82,35 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_i
     cluster.start_node(0).expect("the node restarts");
     cluster.ready();
 }
+
+#[test]
+fn a_state_above_1_gib_is_refused_by_the_older_release() {
+    let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
+        return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
+    };
+    let mut cluster = prepared(ClusterOptions::of(1));
+    let cap = ["--max-state-size=2GiB".to_owned()];
+    cluster.start_node_with(0, &cap).expect("the process starts");
+    cluster.ready();
+    let value = "v".repeat(1 << 20);
+    for key in 0..1_024 {
+        cluster.client(0).put_with_retry(&format!("k{key}"), &value);
+    }
+    stop(&mut cluster, 0);
+    assert!(cluster.log(0).contains("the data directory has format 5"), "{}", cluster.log(0));
+
+    cluster.install(Some(older));
+    cluster.start_node(0).expect("the process starts");
+    let ended = cluster.daemon(0).and_then(|daemon| daemon.wait_exit(PATIENCE));
+    let log = cluster.log(0);
+    assert_eq!(ended.and_then(|status| status.code()), Some(65), "{log}");
+    assert!(log.contains("5, which this release does not read"), "{log}");
+
+    cluster.kill(0);
+    cluster.install(None);
+    cluster.start_node_with(0, &cap).expect("the node restarts");
+    cluster.ready();
+    for key in ["k0", "k1023"] {
+        assert!(cluster.client(0).get_with_retry(key).is_some_and(|item| item.value == value));
+    }
+}

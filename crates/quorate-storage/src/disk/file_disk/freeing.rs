@@ -62,3 +62,31 @@ fn shrink(file: &File, is_urgent: &AtomicBool) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two handles of a sparse file without a name.
+    fn removed_file(bytes: u64) -> (File, File) {
+        let file = tempfile::tempfile().unwrap();
+        file.set_len(bytes).unwrap();
+        (file.try_clone().unwrap(), file)
+    }
+
+    #[test]
+    fn a_file_shrinks_in_steps_until_its_space_is_needed() {
+        // With the pauses, this takes almost two minutes.
+        let bytes = 16 << 30;
+        let (file, watched) = removed_file(bytes);
+        let length = || watched.metadata().unwrap().len();
+        let freeing = Freeing::start();
+        freeing.free(file);
+        while length() == bytes {
+            thread::yield_now();
+        }
+        assert!(length() > bytes / 2);
+        freeing.finish();
+        assert_eq!(length(), 0);
+    }
+}
