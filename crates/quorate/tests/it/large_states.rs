@@ -4,6 +4,7 @@ use std::path::Path;
 
 use quorate::offline::{Backup, Recovery, inspect, lock, restore};
 use quorate::{Found, Node, NodeId, Query, ReadLevel};
+use quorate_core::{BootClock, Clock as _};
 
 use crate::common::{PATIENCE, local, member, started, until, until_advised, with_lasting_leader};
 
@@ -183,4 +184,14 @@ async fn a_member_that_is_away_holds_up_a_new_cap_and_is_named() {
     for key in ["first", "second"] {
         first.state().within(PATIENCE).set(key, vec![0; 600_000]).await.expect("it fits");
     }
+}
+
+/// On a single thread, the loop has not had its first turn when the start returns.
+#[tokio::test]
+async fn the_time_that_a_start_takes_does_not_count_as_a_stuck_loop() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let before = BootClock.now();
+    let config = member(directory.path(), "a", None).build().expect("a whole configuration");
+    let node = Node::builder(config).share_runtime().start().await.expect("it starts");
+    assert!(node.since_last_turn() <= BootClock.now().since(before));
 }

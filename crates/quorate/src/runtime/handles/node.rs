@@ -181,7 +181,7 @@ impl<S> Node<S> {
     #[must_use]
     #[doc(hidden)]
     pub fn since_last_turn(&self) -> Duration {
-        BootClock.now().since(self.inner.published.pulse().last_turned())
+        BootClock.now().since(self.inner.published.last_turned())
     }
 
     /// Whether gossip arrives only over TCP: a firewall drops the UDP packets on the cluster port. The

@@ -42,6 +42,8 @@ pub(crate) struct Published {
     /// `None` once the node has stopped, as `events`.
     leadership_sender: Mutex<Option<watch::Sender<Leadership>>>,
     pulse: Pulse,
+    /// When the node had loaded its state.
+    created_at: Instant,
     /// Since when no leader is known, in nanoseconds of the clock; 0 while one is.
     leaderless: AtomicU64,
     /// When this node last had all committed entries, in nanoseconds of the clock; 0 until then.
@@ -51,7 +53,7 @@ pub(crate) struct Published {
 }
 
 impl Published {
-    pub(crate) fn new(status: NodeStatus) -> Self {
+    pub(crate) fn new(now: Instant, status: NodeStatus) -> Self {
         let (sender, leadership) = watch::channel(Leadership::of(&status));
         Self {
             leadership,
@@ -59,6 +61,7 @@ impl Published {
             status: RwLock::new(Arc::new(status)),
             events: Mutex::new(Some(broadcast::channel(EVENTS_MAX).0)),
             pulse: Pulse::new(),
+            created_at: now,
             leaderless: AtomicU64::new(0),
             caught_up_at: AtomicU64::new(0),
             first_commit: OnceLock::new(),
@@ -136,6 +139,11 @@ impl Published {
 
     pub(crate) const fn pulse(&self) -> &Pulse {
         &self.pulse
+    }
+
+    /// The last turn of the loop. Before the first one it is the end of the start, which may have taken minutes.
+    pub(crate) fn last_turned(&self) -> Instant {
+        self.pulse.last_turned().max(self.created_at)
     }
 
     /// How long this node has known no leader.

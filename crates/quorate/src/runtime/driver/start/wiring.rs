@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use quorate_config::Config;
-use quorate_core::{Durability, Instant, MasterSource, PeerSource};
+use quorate_core::{BootClock, Clock as _, Durability, Instant, MasterSource, PeerSource};
 use quorate_machine::{Effect, NodeInput, NodeMachine};
 use quorate_storage::Journal;
 use quorate_tokio::{Resolver, RuntimeThread, StorageThread, TransportEvent, WithPermit};
@@ -89,7 +89,7 @@ impl WiredNode {
             me: identity.node,
             calls,
             dry_runs: replayed.dry_runs,
-            published: Published::new(replayed.machine.status()),
+            published: Published::new(BootClock.now(), replayed.machine.status()),
             waits: Waits::default(),
             discovery: Discovery::new(
                 peers.map(|Part(source)| source),
