@@ -55,7 +55,7 @@ spec:
         #   matchLabelKeys: [pod-template-hash]
       containers:
         - name: quorated
-          image: registry.example/quorate:0.1.0
+          image: registry.example/quorate:0.1.1
           args:
             - --ephemeral
             - --min-nodes=3

@@ -44,7 +44,7 @@ spec:
         #   matchLabelKeys: [pod-template-hash]
       containers:
         - name: shop
-          image: registry.example/shop:0.1.0
+          image: registry.example/shop:0.1.1
           args: [kubernetes]
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }

@@ -45,7 +45,7 @@ spec:
           labelSelector: { matchLabels: { app: quorate } }
       containers:
         - name: quorated
-          image: registry.example/quorate:0.1.0
+          image: registry.example/quorate:0.1.1
           args:
             - --node-id=$(POD)
             - --data-dir=/data/quorate

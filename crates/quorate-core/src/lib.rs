@@ -59,6 +59,7 @@ pub mod descriptors;
 mod fault_injection;
 mod id;
 mod panic_message;
+mod release;
 mod renamed;
 #[doc(hidden)]
 pub mod reserved_names;
@@ -99,6 +100,8 @@ pub use fault_injection::limit::shrink_limits;
 pub use fault_injection::mutants::{choose_mutant, chosen_mutant, mutant_active, mutant_reached};
 pub use id::{BootEpoch, ClusterId, DiskId, Epoch, InvalidNodeId, LogId, LogIndex, NodeId, Term};
 pub use panic_message::panic_message;
+#[doc(hidden)]
+pub use release::{DATA_FORMATS, version_text};
 pub use rng::Rng;
 pub use sans_io::contract_check::{ContractViolation, check_contract};
 pub use sans_io::lane::Lane;

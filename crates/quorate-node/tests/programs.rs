@@ -5,11 +5,12 @@ use std::io::{Write as _, stderr};
 use std::process::Command;
 
 #[test]
-fn both_programs_print_their_version() {
+fn both_programs_print_their_version_and_data_formats() {
     for program in [env!("CARGO_BIN_EXE_quorated"), env!("CARGO_BIN_EXE_quoratectl")] {
         let output = Command::new(program).arg("--version").output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && text.contains(env!("CARGO_PKG_VERSION")), "{output:?}");
+        let expected = format!(" {} (reads data formats 2 to 5)\n", env!("CARGO_PKG_VERSION"));
+        assert!(output.status.success() && text.ends_with(&expected), "{output:?}");
     }
     recommend_xtask();
 }

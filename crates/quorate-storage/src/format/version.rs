@@ -8,7 +8,7 @@
 //! Format 5 exists only on the disk. It has the bytes of format 4, and tells older releases that the state is too large
 //! for them.
 
-use quorate_core::{FORMAT_4_STATE_BYTES_MAX, newest_format};
+use quorate_core::{DATA_FORMATS, FORMAT_4_STATE_BYTES_MAX, newest_format};
 
 /// The format of a new journal.
 pub(crate) const FIRST: u32 = 2;
@@ -18,8 +18,8 @@ pub(crate) const LARGE: u32 = 5;
 
 /// Whether this release reads files of the format `version`.
 pub(crate) fn reads(version: u32) -> bool {
-    let newest = if newest_format() == 4 { LARGE } else { newest_format() };
-    (FIRST..=newest).contains(&version)
+    let simulates_older_release = newest_format() < 4;
+    DATA_FORMATS.contains(&version) && !(simulates_older_release && version > newest_format())
 }
 
 /// The format of the files for a state of `bytes` that is encoded in `format`.
@@ -30,6 +30,11 @@ pub(crate) const fn of_state(bytes: u64, format: u32) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn formats_2_to_5_are_read() {
+        assert_eq!((0..9).filter(|version| reads(*version)).collect::<Vec<_>>(), [2, 3, 4, 5]);
+    }
 
     #[test]
     fn a_snapshot_keeps_its_format_up_to_1_gib() {

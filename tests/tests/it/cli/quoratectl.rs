@@ -39,6 +39,12 @@ fn an_operator_sees_a_dead_node_and_what_to_do() {
     let leads = format!("  {} is the leader. 3 of 3 voters are reachable", cluster.id(leader));
     assert!(text.starts_with("OK: All is well\n") && text.contains(&leads), "{text}");
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+    let version = env!("CARGO_PKG_VERSION");
+    let release = format!("runs quorate {version}, which reads data formats 2 to 5.\n");
+    assert!(text.ends_with(&format!("{} {release}", cluster.id(leader))), "{text}");
+    let (_, status) = cluster.client(leader).call("GET", "/v1/status", None).expect("a response");
+    let release = serde_json::json!({"version": version, "data_formats": [2, 3, 4, 5]});
+    assert_eq!(status["release"], release);
 
     // A new cluster has locks once all of its members have shown that they can read them.
     assert_eq!(operator.ask(&["lock", "x", "--", "true"]), (String::new(), Some(0)));

@@ -70,6 +70,8 @@ fn an_open_page_shows_a_killed_leader_and_moves_the_primary() {
     let token = "sessionStorage.setItem('quorate:', 'a-secret-of-the-test'); location.reload()";
     browser.evaluate(token).expect("the script runs");
     browser.wait_for("All is well").expect("the page shows a healthy cluster");
+    let version = format!("version {}", env!("CARGO_PKG_VERSION"));
+    browser.wait_for(&version).expect("the page shows the version");
 
     let dead = cluster.id(leader).to_owned();
     cluster.kill(leader);

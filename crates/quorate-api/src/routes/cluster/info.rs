@@ -7,6 +7,7 @@ use quorate::status::{Level, Verdict};
 use serde::Serialize;
 
 use super::member_fields::split_address;
+use super::release::ReleaseBody;
 use crate::app::App;
 use crate::http::meta::{api_address, ok};
 use crate::http::params::deadline;
@@ -24,6 +25,8 @@ struct ClusterBody {
     guards: Vec<&'static str>,
     advice: Vec<String>,
     summary: Verdict,
+    /// The release of the node that responds.
+    release: ReleaseBody,
 }
 
 #[derive(Debug, Serialize)]
@@ -70,6 +73,7 @@ pub(crate) async fn info(State(app): State<App>, headers: HeaderMap) -> Result<R
         guards,
         summary,
         advice: cluster.advice(),
+        release: ReleaseBody::current(),
     };
     Ok(ok(&app, body))
 }

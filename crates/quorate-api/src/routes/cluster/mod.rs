@@ -12,3 +12,4 @@ pub(crate) mod member_changes;
 mod member_fields;
 pub(crate) mod members;
 pub(crate) mod node_status;
+mod release;

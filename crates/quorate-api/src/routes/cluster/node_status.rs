@@ -7,12 +7,14 @@ use axum::response::Response;
 use serde::Serialize;
 
 use super::member_fields::kind;
+use super::release::ReleaseBody;
 use crate::app::App;
 use crate::http::meta::{LogIdBody, ok};
 
 #[derive(Debug, Serialize)]
 struct StatusBody {
     node_id: String,
+    release: ReleaseBody,
     kind: Option<&'static str>,
     role: String,
     term: u64,
@@ -38,6 +40,7 @@ pub(crate) async fn status(State(app): State<App>) -> Response {
     let boot_epoch = app.node.boot();
     let body = StatusBody {
         node_id: status.node.to_string(),
+        release: ReleaseBody::current(),
         kind: status.committed_configuration().kind(&status.node).map(kind),
         role: format!("{:?}", status.role).to_uppercase(),
         term: status.term.0,

@@ -48,6 +48,8 @@ impl Status {
             print_summary(api, &cluster["summary"]);
             print_line("");
             print_unless_many(api, rows(&members["members"]));
+            print_line("");
+            print_wrapped("", &describe_release(&cluster));
         }
         // A node of an earlier release has no summary.
         let is_good = match cluster["summary"]["level"].as_str() {
@@ -59,6 +61,19 @@ impl Status {
         } else {
             Err(CommandError::Failed("the cluster needs attention".to_owned()))
         }
+    }
+}
+
+/// The version of the node that has responded with `cluster`.
+fn describe_release(cluster: &Value) -> String {
+    let node = cluster["meta"]["node"].as_str().unwrap_or("This node");
+    let release = &cluster["release"];
+    match (release["version"].as_str(), rows(&release["data_formats"])) {
+        (Some(version), [oldest, .., newest]) => {
+            format!("{node} runs quorate {version}, which reads data formats {oldest} to {newest}.")
+        }
+        // Only later versions report their release.
+        _ => format!("{node} runs quorate 0.1.0."),
     }
 }
 
@@ -99,5 +114,17 @@ fn print_summary(api: &Api, summary: &Value) {
     }
     for step in next {
         print_wrapped("  - ", &api.complete(step));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_reports_no_release_runs_0_1_0() {
+        assert_eq!(describe_release(&json!({"meta": {"node": "a"}})), "a runs quorate 0.1.0.");
     }
 }
