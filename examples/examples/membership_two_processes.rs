@@ -1,4 +1,4 @@
-//! A member joins a cluster by gossip and prints the events of the other members, until Ctrl-C.
+//! A member joins a cluster by gossip and prints the events of the other members, until SIGTERM or Ctrl-C.
 //! Run it in two terminals: `cargo run --example membership_two_processes -- 7946`, then `.. -- 7947 127.0.0.1:7946`
 //!
 //! Press Ctrl-C in one terminal, and the other one prints `Left`. Kill a process instead, and the other one
@@ -10,13 +10,15 @@
 //! [dependencies]
 //! anyhow = "1"
 //! quorate-membership = { path = "../quorate/crates/quorate-membership", features = ["tokio"] }
-//! tokio = { version = "1", features = ["macros", "rt-multi-thread", "signal"] }
+//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
+//! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 
 use std::process::{Command, Stdio};
 
 use anyhow::Context as _;
 use quorate_membership::{Event, Events, Membership, Notification, Options, Running};
+use quorate_tokio::StopSignals;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -32,9 +34,10 @@ async fn main() -> anyhow::Result<()> {
     let has_parent = arguments.get(2).is_some_and(|third| third == "--until-stdin-ends");
     println!("{} listens on {}", node.id(), node.local_addr());
     let mut events = node.events();
+    let mut signals = StopSignals::new()?;
     tokio::select! {
         () = watch(&node, &mut events, |_| false) => {}
-        asked = tokio::signal::ctrl_c() => asked?,
+        () = signals.next() => {}
         () = stdin_ended(), if has_parent => {}
     }
     node.leave().await?;

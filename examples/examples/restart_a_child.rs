@@ -5,12 +5,14 @@
 //! ```toml
 //! [dependencies]
 //! quorate-health = { path = "../quorate/crates/quorate-health", features = ["tokio"] }
+//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 use std::process::{Child, Command};
 use std::{sync::Mutex, time::Duration};
 
 use quorate_health::{Check, ComponentType, Health, Recovery};
+use quorate_tokio::StopSignals;
 
 static CHILD: Mutex<Option<Child>> = Mutex::new(None);
 
@@ -27,9 +29,12 @@ async fn restart() {
 
 #[tokio::main]
 async fn main() -> std::io::Result<()> {
+    let mut signals = StopSignals::new()?;
     restart().await;
     let health = Health::start();
     let check = Check::call("child", ComponentType::Service, check).every(Duration::from_secs(1));
     health.add(check.recover(Recovery::call(restart)));
-    tokio::signal::ctrl_c().await
+    signals.next().await; // SIGTERM or Ctrl-C
+    drop(health);
+    CHILD.lock().unwrap().take().map_or(Ok(()), |mut child| child.kill())
 }

@@ -10,19 +10,23 @@
 //! [dependencies]
 //! quorate-etcd = { path = "../quorate/crates/quorate-etcd" }
 //! quorate-lock = { path = "../quorate/crates/quorate-lock" }
+//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!
 //! ```no_run
 //! use quorate_etcd::EtcdLocks;
 //! use quorate_lock::Job;
+//! use quorate_tokio::StopSignals;
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let etcd = EtcdLocks::connect(["http://10.0.0.1:2379", "http://10.0.0.2:2379"])?;
-//!     let job = Job::new(etcd, "count");
+//!     let mut signals = StopSignals::new()?; // SIGTERM or Ctrl-C
+//!     let job = Job::new(etcd, "count").until(async move { signals.next().await });
 //!     job.try_run(async |lock| {
 //!         println!("only this node counts: {}", lock.token());
+//!         lock.ends().await;
 //!         Ok(())
 //!     })
 //!     .await?;

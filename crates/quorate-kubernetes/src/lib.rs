@@ -10,16 +10,20 @@
 //! [dependencies]
 //! quorate-kubernetes = { path = "../quorate/crates/quorate-kubernetes" }
 //! quorate-lock = { path = "../quorate/crates/quorate-lock" }
+//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!
 //! ```no_run
 //! use quorate_kubernetes::KubernetesLocks;
 //! use quorate_lock::Job;
+//! use quorate_tokio::StopSignals;
 //!
 //! #[tokio::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let mut signals = StopSignals::new()?; // SIGTERM or Ctrl-C
 //!     let job = Job::new(KubernetesLocks::connect().await?, "controller");
+//!     let job = job.until(async move { signals.next().await });
 //!     job.try_run(async |lock| {
 //!         println!("this pod leads, with the fencing token {}", lock.token());
 //!         lock.ends().await;

@@ -34,15 +34,15 @@
 //!     state.collection::<u64>("visits/").update_or_default("home", |count| *count += 1).await?;
 //!
 //!     let job = state.job("payroll").cron("0 6 1 * *", "Europe/Berlin");
-//!     job.try_run(async |run| {
+//!     let payroll = job.try_run(async move |run| {
 //!         let (mut database, connection) = tokio_postgres::connect(url, tokio_postgres::NoTls).await?;
 //!         tokio::spawn(connection);
 //!         let transaction = database.transaction().await?;
 //!         run.fence(&transaction).await?; // must come first in the transaction
 //!         transaction.execute("UPDATE months SET paid = true", &[]).await?;
 //!         Ok(transaction.commit().await?)
-//!     })
-//!     .await?;
+//!     });
+//!     state.runner().task("payroll", payroll).run_until_signal().await?; // SIGTERM or Ctrl-C
 //!     Ok(())
 //! }
 //! ```

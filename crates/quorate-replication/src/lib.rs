@@ -20,7 +20,8 @@
 //! bytes = "1"
 //! quorate-core = { path = "../quorate/crates/quorate-core" }
 //! quorate-replication = { path = "../quorate/crates/quorate-replication", features = ["tokio"] }
-//! tokio = { version = "1", features = ["macros", "rt-multi-thread", "signal"] }
+//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
+//! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!
 //! ```no_run
@@ -57,7 +58,9 @@
 //!     if me == a {
 //!         println!("{:?}", node.propose(vec![4], std::time::Duration::from_secs(5)).await?);
 //!     }
-//!     Ok(tokio::signal::ctrl_c().await?)
+//!     quorate_tokio::StopSignals::new()?.next().await; // SIGTERM or Ctrl-C
+//!     node.stop().await;
+//!     Ok(())
 //! }
 //! ```
 //!
