@@ -109,7 +109,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} rolled back writes after a leader change"
-          description: "Inspect them, then resubmit or discard them: docs/guides/state.md#rolled-back-writes"
+          description: "Inspect them, then resubmit or discard them: docs/operations/recovery.md#writes-were-rolled-back"
 
       - alert: QuorateReplicaLagging
         expr: quorate_replication_lag_seconds > 10

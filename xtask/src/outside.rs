@@ -92,8 +92,8 @@ fn hosted_documentation(libraries: &[&str]) -> bool {
     succeeds(cargo.env("CARGO_TARGET_DIR", target().join("hosted")))
 }
 
-/// Whether the programs in the README, the tutorial, the PostgreSQL guide, each library's page and `examples/` compile
-/// with the dependencies that they state. They are copied to a separate workspace in `target/outside`.
+/// Whether the programs in the README, the tutorial, the pages on other stores, each library's page and `examples/`
+/// compile with the dependencies that they state. They are copied to a separate workspace in `target/outside`.
 pub(crate) fn programs() -> bool {
     let directory = target().join("outside");
     if let Err(error) = copy_programs(&directory) {
@@ -114,7 +114,10 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
     let mut names = vec!["readme".to_owned()];
     copy(directory, "readme", &readme, &program(&readme, "readme")?)?;
     names.extend(copy_tutorial(directory)?);
-    names.push(copy_postgres_guide(directory)?);
+    for (name, page) in PAGES_ON_STORES {
+        copy_examples_of_page(directory, name, page)?;
+        names.push((*name).to_owned());
+    }
     for entry in fs::read_dir(root().join("crates"))? {
         let path = entry?.path();
         let library = path.file_name().unwrap_or_default().to_string_lossy();
@@ -183,11 +186,17 @@ fn copy_tutorial(directory: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Creates a package with a module for each example of the guide, and returns its name. As doctests, they would add two
-/// other database clients to the project's dependencies.
-fn copy_postgres_guide(directory: &Path) -> io::Result<String> {
-    let name = "postgres-guide";
-    let text = fs::read_to_string(root().join("docs/guides/postgres.md"))?;
+/// The name of a package, and its page. As doctests, these examples would add other clients to the project's
+/// dependencies.
+const PAGES_ON_STORES: &[(&str, &str)] = &[
+    ("postgres-guide", "docs/guides/postgres.md"),
+    ("postgres-readme", "crates/quorate-postgres/README.md"),
+    ("kubernetes-guide", "docs/guides/etcd-and-kubernetes.md"),
+];
+
+/// Creates a package with a module for each example of `page`.
+fn copy_examples_of_page(directory: &Path, name: &str, page: &str) -> io::Result<()> {
+    let text = fs::read_to_string(root().join(page))?;
     let mut program = "#![allow(dead_code)]\nfn main() {}\n".to_owned();
     let mut dependencies = BTreeSet::new();
     for (index, (kind, block)) in blocks(&text).enumerate() {
@@ -198,8 +207,7 @@ fn copy_postgres_guide(directory: &Path) -> io::Result<String> {
         }
     }
     let dependencies = Vec::from_iter(dependencies).join("\n");
-    copy(directory, name, &format!("\n```toml\n[dependencies]\n{dependencies}\n```"), &program)?;
-    Ok(name.to_owned())
+    copy(directory, name, &format!("\n```toml\n[dependencies]\n{dependencies}\n```"), &program)
 }
 
 /// Creates a package from `program` with the dependencies in `text`.

@@ -50,8 +50,6 @@ mod documentation {
     struct Readme;
     #[doc = include_str!("../../../docs/guides/embedding.md")]
     struct Embedding;
-    #[doc = include_str!("../../../docs/reference/settings.md")]
-    struct Settings;
 }
 
 mod app;

@@ -29,7 +29,7 @@ pub enum OfflineError {
     /// The data has a state machine that this program does not have.
     #[error(
         "the data belongs to your custom state machine `{}`, and only your program can read it: call \
-         `quorate::offline` there, as docs/guides/state-machine.md shows",
+         `quorate::offline` there, as crates/quorate-offline/README.md shows",
         .0.theirs
     )]
     StateMachine(OtherStateMachine),

@@ -1,4 +1,4 @@
-//! `quorate._native`, the private half of the Python package. `docs/PYTHON.md` describes the public half.
+//! `quorate._native`, the private half of the Python package. `docs/guides/python.md` describes the public half.
 //!
 //! No Rust thread ever enters the interpreter. Python starts a `Call`, and Rust sends its events and its result to the
 //! `Queue` of an event loop, or to a thread that is waiting for them. A held GIL therefore never stops the node, and the

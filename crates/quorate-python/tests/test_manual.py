@@ -10,7 +10,8 @@ from support import Case, address, fetch
 
 ROOT = Path(__file__).parents[3]
 EXAMPLES = ROOT / "examples/python"
-BLOCKS = re.findall(r"```python\n(.*?)```", (ROOT / "docs/PYTHON.md").read_text(), re.DOTALL)
+PAGES = [ROOT / "docs/guides/python.md", ROOT / "crates/quorate-python/README.md"]
+BLOCKS = re.findall(r"```python\n(.*?)```", "".join(it.read_text() for it in PAGES), re.DOTALL)
 
 
 def block_with(word):

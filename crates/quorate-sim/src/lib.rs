@@ -50,6 +50,10 @@
 #[doc = include_str!("../../../docs/guides/testing.md")]
 struct Testing;
 
+#[cfg(all(doctest, feature = "axum", feature = "cluster"))]
+#[doc = include_str!("../README.md")]
+struct Readme;
+
 #[cfg(feature = "cluster")]
 pub mod cluster;
 #[cfg(feature = "crowd")]

@@ -94,7 +94,7 @@
 [`State`]: #cargo-features"
 )]
 
-/// Compiles the examples in the manual.
+/// Compiles the examples in the manual and on the pages of the crates.
 #[cfg(all(doctest, feature = "tokio"))]
 mod documentation {
     #[doc = include_str!("../../../docs/guides/failover.md")]
@@ -107,17 +107,32 @@ mod documentation {
     #[cfg(feature = "cron")]
     #[doc = include_str!("../../../docs/guides/jobs.md")]
     struct Jobs;
-    #[doc = include_str!("../../../docs/guides/leadership.md")]
-    struct Leadership;
     #[doc = include_str!("../../../docs/guides/locks.md")]
     struct Locks;
-    #[cfg(all(feature = "health", feature = "multi-master"))]
+    #[cfg(feature = "multi-master")]
+    #[doc = include_str!("../../../docs/guides/multi-master.md")]
+    struct MultiMaster;
     #[doc = include_str!("../../../docs/guides/swapping.md")]
     struct Swapping;
     #[doc = include_str!("../../../docs/guides/state-machine.md")]
     struct OwnStateMachine;
     #[doc = include_str!("../../../docs/guides/state.md")]
     struct State;
+
+    #[doc = include_str!("../../quorate-dist-state/README.md")]
+    struct DistStateCrate;
+    #[cfg(feature = "health")]
+    #[doc = include_str!("../../quorate-health/README.md")]
+    struct HealthCrate;
+    #[cfg(feature = "multi-master")]
+    #[doc = include_str!("../../quorate-multi-master/README.md")]
+    struct MultiMasterCrate;
+    #[doc = include_str!("../../quorate-offline/README.md")]
+    struct OfflineCrate;
+    #[doc = include_str!("../../quorate-raft/README.md")]
+    struct RaftCrate;
+    #[doc = include_str!("../../quorate-storage/README.md")]
+    struct StorageCrate;
 }
 
 pub mod config;

@@ -133,12 +133,36 @@ fn flags_have_rows() {
 }
 
 #[test]
+fn quorated_accepts_the_commands_in_the_manual() {
+    for page in [
+        "docs/guides/health.md",
+        "docs/operations/topologies.md",
+        "docs/reference/commands.md",
+        "crates/quorate-health/README.md",
+        "crates/quorate-node/README.md",
+    ] {
+        let text = read(page).replace("\\\n", "");
+        let commands: Vec<&str> =
+            text.lines().filter_map(|line| line.strip_prefix("quorated --")).collect();
+        assert!(!commands.is_empty(), "{page} has no command");
+        for arguments in commands {
+            // `--check-config` opens no port and no directory.
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &format!("\"$0\" --check-config --{arguments}")]).arg(binary());
+            let output = shell.env("S", "10.0.0.1:7946,10.0.0.2:7946").output().unwrap();
+            let error = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "{page}: quorated --{arguments}\n{error}");
+        }
+    }
+}
+
+#[test]
 fn tasks_have_rows() {
-    let page = "docs/reference/commands.md";
+    let page = "CONTRIBUTING.md";
     let code = read("xtask/src/main.rs");
     let help = code.split("const HELP").nth(1).unwrap().split("\";").next().unwrap();
     let tasks = help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-    compare(page, rows(page, "## cargo xtask"), tasks.map(str::to_owned));
+    compare(page, rows(page, "## Tasks"), tasks.map(str::to_owned));
 }
 
 #[test]
@@ -179,19 +203,29 @@ fn exit_codes_have_rows() {
 }
 
 #[test]
-fn limits_quote_the_code() {
+fn limits_agree_with_the_code() {
     let page = "docs/reference/limits.md";
-    let text = read(page);
-    // The last cell of a row is [`NAME = VALUE`](../../FILE).
-    for quote in text.split("| [`").skip(1) {
-        let (limit, rest) = quote.split_once("`](../../").unwrap();
-        let file = rest.split(')').next().unwrap();
-        let is_there = read(file).contains(limit);
-        assert!(is_there, "{page} quotes `{limit}`, which {file} lacks: correct the row");
+    let text = without_links(&read(page));
+    let definitions = include_str!("limits.txt");
+    let mut defined = Vec::new();
+    for line in definitions.lines().skip(2) {
+        let cells: Vec<&str> = line.split(" | ").collect();
+        let [limit, value, file, quotes @ ..] = &cells[..] else { panic!("limits.txt: {line}") };
+        for quote in quotes {
+            let is_there = read(file).contains(quote);
+            assert!(is_there, "{file} lacks `{quote}`: correct limits.txt and {page}");
+        }
+        defined.push(format!("{limit} | {value}"));
     }
+
+    let limit_and_value = |row: &str| Some(row.rsplit_once(" | ")?.0.to_owned());
+    let rows = text.lines().filter_map(|line| line.strip_prefix("| "));
+    let rows = rows.filter(|row| !row.starts_with("limit |")).filter_map(limit_and_value);
+    compare(page, rows.collect(), defined.into_iter());
+
     for line in read("crates/quorate-dist-state/src/protocol/limits.rs").lines() {
         let limit = line.strip_prefix("    pub ").and_then(|field| field.strip_suffix(": u64,"));
-        let is_there = limit.is_none_or(|limit| text.contains(&format!("`{limit}: ")));
-        assert!(is_there, "{page} lacks a limit: add a row for {}", line.trim());
+        let is_there = limit.is_none_or(|limit| definitions.contains(&format!("| {limit}: ")));
+        assert!(is_there, "limits.txt and {page} lack a limit: add a row for {}", line.trim());
     }
 }

@@ -42,7 +42,7 @@ use crate::system::{PutClient, System};
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  cargo xtask bench election                      the figures of docs/reference/measurements.md; 30 minutes
+  cargo xtask bench election                      a full run; 30 minutes
   cargo xtask bench election --kills 20           a quick run
   cargo xtask bench election --beside old/quorated   compare with an earlier build"
 )]

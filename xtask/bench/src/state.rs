@@ -33,7 +33,7 @@ use quorate_bench_report::{peak_memory_mib, say};
     verbatim_doc_comment,
     after_help = "\
 Examples:
-  cargo xtask bench state                              the figures of docs/reference/measurements.md
+  cargo xtask bench state                              a full run
   cargo xtask bench state --clients 64 --loads put     one row
   cargo xtask bench state --beside old/quorated        compare with an earlier build
   cargo xtask bench state --alone --seconds 20         a long load, for profiling"

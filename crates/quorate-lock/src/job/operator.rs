@@ -54,7 +54,7 @@ impl<S: LockService> Jobs<S> {
         Self { service }
     }
 
-    /// All jobs, by name. A job that has only ever run under release `fda78c76` is listed only if it has a cron
+    /// All jobs, by name. A job that has only ever run under build 3 of 0.1.0 is listed only if it has a cron
     /// schedule.
     pub async fn list(&self) -> Result<Vec<JobStatus>, JobError> {
         let names = Vec::from_iter(self.names().await?);

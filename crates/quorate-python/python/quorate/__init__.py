@@ -6,7 +6,7 @@
             await lock.state.set("sent", "yes")
 
 `connect` reaches a cluster without being a member, and `quorate.sync` does so without asyncio.
-All times are in seconds. The manual is docs/PYTHON.md.
+All times are in seconds. The manual is docs/guides/python.md.
 """
 
 from ._client import Client, connect

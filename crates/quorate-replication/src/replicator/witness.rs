@@ -1,5 +1,5 @@
 //! Witnesses are voters without data. This module has their commit rule, limits the entries that
-//! they see, and marks data voters that lag. `docs/internals/protocols.md` explains why no write is
+//! they see, and marks data voters that lag. This crate's `README.md` explains why no write is
 //! lost.
 //!
 //! - An entry is committed when a quorum has its id on disk *and* a majority of the data voters in

@@ -388,7 +388,7 @@ impl World for Cluster {
     fn moved(&mut self, seat: Seat, rng: &mut Rng) {
         // The node at a seed's address takes part in the bootstrap for that seed. If a node that
         // does not know the cluster takes over the address, it may help to bootstrap a second
-        // cluster. No protocol can detect that, so an operator must not do it (docs/internals/protocols.md).
+        // cluster. No protocol can detect that, so an operator must not do it (see the README of `quorate-election`).
         let settings = &self.settings;
         settings.addresses.renew(seat, rng, |old| {
             settings.founders.is_some() || !settings.membership.seeds.contains(&old.to_string())

@@ -77,11 +77,12 @@ fn random_scenarios_inject_all_faults_of_their_kind() {
 
 #[test]
 fn the_documentation_lists_every_scenario_and_its_plan_passes() {
-    const PAGE: &str = include_str!("../../../../docs/internals/simulator.md");
+    const PAGE: &str = include_str!("../../README.md");
+    const PAGE_WITH_PLAN: &str = include_str!("../../../quorate-sim-engine/README.md");
     for scenario in scenarios() {
         assert!(PAGE.contains(&format!("`{}`", scenario.name)), "{}", scenario.name);
     }
-    let (_, rest) = PAGE.split_once("```toml\n").unwrap();
+    let (_, rest) = PAGE_WITH_PLAN.split_once("```toml\n").unwrap();
     let plan: Plan<KvOperation> = Plan::from_toml(rest.split_once("```").unwrap().0).unwrap();
     let outcome = quorate_sim_cluster::run_plan(&plan, &Profile::short());
     assert_eq!(outcome.failure.map(|failure| failure.message), None);

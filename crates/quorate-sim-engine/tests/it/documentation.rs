@@ -1,9 +1,9 @@
-//! Compares `docs/internals/simulator.md` with the code.
+//! Compares the crate's `README.md` with the code.
 
 use quorate_sim_engine::{FaultKind, Plan};
 use serde::{Deserialize, Serialize};
 
-const PAGE: &str = include_str!("../../../../docs/internals/simulator.md");
+const PAGE: &str = include_str!("../../README.md");
 
 #[test]
 fn the_documentation_lists_every_kind_of_fault() {

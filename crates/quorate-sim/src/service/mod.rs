@@ -35,7 +35,7 @@
 //! yet.
 //!
 //! To give a process a quorate node, call [`Me::node`], and for its own sockets [`Me::listen`] and [`Me::connect`].
-//! `docs/guides/testing.md` starts with such a service, and lists the faults.
+//! `docs/guides/testing.md` starts with such a service, and this crate's `README.md` lists the faults.
 //!
 //! # Reproducible runs
 //!

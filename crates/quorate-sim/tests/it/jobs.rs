@@ -87,7 +87,7 @@ impl Months {
     }
 }
 
-/// The bound of `docs/guides/jobs.md` on a pause after the clocks have been corrected.
+/// The bound of `quorate-lock/README.md` on a pause after the clocks have been corrected.
 ///
 /// A clock that was `lead_ms` ahead has moved the job's record at most that far into the future. The
 /// due times up to there have either run early, which doesn't count as a pause here, or were skipped.

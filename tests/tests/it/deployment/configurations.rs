@@ -1,4 +1,4 @@
-//! The files of `docs/operations/topologies.md`: each runs as it is, and goes on as the page says when nodes die.
+//! The files in `examples/configurations`: each runs as it is, and does what its comment says when nodes die.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,28 +8,26 @@ use serde_json::{Value, json};
 
 use crate::common::{prepared, terminate};
 
-/// The first TOML block below `heading`.
-fn block(heading: &str) -> String {
-    let page = format!("{}/../docs/operations/topologies.md", env!("CARGO_MANIFEST_DIR"));
-    let page = std::fs::read_to_string(page).expect("the page exists");
-    let section = page.split("## ").find(|section| section.starts_with(heading));
-    let section = section.unwrap_or_else(|| panic!("no section `{heading}`"));
-    let block = section.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
-    block.unwrap_or_else(|| panic!("no file below `{heading}`")).to_owned()
+fn read(path: &str) -> String {
+    let file = format!("{}/../{path}", env!("CARGO_MANIFEST_DIR"));
+    std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The file of a section, with the lines that all files share.
-fn file(heading: &str) -> String {
-    block("Ready-made configurations") + &block(heading)
+/// The file in the manual, with the configuration `name` in place of its first line.
+fn file(name: &str) -> String {
+    let page = read("docs/operations/topologies.md");
+    let (_, block) = page.split_once("```toml\nHA_PRESET = \"full_ha\"\n").expect("the file");
+    let (own_lines, _) = block.split_once("```").expect("its end");
+    read(&format!("examples/configurations/{name}.toml")) + own_lines
 }
 
-/// The file of a section as it is, with its own timing.
-fn options(heading: &str, nodes: usize) -> ClusterOptions {
-    ClusterOptions { file: Some(file(heading)), preset: None, ..ClusterOptions::of(nodes) }
+/// The file as it is, with its own timing.
+fn options(name: &str, nodes: usize) -> ClusterOptions {
+    ClusterOptions { file: Some(file(name)), preset: None, ..ClusterOptions::of(nodes) }
 }
 
-fn start(heading: &str, nodes: usize) -> Cluster {
-    Cluster::start(options(heading, nodes)).expect("processes start")
+fn start(name: &str, nodes: usize) -> Cluster {
+    Cluster::start(options(name, nodes)).expect("processes start")
 }
 
 fn wait<T>(cluster: &Cluster, what: &str, condition: impl FnMut() -> Option<T>) -> T {
@@ -88,7 +86,7 @@ fn replace_primary(cluster: &mut Cluster, name: &str, killed: &[usize]) -> usize
 
 #[test]
 fn active_passive_replaces_a_dead_primary() {
-    let mut cluster = start("Active-passive", 2);
+    let mut cluster = start("active-passive", 2);
     let witness = cluster.add_node().expect("a free port");
     cluster.start_node_with(witness, &["--witness".to_owned()]).expect("it starts");
     wait_voters(&cluster, 3);
@@ -132,7 +130,7 @@ fn wait_visits(cluster: &Cluster, count: u64) {
 
 #[test]
 fn active_active_takes_writes_on_each_node_left() {
-    let mut cluster = start("Active-active", 3);
+    let mut cluster = start("active-active", 3);
     wait_masters(&cluster);
     assert_eq!(add(&cluster.client(0)), Some(200));
     wait_visits(&cluster, 1);
@@ -151,7 +149,7 @@ fn active_active_takes_writes_on_each_node_left() {
 
 #[test]
 fn disaster_recovery_loses_no_write_when_all_nodes_die() {
-    let mut cluster = start("Disaster recovery", 3);
+    let mut cluster = start("disaster-recovery", 3);
     let primary = wait_primary(&cluster, 2);
     let next = replace_primary(&mut cluster, "disaster recovery", &[primary]);
     cluster.client(next).put_with_retry("last", "write");
@@ -209,7 +207,7 @@ fn distributed_survives_two_of_five_nodes() {
 
 #[test]
 fn two_regions_take_writes_while_they_are_cut_apart() {
-    let mut cluster = prepared(ClusterOptions { network: Some(3), ..options("Two regions", 2) });
+    let mut cluster = prepared(ClusterOptions { network: Some(3), ..options("two-regions", 2) });
     // By name, although the nodes advertise addresses.
     let seeds = [1, 0].map(|it| cluster.cluster_address(it).replace("127.0.0.1", "localhost"));
     for (node, seed) in seeds.into_iter().enumerate() {
@@ -255,23 +253,23 @@ fn settings(arguments: &[&str], environment: &[(&str, &str)]) -> BTreeMap<String
 fn each_file_also_works_as_environment_variables() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("quorate.toml");
-    for heading in [
-        "Active-passive",
-        "Active-active",
-        "Disaster recovery",
+    for name in [
+        "active-passive",
+        "active-active",
+        "disaster-recovery",
         "simple_failover",
         "full_ha",
         "distributed",
-        "Two regions",
+        "two-regions",
     ] {
-        let text = file(heading);
+        let text = file(name);
         std::fs::write(&path, &text).expect("a file");
         let lines = text.lines().filter_map(|line| line.split('#').next()?.split_once('='));
-        let variables: Vec<_> = lines.map(|(name, value)| (name.trim(), value.trim())).collect();
+        let variables: Vec<_> = lines.map(|(key, value)| (key.trim(), value.trim())).collect();
         let from_file = settings(&["--config", &path.display().to_string()], &[]);
-        assert_eq!(from_file, settings(&[], &variables), "{heading}");
-        assert_eq!(from_file["cluster.seeds"].matches(":7946").count(), 3, "{heading}");
-        assert_eq!(from_file["state.enabled"], "true", "{heading}");
+        assert_eq!(from_file, settings(&[], &variables), "{name}");
+        assert_eq!(from_file["cluster.seeds"].matches(":7946").count(), 3, "{name}");
+        assert_eq!(from_file["state.enabled"], "true", "{name}");
     }
 }
 
@@ -279,7 +277,7 @@ fn each_file_also_works_as_environment_variables() {
 fn a_missing_line_is_named() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("quorate.toml");
-    let whole = file("Active-passive");
+    let whole = file("active-passive");
     let without = |name: &str| {
         let lines = whole.lines().filter(|line| !line.starts_with(name));
         lines.map(|line| format!("{line}\n")).collect::<String>()

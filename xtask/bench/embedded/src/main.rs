@@ -49,7 +49,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
     args_conflicts_with_subcommands = true,
     after_help = "\
 Examples:
-  cargo xtask bench embedded                                  the figures of docs/reference/measurements.md
+  cargo xtask bench embedded                                  a full run
   cargo xtask bench embedded --systems quorate,openraft       only these two
   cargo xtask bench embedded --loads update --kills 0         only the hot key
   cargo xtask bench embedded --rounds 1 --seconds 1 --kills 1 a short look"

@@ -49,9 +49,12 @@ const RECEIVERS: &[(&str, &[&str])] = &[
 const RUN_CALLS: &[&str] =
     &[".run(|", ".run(move", ".run(async", "job.run(", "failover.run(", "failover().run("];
 
-/// The guide to Python is not here, because its methods have the same names.
+/// Is not checked, because Python's methods have the names of hidden ones in Rust.
+const PYTHON_GUIDE: &str = "docs/guides/python.md";
+
 const MANUAL: &[&str] = &[
     "README.md",
+    "docs/choosing.md",
     "docs/concepts.md",
     "docs/tutorial.md",
     "docs/guides",
@@ -75,6 +78,7 @@ pub(super) fn violations(root: &Path) -> Vec<String> {
     for place in MANUAL {
         files_with(&["md", "rs"], &root.join(place), &mut files);
     }
+    files.retain(|file| !file.ends_with(PYTHON_GUIDE));
     for file in files {
         let place = file.strip_prefix(root).unwrap_or(&file).display();
         for used in hidden_uses(&read(&file), &hidden) {
