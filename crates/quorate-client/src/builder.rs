@@ -47,7 +47,9 @@ impl ClientBuilder {
     /// option `cluster.tls_ca` of the nodes. The client also needs a [`token`](Self::token). The file
     /// is read for each connection.
     pub fn tls_ca(mut self, file: impl Into<PathBuf>) -> Self {
-        self.tls_ca = Some(file.into());
+        let file = file.into();
+        // The program may change its working directory later.
+        self.tls_ca = Some(std::path::absolute(&file).unwrap_or(file));
         self
     }
 

@@ -1,7 +1,7 @@
 //! Reloads certificates and keys when their files change.
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::{self, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,9 +29,16 @@ struct Loaded<T> {
 
 impl<T: Clone> FromFiles<T> {
     pub(crate) fn load(files: &[&Path], build: Build<T>) -> Result<Self, TlsError> {
-        let read: Vec<Pem> = files.iter().map(|file| Pem::read(file)).collect::<Result<_, _>>()?;
+        // The program may change its working directory before the next reload.
+        let read = |file: &&Path| Pem::read(path::absolute(file).as_deref().unwrap_or(file));
+        let read: Vec<Pem> = files.iter().map(read).collect::<Result<_, _>>()?;
         let value = build(&read)?;
         Ok(Self { build, current: RwLock::new(Loaded { files: read, value }) })
+    }
+
+    /// Builds the values that replace the first one with `build`, which may be stricter.
+    pub(crate) fn reloading_with(self, build: Build<T>) -> Self {
+        Self { build, ..self }
     }
 
     pub(crate) fn get(&self) -> T {

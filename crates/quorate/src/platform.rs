@@ -1,6 +1,6 @@
-//! The boot id and private files, which differ between operating systems.
+//! The boot id, paths and private files, which differ between operating systems.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// An id that is unique for each boot of any machine, if the system has one.
@@ -57,4 +57,9 @@ pub(crate) fn keep_private(_: &Path) -> io::Result<bool> {
 fn unsupported() -> io::Error {
     let text = "a keyring file is not supported on Windows: use the option cluster.keyring";
     io::Error::new(io::ErrorKind::Unsupported, text)
+}
+
+/// `path` as an absolute path, for a file that is used after the program may have changed its working directory.
+pub(crate) fn anchored(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }

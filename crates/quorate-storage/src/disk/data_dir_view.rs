@@ -66,7 +66,7 @@ impl Disk for DataDirView {
     fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         let path = path_of(&self.0, name)?;
         let file = File::open(&path).map_err(|error| with_path(error, &self.0, &path))?;
-        Ok(Box::new(RealFile { file, directory: self.0.clone() }))
+        Ok(Box::new(RealFile { file, directory: self.0.clone(), presence: None }))
     }
 
     fn rename(&mut self, _from: &str, _to: &str) -> io::Result<()> {

@@ -3,7 +3,9 @@
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use crate::disk::file_disk::presence::Presence;
 use crate::disk::file_disk::{FileDisk, create_directory, read_write};
 use crate::disk::path_error::with_path;
 use crate::disk::platform::{self, open_directory, private_directory};
@@ -52,15 +54,19 @@ impl FileDisk {
         let lock = read_write(&lock).map_err(|e| unusable(with_path(e, path, &lock)))?;
         quorate_core::descriptors::note(&lock);
         match lock.try_lock() {
-            Ok(()) => Ok(Self {
-                path: path.to_owned(),
-                directory,
-                _lock: DirectoryLock(lock),
-                freeing: None,
-            }),
-            Err(TryLockError::WouldBlock) => Err(DataDirError::Locked { path: path.to_owned() }),
-            Err(TryLockError::Error(source)) => Err(unusable(source)),
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => {
+                return Err(DataDirError::Locked { path: path.to_owned() });
+            }
+            Err(TryLockError::Error(source)) => return Err(unusable(source)),
         }
+        let lock = DirectoryLock(lock);
+        // systemd-tmpfiles deletes old files in `/tmp`, except in a locked directory. Not every system can lock one.
+        let _ = directory.try_lock_shared();
+        // The program may change its working directory later.
+        let path = std::path::absolute(path).map_err(unusable)?;
+        let presence = Arc::new(Presence::of(&lock.0, path.join(LOCK)).map_err(unusable)?);
+        Ok(Self { path, directory, _lock: lock, presence, freeing: None })
     }
 
     /// Like [`open`](Self::open), for a predictable path in a shared directory such as `/tmp`, where another user could

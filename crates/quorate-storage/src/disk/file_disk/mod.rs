@@ -2,15 +2,18 @@
 
 pub(crate) mod directory_lock;
 mod freeing;
+mod presence;
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use quorate_core::{Disk, DiskFile};
 
 use crate::disk::file_disk::directory_lock::{DirectoryLock, LOCK};
 use crate::disk::file_disk::freeing::Freeing;
+use crate::disk::file_disk::presence::Presence;
 use crate::disk::path_error::with_path;
 use crate::disk::platform::{self, FileExt as _, open_directory, private_file};
 
@@ -23,6 +26,7 @@ pub struct FileDisk {
     path: PathBuf,
     directory: File,
     _lock: DirectoryLock,
+    presence: Arc<Presence>,
     freeing: Option<Freeing>,
 }
 
@@ -40,6 +44,7 @@ impl FileDisk {
     /// Runs `act` on the file `name`. An error names the path.
     fn on<T>(&self, name: &str, act: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
         let path = self.path_of(name)?;
+        self.presence.check()?;
         act(&path).map_err(|error| with_path(error, &self.path, &path))
     }
 }
@@ -81,7 +86,8 @@ impl Disk for FileDisk {
 
     fn open(&mut self, name: &str) -> io::Result<Box<dyn DiskFile>> {
         let file = self.on(name, read_write)?;
-        Ok(Box::new(RealFile { file, directory: self.path.clone() }))
+        let presence = Some(Arc::clone(&self.presence));
+        Ok(Box::new(RealFile { file, directory: self.path.clone(), presence }))
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
@@ -110,6 +116,8 @@ pub(crate) struct RealFile {
     pub(crate) file: File,
     /// Named in errors. The file itself may have been renamed since it was opened.
     pub(crate) directory: PathBuf,
+    /// `None` if the file is only read.
+    pub(crate) presence: Option<Arc<Presence>>,
 }
 
 impl RealFile {
@@ -132,7 +140,8 @@ impl DiskFile for RealFile {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        self.named(self.file.sync_data())
+        self.named(self.file.sync_data())?;
+        self.presence.as_deref().map_or(Ok(()), Presence::check)
     }
 }
 
@@ -181,6 +190,34 @@ mod tests {
         let usual = directory.path().join("usual");
         fs::create_dir(&usual).unwrap();
         assert_eq!((mode(&parent), mode(&parent.join("data"))), (mode(&usual), 0o700));
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn nothing_is_acknowledged_once_the_directory_is_gone_or_replaced() {
+        let parent = tempfile::tempdir().unwrap();
+        let path = parent.path().join("data");
+        let remove: fn(&Path) = |path| fs::remove_dir_all(path).unwrap();
+        let replace: fn(&Path) = |path| {
+            fs::rename(path, path.with_extension("before")).unwrap();
+            FileDisk::open(path).unwrap();
+        };
+        for interfere in [remove, replace] {
+            let mut disk = FileDisk::open(&path).unwrap();
+            let mut file = disk.open("journal").unwrap();
+            file.sync().unwrap();
+            interfere(&path);
+            assert!(file.sync().unwrap_err().to_string().contains("removed or moved"));
+            assert!(disk.open("snapshot").is_err() && !path.join("snapshot").exists());
+        }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_cleaner_of_temporary_files_finds_the_directory_in_use() {
+        let directory = tempfile::tempdir().unwrap();
+        let _disk = FileDisk::open(directory.path()).unwrap();
+        assert!(File::open(directory.path()).unwrap().try_lock().is_err());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Files on Linux and macOS.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind};
 pub(crate) use std::os::unix::fs::FileExt;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
@@ -9,6 +9,11 @@ use std::path::Path;
 /// Opens a directory, so that it can be synced.
 pub(crate) fn open_directory(path: &Path) -> io::Result<File> {
     File::open(path)
+}
+
+/// The device and the inode, which identify a file as long as it is open.
+pub(crate) fn file_id(file: &Metadata) -> (u64, u64) {
+    (file.dev(), file.ino())
 }
 
 /// Removes a file, and returns it still open, so that its space can be freed in steps.

@@ -1,6 +1,6 @@
 //! Files on Windows.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::windows::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
@@ -10,6 +10,11 @@ use std::process::Command;
 pub(crate) fn open_directory(path: &Path) -> io::Result<File> {
     const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
     OpenOptions::new().read(true).write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)
+}
+
+/// The same for all files, because a directory with open files can't be moved.
+pub(crate) const fn file_id(_: &Metadata) -> (u64, u64) {
+    (0, 0)
 }
 
 /// Removes a file. It isn't kept open, because its name could stay in the directory until it is closed.

@@ -88,7 +88,7 @@ pub enum KeyringError {
 impl Keyring {
     /// The configured keyring; `None` without keys.
     pub(crate) fn of(config: &Config) -> Result<Option<Self>, KeyringError> {
-        let file = config.cluster.keyring_file.clone();
+        let file = config.cluster.keyring_file.as_deref().map(platform::anchored);
         let keys = match &file {
             Some(file) => read(file)?,
             None => config.keyring_of_config()?,

@@ -9,6 +9,7 @@ use quorate_storage::{FileDisk, Journal, Options, PutAside};
 use super::identity::identify;
 use super::lease_timing_change::wait_for_old_lease;
 use super::run_blocking;
+use crate::platform::anchored;
 use crate::runtime::driver::builder::Part;
 use crate::runtime::driver::disk_id::new_disk;
 use crate::runtime::driver::known_peers::{Addresses, KnownPeers, Writer};
@@ -47,7 +48,7 @@ impl DataDir {
         has_state_machine: bool,
         progress: &LoadProgress,
     ) -> Result<(Self, Stored), StartError> {
-        let path = if disk.is_some() { None } else { config.node.data_dir.clone() };
+        let path = config.node.data_dir.as_deref().filter(|_| disk.is_none()).map(anchored);
         let (mut journal, mut recovered) = open_journal(config, disk, progress.clone()).await?;
         log_damage(&journal);
         let (addresses, known_peers) = KnownPeers::open(path.as_deref());
