@@ -1,6 +1,6 @@
 //! The command line of `quorated`: each flag sets one configuration option.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
@@ -40,6 +40,11 @@ pub(crate) struct Cli {
 impl Cli {
     pub(crate) const fn drain(&self) -> Duration {
         Duration::from_secs(self.drain_seconds)
+    }
+
+    /// Whether a new process would read the same configuration. A pipe can be read only once.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        self.config.as_deref().is_none_or(Path::is_file)
     }
 
     /// Reads the configuration: flags override the environment, which overrides the file.

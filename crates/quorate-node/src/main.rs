@@ -59,7 +59,13 @@ fn main() -> ExitCode {
     let log = logging::start(cli.log);
     match run(&cli) {
         Ok(End::Requested) => ExitCode::SUCCESS,
-        Ok(End::Rejoin) => restart_process(log),
+        Ok(End::Rejoin) if cli.is_repeatable() => restart_process(log),
+        Ok(End::Rejoin) => {
+            tracing::error!(
+                "quorated must restart to join the cluster again, but cannot read --config a second time: start it again"
+            );
+            Exit::Internal.into()
+        }
         Err((exit, error)) => {
             let error = flag_hints::named_in(&error);
             if tracing::enabled!(tracing::Level::ERROR) {

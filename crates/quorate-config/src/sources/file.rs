@@ -49,7 +49,8 @@ impl Layers {
 fn unreadable(text: &str, error: &toml::de::Error) -> ConfigError {
     let secrets = KEYS.iter().filter(|key| key.shape.is_secret());
     let mut options = secrets.filter_map(|key| key.name.split_once('.'));
-    if !options.any(|(_, option)| text.contains(option)) {
+    let lower_case = text.to_ascii_lowercase();
+    if !options.any(|(_, option)| lower_case.contains(option)) {
         return ConfigError::Syntax(format!("{error}{QUOTES}"));
     }
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
@@ -58,3 +59,17 @@ fn unreadable(text: &str, error: &toml::de::Error) -> ConfigError {
 }
 
 const QUOTES: &str = "write strings as \"text\", and booleans as true or false";
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Config;
+
+    #[test]
+    fn a_syntax_error_does_not_quote_a_secret_in_any_case() {
+        for name in ["token", "Token"] {
+            let error =
+                Config::builder().file(&format!("[api]\n{name} = SECRET\n")).build().unwrap_err();
+            assert!(!error.to_string().contains("SECRET"), "{error}");
+        }
+    }
+}

@@ -108,7 +108,7 @@ fn a_locked_command_ends_with_everything_that_it_started() {
         (deaf, "pkill -9 -f COMMAND", None),
         // So does `timeout -k`.
         (deaf, "KILL of the process group", None),
-        (deaf, "STOP of the process group", Some(128 + 9)),
+        (deaf, "STOP of the process group", Some(1)),
         (deaf, "the loss of the lock", Some(1)),
     ] {
         let witness = Witness::new().expect("a pipe");

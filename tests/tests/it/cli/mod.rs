@@ -3,6 +3,7 @@
 pub(crate) mod atomic_output;
 pub(crate) mod backup;
 pub(crate) mod failure_drills;
+pub(crate) mod foreign_responses;
 pub(crate) mod locked_command;
 pub(crate) mod offline;
 pub(crate) mod quoratectl;

@@ -309,7 +309,11 @@ fn of_many_members_status_lists_those_with_problems() {
     };
     let members: Vec<Value> = (1..=50).map(member).collect();
     let summary = json!({"level": "warning", "title": "n17 is not responding"});
-    let answers = [json!({"summary": summary, "is_healthy": true}), json!({"members": members})];
+    let meta = json!({"node": "n1"});
+    let answers = [
+        json!({"summary": summary, "is_healthy": true, "meta": meta}),
+        json!({"members": members, "meta": meta}),
+    ];
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let operator = Operator { api: listener.local_addr().expect("an address").to_string() };
     std::thread::spawn(move || {

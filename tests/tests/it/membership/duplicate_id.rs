@@ -1,6 +1,7 @@
 //! Two processes with one node id: a copied data directory, and a node restored on another machine.
 
 use quorate_tests::{Client, ClusterOptions, wait_until};
+use serde_json::json;
 
 use super::PATIENCE;
 use crate::common::{copy, exit_of, member, prepared, ready_cluster};
@@ -82,4 +83,23 @@ fn a_copied_data_directory_starts_only_after_its_original_has_stopped() {
     let code = status.and_then(|status| status.code());
     assert_eq!(code, Some(67), "{}\n--- the copy ---\n{}", cluster.logs(), duplicate.log(node));
     duplicate.until(|| copied.probe("/readyz").then_some(()));
+}
+
+/// A new process could find a pipe empty, and start without its `api.token`, for example.
+#[test]
+fn a_node_exits_instead_of_restarting_if_its_configuration_is_no_regular_file() {
+    let (mut cluster, leader) = ready_cluster(ClusterOptions::default());
+    let node = (leader + 1) % 3;
+    let old = tempfile::tempdir().expect("a directory");
+    assert!(wait_until(PATIENCE, || copy(cluster.data_dir(node), old.path()).ok()).is_some());
+    let strong = json!({ "value": "v" });
+    let write = || cluster.client(leader).call("PUT", "/v1/kv/k?consistency=strong", Some(&strong));
+    cluster.until(|| write().filter(|(status, _)| *status == 200));
+
+    cluster.kill(node);
+    copy(old.path(), cluster.data_dir(node)).expect("the node has stopped");
+    let flags = ["--config", "/dev/null"].map(str::to_owned);
+    cluster.start_node_with(node, &flags).expect("the process starts");
+    assert_eq!(exit_of(&mut cluster, node).code(), Some(70), "{}", cluster.log(node));
+    assert!(cluster.log(node).contains("cannot read --config a second time"));
 }

@@ -9,14 +9,14 @@ use clap::Args;
 use quorate::{Revision, offline};
 
 use super::Api;
-use super::http_client::cut_short;
+use super::response::cut_short;
 use crate::exit::CommandError;
 use crate::output::print_line;
 use crate::platform;
 
 /// Saves the shared state of a running cluster to a file
 ///
-/// The file is a consistent snapshot that includes every write acknowledged before the command. The
+/// The file is a consistent snapshot that includes every committed write from before the command. The
 /// cluster keeps running meanwhile. `quoratectl restore` creates a new cluster from the file.
 ///
 ///   set -o pipefail   # in bash: otherwise the exit code is that of gzip alone

@@ -9,7 +9,7 @@ use crate::output::{print_line, print_table};
 
 /// Shows the health checks of a node, with the reason for each problem
 ///
-/// It exits with 1 if the node is degraded or unhealthy.
+/// It exits with 1 if the node is degraded or unhealthy, or if a critical check has no result.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Health {}
@@ -31,7 +31,9 @@ impl Health {
             };
             print_table(["COMPONENT", "STATUS", "REASON"], components.iter().map(row).collect());
         }
-        if matches!(status, "degraded" | "unhealthy") {
+        // A node without checks is `unknown`, too.
+        let has_checks = health["total_components"] != 0;
+        if status != "healthy" && has_checks {
             return Err(CommandError::Failed(format!("the node is {status}")));
         }
         Ok(())

@@ -2,7 +2,6 @@
 //! tries the next one.
 
 use std::convert::Infallible;
-use std::fmt::Display;
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,12 +12,13 @@ use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use quorate_core::{BootClock, Clock as _, bare};
 use serde_json::Value;
+use ureq::http::HeaderValue;
 use ureq::http::uri::Authority;
-use ureq::http::{HeaderValue, Response, StatusCode};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, AsSendBody, Body, Proxy, SendBody, Timeout};
 
 use super::proxy::is_direct;
+use super::response::{accept, not_from_a_node, read_json, read_whole};
 use crate::exit::CommandError;
 use crate::output::Output;
 
@@ -58,6 +58,8 @@ struct Timeouts {
 }
 
 const LOCAL: &str = "127.0.0.1:8080";
+
+const TRY_HTTPS: &str = "The port may use HTTPS: pass its CA certificate with --ca FILE";
 
 /// Removes the white space and quotes that files and container tools add to a variable.
 fn plain(text: &str) -> Result<String, Infallible> {
@@ -117,19 +119,15 @@ impl Api {
         body: Option<&Value>,
         wait: Duration,
     ) -> Result<Value, CommandError> {
-        self.send(method, path, body, wait).map(|answer| parse(&answer))
+        let body = body.map(Value::to_string).unwrap_or_default();
+        read_json(method, self.request(method, path, body.as_bytes(), wait, Some(wait))?)
     }
 
-    /// Sends a request. The call ends within `wait`.
-    pub(crate) fn send(
-        &self,
-        method: &str,
-        path: &str,
-        body: Option<&Value>,
-        wait: Duration,
-    ) -> Result<Vec<u8>, CommandError> {
-        let body = body.map(Value::to_string).unwrap_or_default();
-        read_whole(method, self.request(method, path, body.as_bytes(), wait, Some(wait))?)
+    /// Sends a GET request for a probe, which passes with the text `passed`.
+    pub(crate) fn probe(&self, path: &str, passed: &str) -> Result<(), CommandError> {
+        let wait = Duration::from_secs(5);
+        let text = read_whole("GET", self.request("GET", path, &[], wait, Some(wait))?)?;
+        if text == passed.as_bytes() { Ok(()) } else { Err(not_from_a_node("GET")) }
     }
 
     /// Like [`call`](Self::call), for a POST request whose body is a file of any size. The file can be read only once, so
@@ -146,7 +144,7 @@ impl Api {
         let timeouts = Timeouts { connect: wait, response: wait, whole: Some(wait) };
         let body = SendBody::from_reader(&mut file);
         let answer = self.request_one(address, "POST", path, body, timeouts)?;
-        read_whole("POST", answer).map(|answer| parse(&answer))
+        read_json("POST", answer)
     }
 
     /// Sends a GET request for a file of any size. It must be read within `wait`.
@@ -227,6 +225,8 @@ impl Api {
             .map_err(|error| CommandError::Usage(format!("--api {address}: {error}")))?;
         let config = Agent::config_builder()
             .http_status_as_error(false)
+            // A node never redirects, and a redirected write would be repeated as a GET, which succeeds.
+            .max_redirects(0)
             .timeout_resolve(Some(timeouts.connect))
             .timeout_connect(Some(timeouts.connect))
             .timeout_recv_response(Some(timeouts.response))
@@ -235,7 +235,7 @@ impl Api {
             .proxy(proxy.clone())
             .build();
         let answer = Agent::new_with_config(config).run(request);
-        accept(answer.map_err(|error| self.unanswered(address, method, &error, proxy))?)
+        accept(method, answer.map_err(|error| self.unanswered(address, method, &error, proxy))?)
     }
 
     /// The address of the API with its scheme.
@@ -269,9 +269,11 @@ impl Api {
                 proxy.port()
             ),
         };
+        let may_use_https = matches!(error, ureq::Error::Protocol(_)) && self.ca().is_none();
         if method != "GET" && !is_unsent(error) {
+            let hint = if may_use_https { format!(". {TRY_HTTPS}") } else { String::new() };
             return CommandError::Unknown(format!(
-                "no response from {api}: {error}. The change may have taken effect: see `{}`",
+                "no response from {api}: {error}. The change may have taken effect: see `{}`{hint}",
                 self.command("status")
             ));
         }
@@ -282,9 +284,7 @@ impl Api {
             _ => None,
         };
         let fix = match error {
-            ureq::Error::Protocol(_) if self.ca().is_none() => {
-                "The port may use HTTPS: pass its CA certificate with --ca FILE"
-            }
+            _ if may_use_https => TRY_HTTPS,
             ureq::Error::Timeout(Timeout::Global | Timeout::RecvResponse) => {
                 "The node accepts connections but does not respond: restart it, or query another one"
             }
@@ -322,47 +322,6 @@ fn with_ports(address: &str) -> impl Iterator<Item = String> {
     std::iter::once(address.to_owned()).chain(usual)
 }
 
-/// The body of a response, unless the node reports an error.
-fn accept(mut answer: Response<Body>) -> Result<Body, CommandError> {
-    if answer.status().as_u16() < 400 {
-        return Ok(answer.into_body());
-    }
-    let status = answer.status();
-    if status == StatusCode::UNAUTHORIZED {
-        let text = "no valid token: set QUORATE_TOKEN (--token) to the `api.token` of the node";
-        return Err(CommandError::Failed(text.to_owned()));
-    }
-    let problem = answer.body_mut().read_to_vec().map_or(Value::Null, |body| parse(&body));
-    let part = |name: &str| problem[name].as_str().map(str::to_owned);
-    // A probe answers with plain text.
-    let detail = part("detail").or_else(|| problem.as_str().map(str::to_owned));
-    let detail = detail.filter(|text| !text.is_empty());
-    let detail = detail.unwrap_or_else(|| format!("the node responded with {status}"));
-    let hint = part("hint").map_or_else(String::new, |hint| format!("; {hint}"));
-    let text = format!("{detail}{hint}");
-    match problem["outcome"].as_str() {
-        Some("unknown") => Err(CommandError::Unknown(text)),
-        _ if problem["code"] == "lock_held" => Err(CommandError::Held(text)),
-        _ if problem["retry_after_ms"].is_u64() || problem["code"] == "stopping" => {
-            Err(CommandError::Later(text))
-        }
-        _ => Err(CommandError::Failed(text)),
-    }
-}
-
-fn read_whole(method: &str, mut answer: Body) -> Result<Vec<u8>, CommandError> {
-    answer.with_config().limit(ANSWER_MAX).read_to_vec().map_err(|error| match method {
-        "GET" => {
-            CommandError::Failed(format!("{}. Try again, or query another node", cut_short(&error)))
-        }
-        _ => CommandError::Unknown(cut_short(&error)),
-    })
-}
-
-pub(super) fn cut_short(error: &impl Display) -> String {
-    format!("the response was cut short ({error}): the node has stopped, or the network failed")
-}
-
 /// Whether no connection was made, so that the node cannot have received the request.
 fn is_unsent(error: &ureq::Error) -> bool {
     match error {
@@ -379,19 +338,11 @@ fn is_unsent(error: &ureq::Error) -> bool {
     }
 }
 
-fn parse(answer: &[u8]) -> Value {
-    let text = || Value::String(String::from_utf8_lossy(answer).into_owned());
-    serde_json::from_slice(answer).unwrap_or_else(|_| text())
-}
-
 /// How long a connection to a node may take if there is another node to try.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 
 /// How long a node may take to prepare the download of the largest state.
 const RESPONSE_MAX: Duration = Duration::from_secs(600);
-
-/// The largest response that is read into memory, in bytes.
-const ANSWER_MAX: u64 = 2 << 30;
 
 /// Percent-encodes `text` as one path segment.
 pub(crate) fn encode(text: &str) -> String {

@@ -19,6 +19,7 @@ mod probe;
 mod proxy;
 mod recover_live;
 mod remove;
+mod response;
 mod status;
 
 use std::time::{Duration, SystemTime};

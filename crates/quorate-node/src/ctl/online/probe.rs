@@ -5,7 +5,7 @@ use clap::builder::PossibleValuesParser;
 
 use super::Api;
 use crate::exit::CommandError;
-use crate::output::{print_line, printable_lines};
+use crate::output::print_line;
 
 /// Probes this node only, for container health checks
 ///
@@ -26,9 +26,15 @@ const QUESTIONS: [&str; 6] = ["livez", "readyz", "startupz", "leader", "primary"
 impl Probe {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         let node = api.nodes().next();
-        let answer = node.as_ref().unwrap_or(api).get(&format!("/{}", self.question))?;
-        if !api.output.print_json(&answer) {
-            print_line(&printable_lines(answer.as_str().unwrap_or_default()));
+        let passed = match self.question.as_str() {
+            "livez" => "alive",
+            "readyz" | "merged" => "ready",
+            "startupz" => "started",
+            role => role,
+        };
+        node.as_ref().unwrap_or(api).probe(&format!("/{}", self.question), passed)?;
+        if !api.output.print_json(&passed.into()) {
+            print_line(passed);
         }
         Ok(())
     }

@@ -139,6 +139,8 @@ fn hold(
         let now = BootClock.now();
         match code {
             Some(_) if is_lost => return lost(),
+            // This process was paused, and the supervisor has killed the command at the deadline.
+            Some(KILLED) if now >= lease.until() => return lost(),
             Some(code) if now >= until || is_asked_to_stop || now >= lease.until() => {
                 return Ok(code);
             }
@@ -167,6 +169,9 @@ fn hold(
         pause(POLL);
     }
 }
+
+/// The exit code of a command that has received SIGKILL.
+const KILLED: i32 = 128 + 9;
 
 /// How long the node may take to respond.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);

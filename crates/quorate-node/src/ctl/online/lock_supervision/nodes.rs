@@ -11,17 +11,26 @@ use crate::exit::CommandError;
 use crate::online::{Api, pause};
 
 /// The nodes of the cluster. Requests go to the first one, and a node that fails moves to the end.
-pub(super) struct Nodes(Vec<Api>);
+pub(super) struct Nodes {
+    queue: Vec<Api>,
+    /// The ID of the first cluster that responded.
+    cluster: Option<String>,
+}
 
 impl Nodes {
     /// The nodes of `api`, and the others that they know.
     pub(super) fn of(api: &Api) -> Self {
+        let mut nodes = Self { queue: api.nodes().collect(), cluster: None };
+        // The other addresses are only usable if it is known which cluster to expect there.
+        if nodes.check_cluster(api, ANSWER_WITHIN).is_err() {
+            return nodes;
+        }
         let known = api.get("/v1/members").unwrap_or_default();
         let members = known["members"].as_array().into_iter().flatten();
         let members = members.filter(|member| member["node_id"] != known["meta"]["node"]);
         let addresses = members.filter_map(|member| member["api_address"].as_str());
-        let others = addresses.map(|address| api.at(address));
-        Self(api.nodes().chain(others).collect())
+        nodes.queue.extend(addresses.map(|address| api.at(address)));
+        nodes
     }
 
     /// Acquires a lock within `wait`. Its TTL begins after this call.
@@ -41,14 +50,16 @@ impl Nodes {
             let ttl = ttl.as_millis() as u64;
             let timeout = wait.as_millis() as u64;
             let body = json!({ "ttl_ms": ttl, "timeout_ms": timeout, "owner": owner });
-            match self.0[0].call("POST", path, Some(&body), wait + ANSWER_WITHIN) {
+            match self.post_to_first(path, &body, wait + ANSWER_WITHIN) {
                 // A second try without a wait could run a short command again.
                 Err(CommandError::Held(_)) if BootClock.now() < end => {}
                 Err(CommandError::Later(_) | CommandError::Unknown(_))
-                    if attempts < self.0.len() || BootClock.now() < end => {}
+                    if attempts < self.queue.len() || BootClock.now() < end =>
+                {
+                    self.queue.rotate_left(1);
+                }
                 answer => return answer,
             }
-            self.0.rotate_left(1);
             pause(POLL);
         }
     }
@@ -62,14 +73,42 @@ impl Nodes {
     ) -> Result<Value, CommandError> {
         let end = BootClock.now() + within;
         // The last node is tried after the loop, with all the remaining time.
-        for _ in 1..self.0.len() {
+        for _ in 1..self.queue.len() {
             let left = end.since(BootClock.now());
-            if let Ok(answer) = self.0[0].call("POST", path, Some(body), left / 2) {
+            if let Ok(answer) = self.post_to_first(path, body, left / 2) {
                 return Ok(answer);
             }
-            self.0.rotate_left(1);
+            self.queue.rotate_left(1);
         }
-        self.0[0].call("POST", path, Some(body), end.since(BootClock.now()).max(POLL))
+        self.post_to_first(path, body, end.since(BootClock.now()).max(POLL))
+    }
+
+    /// Sends a request to the first node, if it belongs to the cluster.
+    fn post_to_first(
+        &mut self,
+        path: &str,
+        body: &Value,
+        within: Duration,
+    ) -> Result<Value, CommandError> {
+        let end = BootClock.now() + within;
+        let node = self.queue[0].clone();
+        self.check_cluster(&node, within.min(ANSWER_WITHIN))?;
+        node.call("POST", path, Some(body), end.since(BootClock.now()).max(POLL))
+    }
+
+    /// Addresses are reused, and another cluster would grant its own lock of the same name.
+    fn check_cluster(&mut self, node: &Api, within: Duration) -> Result<(), CommandError> {
+        let info = node.call("GET", "/v1/cluster", None, within)?;
+        let Some(found) = info["cluster_id"].as_str() else {
+            return Err(CommandError::Later("the node has not joined a cluster yet".to_owned()));
+        };
+        let expected = self.cluster.get_or_insert_with(|| found.to_owned());
+        if found == expected {
+            return Ok(());
+        }
+        Err(CommandError::Later(format!(
+            "a node's address now belongs to the cluster {found}, instead of {expected}"
+        )))
     }
 }
 

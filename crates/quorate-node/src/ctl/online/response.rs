@@ -1,0 +1,95 @@
+//! Decides what a response means. It may come from a proxy or from another server, so only what is recognisably a
+//! node's response counts as success, or as proof that a write had no effect.
+
+use std::fmt::Display;
+
+use serde_json::Value;
+use ureq::Body;
+use ureq::http::{Response, StatusCode, header};
+
+use crate::exit::CommandError;
+
+/// The body of a response, unless its status is an error or a redirect.
+pub(super) fn accept(method: &str, mut response: Response<Body>) -> Result<Body, CommandError> {
+    let status = response.status();
+    if status.is_success() {
+        return Ok(response.into_body());
+    }
+    if status.is_redirection() {
+        let location = response.headers().get(header::LOCATION).and_then(|it| it.to_str().ok());
+        return Err(CommandError::Later(format!(
+            "the server redirects to {}, which a node never does: give --api the address of a node's API",
+            location.unwrap_or("another address")
+        )));
+    }
+    if status == StatusCode::UNAUTHORIZED {
+        let text = "no valid token: set QUORATE_TOKEN (--token) to the `api.token` of the node";
+        return Err(CommandError::Failed(text.to_owned()));
+    }
+    let body = response.body_mut().read_to_vec().unwrap_or_default();
+    match serde_json::from_slice::<Value>(&body) {
+        Ok(problem) if problem["code"].is_string() => Err(error_of(&problem, status)),
+        // A proxy may have passed the request on before it gave up.
+        _ if method != "GET" && status.is_server_error() => Err(CommandError::Unknown(format!(
+            "a proxy or another server responded with {status}. The change may have taken effect"
+        ))),
+        _ if body.is_empty() => Err(CommandError::Failed(responded_with(status))),
+        // A probe responds with plain text.
+        _ => Err(CommandError::Failed(String::from_utf8_lossy(&body).into_owned())),
+    }
+}
+
+/// The error for a problem that a node has reported.
+fn error_of(problem: &Value, status: StatusCode) -> CommandError {
+    let detail = problem["detail"].as_str().filter(|text| !text.is_empty());
+    let mut text = detail.map_or_else(|| responded_with(status), str::to_owned);
+    if let Some(hint) = problem["hint"].as_str() {
+        text = format!("{text}; {hint}");
+    }
+    if problem["outcome"] == "unknown" {
+        CommandError::Unknown(text)
+    } else if problem["code"] == "lock_held" {
+        CommandError::Held(text)
+    } else if problem["retry_after_ms"].is_u64() || problem["code"] == "stopping" {
+        CommandError::Later(text)
+    } else {
+        CommandError::Failed(text)
+    }
+}
+
+fn responded_with(status: StatusCode) -> String {
+    format!("the node responded with {status}")
+}
+
+/// Reads the JSON of a successful response. A node adds `meta` to each of them.
+pub(super) fn read_json(method: &str, body: Body) -> Result<Value, CommandError> {
+    match serde_json::from_slice::<Value>(&read_whole(method, body)?) {
+        Ok(json) if json["meta"]["node"].is_string() => Ok(json),
+        _ => Err(not_from_a_node(method)),
+    }
+}
+
+pub(super) fn not_from_a_node(method: &str) -> CommandError {
+    let text =
+        "the response is not from a quorate node: check --api, and any proxy in front of the node";
+    match method {
+        "GET" => CommandError::Later(text.to_owned()),
+        _ => CommandError::Unknown(format!("{text}. The change may have taken effect")),
+    }
+}
+
+pub(super) fn read_whole(method: &str, mut body: Body) -> Result<Vec<u8>, CommandError> {
+    body.with_config().limit(BODY_MAX).read_to_vec().map_err(|error| match method {
+        "GET" => {
+            CommandError::Failed(format!("{}. Try again, or query another node", cut_short(&error)))
+        }
+        _ => CommandError::Unknown(cut_short(&error)),
+    })
+}
+
+pub(super) fn cut_short(error: &impl Display) -> String {
+    format!("the response was cut short ({error}): the node has stopped, or the network failed")
+}
+
+/// The largest response that is read into memory, in bytes.
+const BODY_MAX: u64 = 2 << 30;

@@ -1,0 +1,73 @@
+//! `quoratectl` at an address where something other than the expected node responds.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
+
+use serde_json::{Value, json};
+
+use crate::common::{ctl, single_node};
+
+/// Starts a server that responds to each request with the status line, headers and body that `respond` returns for
+/// the request's text. Returns its address.
+fn server(respond: impl Fn(&str) -> (String, String) + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("an address").to_string();
+    std::thread::spawn(move || {
+        for mut connection in listener.incoming().flatten() {
+            let mut request = [0; 4096];
+            let length = connection.read(&mut request).unwrap_or(0);
+            let (head, body) = respond(&String::from_utf8_lossy(&request[..length]));
+            let response =
+                format!("HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+            // The client may have gone. Closing before it does would reset the connection.
+            let _ = connection.write_all(response.as_bytes());
+            let _ = connection.read_to_end(&mut Vec::new());
+        }
+    });
+    address
+}
+
+#[test]
+fn only_the_response_of_a_node_counts_as_success() {
+    let cluster = single_node();
+    cluster.client(0).put_with_retry("a", "old");
+    let redirect = format!("301 Moved\r\nLocation: http://{}/v1/kv/a", cluster.api_address(0));
+    for (head, body, code_of_write, wanted) in [
+        (redirect.as_str(), "", 1, "redirects to"),
+        ("200 OK", "<h1>Sign in</h1>", 4, "not from a quorate node"),
+        ("200 OK", "{}", 4, "not from a quorate node"),
+        ("504 Gateway Timeout", "<h1>Timeout</h1>", 4, "may have taken effect"),
+    ] {
+        let response = (head.to_owned(), body.to_owned());
+        let api = server(move |_| response.clone());
+        let (code, said) = ctl(&["--api", &api, "kv", "put", "a", "new"]);
+        assert!(code == code_of_write && said.contains(wanted), "{head}: {code}, {said}");
+        for read in [&["kv", "get", "a"][..], &["health"], &["probe", "primary"]] {
+            assert_eq!(ctl(&[&["--api", &api], read].concat()).0, 1, "{head}: {read:?}");
+        }
+        let (code, said) = ctl(&["--api", &api, "lock", "l", "--", "echo", "it ran"]);
+        assert!(code == 1 && !said.contains("it ran"), "{head}: {code}, {said}");
+    }
+}
+
+#[test]
+fn a_lock_is_not_taken_in_another_cluster_at_the_address_of_a_member() {
+    let other = single_node();
+    let reused = other.api_address(0).to_owned();
+    let api = server(move |request| {
+        let node = |mut body: Value| {
+            body["meta"] = json!({"node": "a1"});
+            ("200 OK".to_owned(), body.to_string())
+        };
+        if request.starts_with("GET /v1/cluster") {
+            node(json!({"cluster_id": "shop"}))
+        } else if request.starts_with("GET /v1/members") {
+            node(json!({"members": [{"node_id": "a2", "api_address": reused}]}))
+        } else {
+            ("503 Unavailable".to_owned(), json!({"code": "stopping"}).to_string())
+        }
+    });
+    let (code, said) = ctl(&["--api", &api, "lock", "nightly", "--", "echo", "it ran"]);
+    assert!(code == 1 && !said.contains("it ran"), "{code}: {said}");
+    assert!(said.contains("instead of shop"), "{said}");
+}
