@@ -5,6 +5,7 @@ import inspect
 import signal
 
 import quorate
+import quorate.sync
 from support import Case, address, soon, until
 
 # Each defines `serve(**settings)`, which offers `work` until SIGTERM. `cluster` and `job` are global.
@@ -154,6 +155,40 @@ class Outcomes(JobCase):
         worker = await self.worker("async", source)
         self.assertRegex(await worker.line(), r"\[None, RuntimeError.*exited with 2")
         await self.succeeds(worker, signal.SIGTERM)
+
+    async def test_p4_the_exit_of_a_signal_handler_is_no_success_and_ends_the_process(self):
+        source = """
+            import signal
+            async def work(run):
+                print(run.due)
+                signal.raise_signal(signal.SIGTERM)
+            async def main():
+                signal.signal(signal.SIGTERM, eval(handler))
+                async with quorate.connect(bind, timeout=40) as cluster:
+                    await cluster.job(handler, work, cron="* * * * * *").run()"""
+        for handler in ["lambda *_: sys.exit(0)", "lambda number, frame: sys.exit()"]:
+            dues = []
+            for _ in range(2):
+                worker = await self.program(source, bind=self.server.info().address, handler=handler)
+                dues.append(await self.succeeds(worker))
+            self.assertEqual(dues[0], dues[1], "the second process resumes the run")
+
+    async def test_p4_a_function_whose_body_would_run_later_is_refused(self):
+        def generator(run=None):
+            yield
+
+        async def async_generator(run=None):
+            yield
+
+        async def coroutine():
+            pass
+
+        locked = quorate.sync.connect(self.server.info().address).lock("l")
+        for function in (generator, async_generator):
+            self.assertRaisesRegex(TypeError, "yield", self.server.job, "j", function)
+            self.assertRaisesRegex(TypeError, "yield", self.server.add_check, "c", function)
+            self.assertRaisesRegex(TypeError, "yield", locked, function)
+        self.assertRaisesRegex(TypeError, "after the release", locked, coroutine)
 
     async def test_p4_a_stray_cancellation_is_a_failure(self):
         async def work(run):

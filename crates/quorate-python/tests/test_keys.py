@@ -99,6 +99,11 @@ class Status(Case):
             await self.node(options={"api.drain_grace": 1})
             await until(lambda: any("set api.port" in line for line in logs.output))
 
+    async def test_a_listing_of_json_includes_keys_that_are_not_text(self):
+        node = await self.node()
+        await node.json.set(b"\xff", 1)
+        self.assertEqual(await node.json.list(b"\xff"), {"\udcff": 1})
+
     async def test_a_check_may_return_a_status_or_exit(self):
         node = await self.node()
         checks = {

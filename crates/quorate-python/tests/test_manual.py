@@ -3,6 +3,7 @@
 import asyncio
 import importlib.util
 import re
+import resource
 import signal
 from pathlib import Path
 
@@ -74,6 +75,19 @@ class Manual(Case):
             self.assertEqual(output, "")
             self.assertEqual(errors.count("Application shutdown complete"), workers, errors)
             self.assertNotIn("Traceback", errors)
+
+    async def test_the_fastapi_app_exits_when_its_node_fails(self):
+        self.need("fastapi", "uvicorn")
+        source = block_with("FastAPI").replace("127.0.0.1:7946", address())
+        Path(self.directory, "shop.py").write_text(source)
+        web = address()
+        server = await self.python("-m", "uvicorn", f"--port={web.partition(':')[2]}", "shop:app")
+        await server.logs("Uvicorn running")
+        resource.prlimit(server.process.pid, resource.RLIMIT_FSIZE, (0, 0))
+        with self.assertRaises(OSError):
+            await fetch(f"http://{web}/")
+        code, _, errors = await server.exit()
+        self.assertEqual(code, -signal.SIGTERM, errors)
 
     async def test_the_pytest_example_passes(self):
         self.need("pytest", "pytest_asyncio")

@@ -82,6 +82,38 @@ class Process(Case):
         await until(lambda: parent.process.returncode)
         await (await self.node(bind=bind, api=api)).ready()
 
+    async def test_p6_a_child_that_is_forked_under_serve_dies_of_sigterm(self):
+        source = """
+            import multiprocessing
+            def work(run):
+                codes = set()
+                for _ in range(20):
+                    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[600])
+                    child.start()
+                    child.terminate()
+                    child.join()
+                    codes.add(child.exitcode)
+                print(codes)
+            async def main():
+                async with quorate.Node(data_dir="d", bind=bind) as node:
+                    await node.serve(node.job("j", work, every=600))"""
+        program = await self.program(source, bind=address())
+        self.assertEqual(await program.line(), "{-15}")
+        await self.succeeds(program, signal.SIGTERM)
+
+    async def test_a_relative_data_directory_stays_where_it_is_after_chdir(self):
+        source = """
+            async def main():
+                options = {"storage.segment_bytes": 4096}
+                async with quorate.Node(data_dir="d", bind=bind, options=options, timeout=40) as node:
+                    os.makedirs("elsewhere/d")
+                    os.chdir("elsewhere")
+                    for _ in range(20):
+                        await node.set("k", "v" * 4096)
+                print(os.listdir("d"))"""
+        program = await self.program(source, bind=address())
+        self.assertEqual(await self.succeeds(program), "[]\n")
+
     async def test_p6_p8_a_watch_of_the_parent_raises_and_blocks_no_other_call(self):
         source = """
             loop = asyncio.new_event_loop()

@@ -66,9 +66,15 @@ def function(name: str, value: Callable[..., object], *parameters: str) -> None:
         )
     if not callable(value):
         raise TypeError(f"{name} must be a function, not {type(value).__name__}")
+    refuse_generator(name, value)
     try:
         inspect.signature(value).bind(*parameters)
     except TypeError:
         raise TypeError(f"{name} must be callable as {name}({', '.join(parameters)})") from None
     except ValueError:
         pass  # Some built-in functions have no signature.
+
+
+def refuse_generator(name: str, value: object) -> None:
+    if inspect.isgeneratorfunction(value) or inspect.isasyncgenfunction(value):
+        raise TypeError(f"{name} must not contain `yield`: its body would not run during the call")

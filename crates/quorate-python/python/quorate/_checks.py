@@ -63,7 +63,9 @@ class Check:
         finding = ("unhealthy", "it was cancelled")
         try:
             finding = _finding_of(await _call(self._check, self._timeout))
-        except (Exception, SystemExit) as error:  # noqa: BLE001 - it is the result of the check
+        except (Exception, SystemExit) as error:
+            if _runs.is_from_signal(error):
+                raise
             finding = ("healthy" if _runs.is_clean_exit(error) else "unhealthy", ascii(error))
         finally:
             loan.report(*finding)
@@ -72,7 +74,9 @@ class Check:
         assert self._recover
         try:
             await _call(self._recover, _RECOVERY_TIMEOUT)
-        except (Exception, SystemExit) as error:  # noqa: BLE001 - the next check shows the effect
+        except (Exception, SystemExit) as error:
+            if _runs.is_from_signal(error):
+                raise
             if not _runs.is_clean_exit(error):
                 logger.exception("the recovery of %r failed", self.name)
         finally:

@@ -36,7 +36,7 @@ class HeldLock:
         if self.is_held:
             return
         if self._loan.is_returned():
-            raise LockLost(f'the lock "{self.name}" has been released: use it only in its block')
+            raise released(self.name)
         raise loss_of(self.name)
 
     def _ends(self, timeout: float | None) -> _native.Call:
@@ -68,6 +68,10 @@ def lock_arguments(name: str, ttl: float, timeout: float) -> tuple[str, float, f
 
 def loss_of(name: str) -> LockLost:
     return LockLost(f'the lock "{name}" was lost, and somebody else may hold it')
+
+
+def released(name: str) -> LockLost:
+    return LockLost(f'the lock "{name}" has been released: use it only in its block')
 
 
 def used_request() -> Failed:

@@ -183,7 +183,9 @@ async def _error_of(begin: Callable[[], Awaitable[object]]) -> BaseException | N
     """A task that raises `SystemExit` would end the event loop, so this returns the exception."""
     try:
         await begin()
-    except (Exception, SystemExit, asyncio.CancelledError) as error:  # noqa: BLE001
+    except (Exception, SystemExit, asyncio.CancelledError) as error:
+        if _runs.is_from_signal(error):
+            raise
         return error
     return None
 

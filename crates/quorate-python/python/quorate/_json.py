@@ -23,7 +23,7 @@ def decode(stored: bytes | None) -> Any:
 
 
 def decode_all(items: dict[bytes, bytes]) -> dict[str, Any]:
-    return {key.decode(): decode(value) for key, value in items.items()}
+    return {key.decode(errors="surrogateescape"): decode(value) for key, value in items.items()}
 
 
 def encode_optional(value: object) -> bytes | None:

@@ -41,7 +41,10 @@ class Keys:
         return bool(await _bridge.run(self._state().delete(data("key", key))))
 
     async def list(self, prefix: Data = "") -> dict[bytes, bytes]:
-        """All keys that begin with `prefix`, in order, with their values."""
+        """All keys that begin with `prefix`, in order, with their values.
+
+        More than 1,000 keys or 2 MiB are read in pages, and each page shows its own moment.
+        """
         return dict(await _bridge.run(self._state().list(data("prefix", prefix))))
 
     async def compare_and_swap(self, key: Data, expected: Data | None, new: Data | None) -> bool:

@@ -12,8 +12,9 @@ from typing import Any, ParamSpec, TypeVar, cast
 
 from . import _bridge, _native, _threads
 from ._arguments import function as check_function
+from ._arguments import refuse_generator
 from ._errors import Failed, LockLost
-from ._held import HeldLock, HeldRun, loss_of, used_request
+from ._held import HeldLock, HeldRun, loss_of, released, used_request
 from ._keys import Keys
 from ._runs import is_clean_exit
 
@@ -57,8 +58,12 @@ class Lock(HeldLock):
             raise TypeError("in_thread takes a blocking function: await an async one directly")
         if not callable(function):
             check_function("function", function)
+        refuse_generator("function", function)
         self.check()
         with self._counting:
+            # The last other thread may have returned the loan since the check.
+            if not self._users:
+                raise released(self.name)
             self._users += 1
         call = functools.partial(function, *args, **kwargs)
         return await _threads.in_thread(lambda: self._call_blocking(call), self._leave)

@@ -1,11 +1,15 @@
 """The rules for jobs that both APIs share: their settings, and how a run ends."""
 
 import contextvars
+import inspect
+import itertools
 import logging
+import traceback
 import zoneinfo
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
+from types import FrameType
 
 from . import _arguments, _exit, _native
 from ._arguments import seconds
@@ -99,7 +103,26 @@ def conclude(
 
 def is_clean_exit(error: BaseException) -> bool:
     """Command-line libraries such as click end with `sys.exit(0)` when they succeed."""
-    return isinstance(error, SystemExit) and error.code in (None, 0)
+    return isinstance(error, SystemExit) and error.code in (None, 0) and not is_from_signal(error)
+
+
+def is_from_signal(error: BaseException) -> bool:
+    """Whether `error` is the exit of a signal handler, and so not the function's own outcome.
+
+    A handler runs inside whatever the main thread is doing, and gets that frame as an argument.
+    """
+    if not isinstance(error, SystemExit):
+        return False
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return any(_has_argument(callee, caller) for caller, callee in itertools.pairwise(frames))
+
+
+def _has_argument(frame: FrameType, value: object) -> bool:
+    names, rest, _, variables = inspect.getargvalues(frame)
+    arguments = [variables.get(name) for name in names]
+    if rest and isinstance(more := variables.get(rest), tuple):
+        arguments.extend(more)
+    return any(argument is value for argument in arguments)
 
 
 def already_running(name: str) -> Failed:

@@ -13,6 +13,7 @@ _SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 _listeners: list[Callable[[int], None]] = []
 _replaced: dict[int, Any] = {}
+_forking = threading.local()
 
 
 @contextlib.contextmanager
@@ -42,18 +43,15 @@ def stop_at_signal(stop: Callable[[], object], finish_within: float) -> Iterator
     finally:
         if watchdog:
             watchdog.served()
-        _listeners.remove(listen)
+        with contextlib.suppress(ValueError):  # A forked child has forgotten its listeners.
+            _listeners.remove(listen)
         if not _listeners:
             _restore_handlers()
 
 
 def _install_handlers() -> None:
-    process = os.getpid()
-
     def handle(number: int, _: object) -> None:
         _restore_handlers()
-        if os.getpid() != process:  # A forked child has inherited this handler.
-            return signal.raise_signal(number)
         for listener in _listeners:
             listener(number)
 
@@ -66,3 +64,25 @@ def _restore_handlers() -> None:
     while _replaced:
         number, handler = _replaced.popitem()
         signal.signal(number, signal.SIG_DFL if handler is None else handler)
+
+
+def _block_during_fork() -> None:
+    """Python would forget a signal that reaches the child before it has restored the handlers."""
+    _forking.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS) if _replaced else None
+
+
+def _unblock_after_fork() -> None:
+    if (mask := getattr(_forking, "mask", None)) is not None:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
+def _reset_in_child() -> None:
+    """The child doesn't serve, so it must respond to signals as if `serve` had never been called."""
+    _listeners.clear()
+    _restore_handlers()
+    _unblock_after_fork()
+
+
+os.register_at_fork(
+    before=_block_during_fork, after_in_parent=_unblock_after_fork, after_in_child=_reset_in_child
+)

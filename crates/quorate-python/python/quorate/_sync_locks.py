@@ -1,10 +1,12 @@
 """The locks of the blocking client."""
 
 import functools
+import inspect
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
 from . import _native
+from ._arguments import refuse_generator
 from ._blocking import refuse_event_loop, wait
 from ._held import HeldLock, HeldRun, used_request
 from ._sync_keys import Keys
@@ -53,6 +55,10 @@ class LockRequest(_native.LockBlock):
             raise
 
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
+        refuse_generator("a locked function", function)
+        if inspect.iscoroutinefunction(function):
+            raise TypeError("an async function would run after the release: use quorate.connect")
+
         @functools.wraps(function)
         def locked(*args: P.args, **kwargs: P.kwargs) -> T:
             with LockRequest(self._name, self._call):
