@@ -126,9 +126,8 @@ impl NamedStateMachine {
                 self.name.len()
             ));
         }
-        let state = self.encode().map_err(|error| {
-            format!("the initial state of `{}` cannot be encoded: {error}", self.name)
-        })?;
+        let state = self.initial_state(self.supported_version());
+        let state = state.map_err(|error| format!("in its initial state, {}", error.0))?;
         let max = Limits::default().value_bytes_max;
         if state.len() as u64 > max {
             return Err(format!(
@@ -239,12 +238,7 @@ impl NamedStateMachine {
         let mut initial = self.clone();
         initial
             .run(Applied { id: LogId::ZERO, time: ClusterTime::ZERO }, Prepared::Upgrade(version));
-        initial.encode_checked().or_else(|_| initial.encode())
-    }
-
-    /// Encodes the state. O(state).
-    pub(crate) fn encode(&self) -> Result<Bytes, RestoreError> {
-        self.call("serialize", || self.state.encode())
+        initial.encode_checked()
     }
 
     /// Encodes the state, and makes sure that it can be decoded again. O(state).
@@ -257,7 +251,7 @@ impl NamedStateMachine {
         })
     }
 
-    /// The state machine with another state, which [`encode`](Self::encode) has encoded.
+    /// The state machine with another state, which [`encode_checked`](Self::encode_checked) has encoded.
     pub(crate) fn restored(&self, stored: &[u8]) -> Result<Self, RestoreError> {
         let version = split_version(stored).0.unwrap_or(1);
         self.check_version(version)?;
@@ -324,7 +318,6 @@ trait Erased: Send + Sync {
     fn apply(&mut self, at: Applied, command: AnyCommand) -> Bytes;
     fn upgrade(&mut self, at: Applied, version: u32) -> Bytes;
     fn recode_state(&self, stored: &[u8]) -> Result<Bytes, RestoreError>;
-    fn encode(&self) -> Result<Bytes, RestoreError>;
     fn encode_checked(&self) -> Result<Bytes, RestoreError>;
     fn decode(&self, state: &[u8]) -> Result<Arc<dyn Erased>, RestoreError>;
     fn digest(&self) -> u64;
@@ -371,10 +364,6 @@ impl<S: StateMachine> Erased for EncodedStateMachine<S> {
 
     fn recode_state(&self, stored: &[u8]) -> Result<Bytes, RestoreError> {
         Self::recode_state(self, stored)
-    }
-
-    fn encode(&self) -> Result<Bytes, RestoreError> {
-        Self::encode_state(self)
     }
 
     fn encode_checked(&self) -> Result<Bytes, RestoreError> {

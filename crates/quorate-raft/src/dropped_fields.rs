@@ -1,7 +1,7 @@
 //! Finds fields that a program would drop, by comparing two encodings of a state or command. The order of entries is
 //! ignored, because hash maps have none.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use rmpv::Value;
 
@@ -15,17 +15,58 @@ pub fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<St
     if stored == recoded || has_same_hash(stored, recoded) {
         return None;
     }
-    let mut kept = BTreeSet::new();
-    let mut lost = None;
-    visit(&parse(recoded)?, "", &[], &mut |path, _| {
-        kept.insert(path.to_owned());
-    });
-    visit(&parse(stored)?, "", exempt, &mut |path, value| {
-        if lost.is_none() && !is_empty(value) && !kept.contains(path) {
-            lost = Some(path.to_owned());
+    let after = Field::of(&parse(recoded)?, &[]);
+    Field::of(&parse(stored)?, exempt).lost_in(&after)
+}
+
+/// All values at one path. The items of a list share a path, and so do the values of a map whose keys are no strings.
+#[derive(Default)]
+struct Field {
+    values: usize,
+    with_data: usize,
+    /// How many maps there are among the values, or in their lists.
+    maps: usize,
+    inner: BTreeMap<String, Self>,
+}
+
+impl Field {
+    fn of(root: &Value, exempt: &[String]) -> Self {
+        let mut field = Self::default();
+        field.count_inner(root, exempt);
+        field
+    }
+
+    fn count_inner(&mut self, value: &Value, exempt: &[String]) {
+        for item in value.as_array().into_iter().flatten() {
+            self.count_inner(item, exempt);
         }
-    });
-    lost
+        let Some(entries) = value.as_map() else { return };
+        self.maps += 1;
+        for (key, value) in entries {
+            let name = key.as_str().unwrap_or("*").to_owned();
+            if !exempt.contains(&name) {
+                let field = self.inner.entry(name).or_default();
+                field.values += 1;
+                field.with_data += usize::from(!is_empty(value));
+                field.count_inner(value, exempt);
+            }
+        }
+    }
+
+    /// The path of an inner field that has lost data because it is missing from `after`, in all maps or in some of them.
+    fn lost_in(&self, after: &Self) -> Option<String> {
+        let missing = Self::default();
+        self.inner.iter().find_map(|(name, field)| {
+            let kept = after.inner.get(name).unwrap_or(&missing);
+            // If a conversion only leaves out whole items, the others still have the field.
+            let is_rarer =
+                after.maps.saturating_sub(kept.values) > self.maps.saturating_sub(field.values);
+            if kept.with_data < field.with_data && (kept.values == 0 || is_rarer) {
+                return Some(name.clone());
+            }
+            field.lost_in(kept).map(|path| format!("{name}.{path}"))
+        })
+    }
 }
 
 /// Whether two encodings hold the same data.
@@ -41,21 +82,6 @@ fn has_same_hash(one: &[u8], other: &[u8]) -> bool {
 
 fn parse(bytes: &[u8]) -> Option<Value> {
     rmpv::decode::read_value(&mut split_version(bytes).1).ok()
-}
-
-/// Calls `found` with the path and value of each field. The items of a list share one path.
-fn visit(value: &Value, path: &str, exempt: &[String], found: &mut dyn FnMut(&str, &Value)) {
-    for item in value.as_array().into_iter().flatten() {
-        visit(item, path, exempt, found);
-    }
-    for (key, value) in value.as_map().into_iter().flatten() {
-        let name = key.as_str().map_or_else(|| "*".to_owned(), str::to_owned);
-        if !exempt.contains(&name) {
-            let path = if path.is_empty() { name } else { format!("{path}.{name}") };
-            found(&path, value);
-            visit(value, &path, exempt, found);
-        }
-    }
 }
 
 fn is_empty(value: &Value) -> bool {
@@ -110,6 +136,20 @@ mod tests {
             assert_eq!(lost_field(&stored, &without, &[]).as_deref(), Some("lines.tip"));
             assert_eq!(lost_field(&stored, &without, &["tip".to_owned()]), None);
             assert_eq!(lost_field(&without, &stored, &[]), None);
+        }
+    }
+
+    #[test]
+    fn a_field_of_one_item_does_not_vouch_for_that_of_another() {
+        let list = |items: &[Value]| bytes(&Value::Array(items.into()));
+        let refund = map([("type", "refund".into()), ("reason", "broken".into())]);
+        let old_refund = map([("type", "refund".into())]);
+        for reason in ["late", ""] {
+            let cancel = map([("type", "cancel".into()), ("reason", reason.into())]);
+            let stored = list(&[cancel.clone(), refund.clone()]);
+            let recoded = list(&[cancel.clone(), old_refund.clone()]);
+            assert_eq!(lost_field(&stored, &recoded, &[]).as_deref(), Some("reason"));
+            assert_eq!(lost_field(&stored, &list(&[cancel]), &[]), None, "an item was left out");
         }
     }
 

@@ -5,7 +5,7 @@
 
 use std::ops::Deref;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use bytes::Bytes;
 use quorate_core::{Applied, RestoreError};
@@ -13,6 +13,8 @@ use quorate_core::{Applied, RestoreError};
 use crate::dropped_fields::lost_field;
 use crate::state_machine::{DecodedCommand, StateMachine, decode, decode_command, encode};
 use crate::supervision::Supervision;
+use crate::watched_decoding::skipped_fields;
+use crate::watched_encoding::{Encoded, SOME_NIL, encode_watched};
 
 const VERSION_MARK: u8 = 0xc1;
 
@@ -71,32 +73,39 @@ impl<S: StateMachine> EncodedStateMachine<S> {
     /// Encodes the state with its version.
     #[doc(hidden)]
     pub fn encode_state(this: &Self) -> Result<Bytes, RestoreError> {
-        Self::encode_state_into(this, Vec::new())
+        Ok(Self::encode_state_into(this, Vec::new())?.bytes.into())
     }
 
     /// As [`encode_state`](Self::encode_state), for a state that was decoded from `stored`. Knowing the size saves the
     /// memory of a buffer that grows by doubling.
     #[doc(hidden)]
     pub fn recode_state(this: &Self, stored: &[u8]) -> Result<Bytes, RestoreError> {
-        Self::encode_state_into(this, Vec::with_capacity(stored.len()))
+        Ok(Self::encode_state_into(this, Vec::with_capacity(stored.len()))?.bytes.into())
     }
 
-    fn encode_state_into(this: &Self, mut buffer: Vec<u8>) -> Result<Bytes, RestoreError> {
+    fn encode_state_into(this: &Self, mut buffer: Vec<u8>) -> Result<Encoded, RestoreError> {
         if this.version > 1 {
             buffer.extend(finalization(this.version));
         }
-        rmp_serde::encode::write_named(&mut buffer, &this.state)
-            .map_err(|error| RestoreError(error.to_string()))?;
-        Ok(buffer.into())
+        encode_watched(&this.state, buffer, usize::MAX)
     }
 
     /// Encodes the state, and makes sure that it can be decoded again.
     #[doc(hidden)]
     pub fn encode_and_read_back(this: &Self) -> Result<Bytes, RestoreError> {
-        let state = Self::encode_state(this)?;
+        let state = Bytes::from(Self::encode_state_into(this, Vec::new())?.exact()?);
         let recoded = Self::recode_state(&Self::decode_state(&state)?, &state)?;
-        // What this build itself skips when it reads, such as a cache, must not look like data of a newer one.
-        Ok(if lost_field(&state, &recoded, &[]).is_some() { recoded } else { state })
+        if lost_field(&state, &recoded, &[]).is_none() {
+            return Ok(state);
+        }
+        // What this build skips on purpose, such as a cache, is left out, so that it doesn't look like data of a newer one.
+        let skipped = skipped_fields::<S>(split_version(&state).1)?;
+        match lost_field(&state, &recoded, &skipped) {
+            None => Ok(recoded),
+            Some(field) => Err(RestoreError(format!(
+                "it loses the field `{field}` when it is decoded again; if that is intended, use `#[serde(skip)]`"
+            ))),
+        }
     }
 
     /// Decodes a state with its version.
@@ -131,7 +140,16 @@ impl<S: StateMachine> EncodedStateMachine<S> {
     pub fn apply_decoded(this: &mut Self, at: Applied, command: S::Command) -> Bytes {
         let reply = this.state.apply(at, command);
         // A reply that cannot be encoded becomes an empty one, which the caller reports as unreadable.
-        encode(&reply).unwrap_or_default()
+        let Ok(reply) = encode_watched(&reply, Vec::new(), usize::MAX) else { return Bytes::new() };
+        // Replicas compare their replies, so this one must be sent as other releases send it.
+        if reply.has_some_nil {
+            static REPORTED: Once = Once::new();
+            REPORTED.call_once(|| {
+                let name = std::any::type_name::<S>();
+                tracing::error!("a reply of `{name}` doesn't reach its caller intact: {SOME_NIL}");
+            });
+        }
+        reply.bytes.into()
     }
 
     fn try_apply(&mut self, at: Applied, command: &[u8]) -> Result<Bytes, RestoreError> {

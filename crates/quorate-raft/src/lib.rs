@@ -70,6 +70,7 @@ mod state_machine;
 mod supervision;
 mod unordered_hash;
 mod watched_decoding;
+mod watched_encoding;
 
 pub use election_adapter::Elected;
 pub use encoded_state_machine::{EncodedStateMachine, finalization, split_version};

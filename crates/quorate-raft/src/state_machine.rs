@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 
 use crate::dropped_fields::lost_field;
 use crate::watched_decoding::decode_watched;
+use crate::watched_encoding::{COMMAND_DEPTH_MAX, encode_watched};
 
 /// A state machine that all nodes of a cluster replicate: start it with `Raft::start`, or beside a
 /// key-value store with `NodeBuilder::state_machine` of the crate `quorate`.
@@ -16,7 +17,8 @@ use crate::watched_decoding::decode_watched;
 /// a `HashMap` (use a `BTreeMap`). It must not panic, because it would do so on every node; return errors
 /// as a part of the reply.
 ///
-/// State, commands and replies are stored with the names of their fields and variants. A later version
+/// State, commands and replies are stored as `MessagePack`, with the names of their fields and variants. As in JSON,
+/// `Some(())` and `Some(None)` can't be told from `None`, so avoid them. A later version
 /// of the program can add variants, and fields with `#[serde(default)]`. To change what `apply` does, raise
 /// [`VERSION`](Self::VERSION). `docs/guides/state-machine.md` describes rolling upgrades.
 ///
@@ -104,7 +106,7 @@ pub fn encode_and_read_back<S: StateMachine>(
     command: &S::Command,
     drop_fields: &[String],
 ) -> Result<(Bytes, S::Command), RestoreError> {
-    let encoded = encode(command)?;
+    let encoded = Bytes::from(encode_watched(command, Vec::new(), COMMAND_DEPTH_MAX)?.exact()?);
     let DecodedCommand { command, recoded } = decode_command::<S::Command>(&encoded)
         .map_err(|error| RestoreError(format!("it could not be decoded again: {}", error.0)))?;
     match recoded.and_then(|recoded| lost_field(&encoded, &recoded, drop_fields)) {

@@ -5,7 +5,8 @@
 //! read as a map first take all the data, with `deserialize_any` or `deserialize_map`, and may drop it where we cannot
 //! see that. A type that names a field and then discards it does so on purpose, which does not count.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use quorate_core::RestoreError;
@@ -25,29 +26,57 @@ pub(crate) struct Decoded<T> {
 pub(crate) fn decode_watched<T: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<Decoded<T>, RestoreError> {
-    let may_lack_fields = Cell::new(false);
+    let seen = Seen::default();
+    let value = decode_into(bytes, &seen)?;
+    Ok(Decoded { value, may_lack_fields: seen.may_lack_fields.get() })
+}
+
+/// The names of the fields in `bytes` that a `T` visibly skips.
+pub(crate) fn skipped_fields<T: DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<Vec<String>, RestoreError> {
+    let seen = Seen { names: Some(RefCell::default()), ..Seen::default() };
+    decode_into::<T>(bytes, &seen)?;
+    Ok(seen.names.unwrap_or_default().into_inner().skipped.into_iter().collect())
+}
+
+fn decode_into<T: DeserializeOwned>(bytes: &[u8], seen: &Seen) -> Result<T, RestoreError> {
     let mut deserializer = rmp_serde::Deserializer::from_read_ref(bytes);
-    let value = T::deserialize(Watched::new(&mut deserializer, &may_lack_fields))
-        .map_err(|error| RestoreError(error.to_string()))?;
-    Ok(Decoded { value, may_lack_fields: may_lack_fields.get() })
+    T::deserialize(Watched::new(&mut deserializer, seen))
+        .map_err(|error| RestoreError(error.to_string()))
+}
+
+/// What has happened during the decoding.
+#[derive(Default)]
+struct Seen {
+    may_lack_fields: Cell<bool>,
+    /// `None` unless the caller needs them.
+    names: Option<RefCell<Names>>,
+}
+
+#[derive(Default)]
+struct Names {
+    /// The last string. Before a field is skipped, this is its name.
+    last: String,
+    skipped: BTreeSet<String>,
 }
 
 /// Forwards each of serde's traits to `inner`, and wraps whatever leads to a nested value in the same way.
 struct Watched<'a, T> {
     inner: T,
-    may_lack_fields: &'a Cell<bool>,
+    seen: &'a Seen,
 }
 
 impl<'a, T> Watched<'a, T> {
-    const fn new(inner: T, may_lack_fields: &'a Cell<bool>) -> Self {
-        Self { inner, may_lack_fields }
+    const fn new(inner: T, seen: &'a Seen) -> Self {
+        Self { inner, seen }
     }
 }
 
 macro_rules! forward_deserialize {
     ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
         fn $method<V: Visitor<'de>>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, D::Error> {
-            self.inner.$method($($argument,)* Watched::new(visitor, self.may_lack_fields))
+            self.inner.$method($($argument,)* Watched::new(visitor, self.seen))
         }
     )*};
 }
@@ -56,17 +85,21 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     type Error = D::Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.may_lack_fields.set(true);
+        self.seen.may_lack_fields.set(true);
         self.inner.deserialize_any(visitor)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.may_lack_fields.set(true);
+        self.seen.may_lack_fields.set(true);
+        if let Some(names) = &self.seen.names {
+            let Names { last, skipped } = &mut *names.borrow_mut();
+            skipped.insert(last.clone());
+        }
         self.inner.deserialize_ignored_any(visitor)
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.may_lack_fields.set(true);
+        self.seen.may_lack_fields.set(true);
         self.inner.deserialize_map(visitor)
     }
 
@@ -100,7 +133,7 @@ macro_rules! forward_visit {
 macro_rules! forward_visit_nested {
     ($($method:ident($access:ident))*) => {$(
         fn $method<A: $access<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-            self.inner.$method(Watched::new(access, self.may_lack_fields))
+            self.inner.$method(Watched::new(access, self.seen))
         }
     )*};
 }
@@ -117,8 +150,15 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Watched<'_, V> {
         visit_i8(value: i8) visit_i16(value: i16) visit_i32(value: i32) visit_i64(value: i64) visit_i128(value: i128)
         visit_u8(value: u8) visit_u16(value: u16) visit_u32(value: u32) visit_u64(value: u64) visit_u128(value: u128)
         visit_f32(value: f32) visit_f64(value: f64)
-        visit_str(value: &str) visit_borrowed_str(value: &'de str) visit_string(value: String)
+        visit_str(value: &str) visit_string(value: String)
         visit_bytes(value: &[u8]) visit_borrowed_bytes(value: &'de [u8]) visit_byte_buf(value: Vec<u8>)
+    }
+
+    fn visit_borrowed_str<E: Error>(self, value: &'de str) -> Result<V::Value, E> {
+        if let Some(names) = &self.seen.names {
+            value.clone_into(&mut names.borrow_mut().last);
+        }
+        self.inner.visit_borrowed_str(value)
     }
 
     forward_visit_nested! {
@@ -131,7 +171,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        self.inner.deserialize(Watched::new(deserializer, self.may_lack_fields))
+        self.inner.deserialize(Watched::new(deserializer, self.seen))
     }
 }
 
@@ -142,7 +182,7 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Watched<'_, A> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
-        self.inner.next_element_seed(Watched::new(seed, self.may_lack_fields))
+        self.inner.next_element_seed(Watched::new(seed, self.seen))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -157,11 +197,11 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Watched<'_, A> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, A::Error> {
-        self.inner.next_key_seed(Watched::new(seed, self.may_lack_fields))
+        self.inner.next_key_seed(Watched::new(seed, self.seen))
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        self.inner.next_value_seed(Watched::new(seed, self.may_lack_fields))
+        self.inner.next_value_seed(Watched::new(seed, self.seen))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -178,7 +218,7 @@ impl<'a, 'de, A: EnumAccess<'de>> EnumAccess<'de> for Watched<'a, A> {
         seed: S,
     ) -> Result<(S::Value, Self::Variant), A::Error> {
         let (name, variant) = self.inner.variant_seed(seed)?;
-        Ok((name, Watched::new(variant, self.may_lack_fields)))
+        Ok((name, Watched::new(variant, self.seen)))
     }
 }
 
@@ -190,7 +230,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
-        self.inner.newtype_variant_seed(Watched::new(seed, self.may_lack_fields))
+        self.inner.newtype_variant_seed(Watched::new(seed, self.seen))
     }
 
     fn tuple_variant<V: Visitor<'de>>(
@@ -198,7 +238,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
         length: usize,
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        self.inner.tuple_variant(length, Watched::new(visitor, self.may_lack_fields))
+        self.inner.tuple_variant(length, Watched::new(visitor, self.seen))
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -206,7 +246,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        self.inner.struct_variant(fields, Watched::new(visitor, self.may_lack_fields))
+        self.inner.struct_variant(fields, Watched::new(visitor, self.seen))
     }
 }
 

@@ -1,14 +1,16 @@
 //! [`Raft`]: the handle of a state machine that runs on tokio.
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{LogView as _, NodeId, RestoreError};
+use quorate_core::{Disk as _, LogView as _, NodeId, RestoreError};
 use quorate_election::Voter;
 use quorate_replication::{
     End, PeerState, Progress, ProposeError, ReadError, Replicated, Running, StartError,
 };
+use quorate_storage::FileDisk;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -87,20 +89,14 @@ impl<S: StateMachine> Raft<S> {
         let lead = |me: &NodeId, ballot, rng, now| {
             Elected(Voter::new(me.clone(), election, ballot, rng, now))
         };
-        let mark = data_dir.join(CHECKED);
-        let is_empty = move || !data_dir.read_dir().is_ok_and(|mut files| files.next().is_some());
-        let is_new =
-            spawn_blocking(is_empty).await.map_err(|error| StartError::Disk(error.to_string()))?;
+        let is_checked = spawn_blocking(move || mark_if_new(&data_dir)).await;
         let supervision = Supervision {
-            refuses_loss: is_new || mark.exists(),
+            refuses_loss: is_checked.map_err(|error| StartError::Disk(error.to_string()))??,
             drop_fields: drop_fields.clone(),
             ..Supervision::default()
         };
         let running =
             Running::start(log, EncodedStateMachine::supervised(state, supervision), lead).await?;
-        if is_new && let Ok(Err(error)) = spawn_blocking(|| std::fs::write(mark, "")).await {
-            tracing::warn!(%error, "could not mark the data of the state machine as checked");
-        }
         Ok(Self { running, transfer_max, within: WITHIN, drop_fields: drop_fields.into() })
     }
 
@@ -256,3 +252,18 @@ impl<S: StateMachine> fmt::Debug for Raft<S> {
 
 /// The default timeout of a call.
 const WITHIN: Duration = Duration::from_secs(5);
+
+/// Marks a directory without data as checked, before the start writes any. Returns whether it has the mark.
+fn mark_if_new(data_dir: &Path) -> Result<bool, StartError> {
+    let mut disk = FileDisk::open(data_dir)?;
+    let mut mark = || {
+        let mut names = disk.names()?;
+        names.retain(|name| !name.starts_with('.'));
+        if !names.is_empty() {
+            return Ok(names.iter().any(|name| name == CHECKED));
+        }
+        disk.open(CHECKED)?.sync()?;
+        disk.sync_names().map(|()| true)
+    };
+    mark().map_err(|error: std::io::Error| StartError::Disk(error.to_string()))
+}

@@ -14,9 +14,11 @@ use std::future::Future;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_core::{Applied, NodeId};
-use quorate_raft::{ApplyError, End, Options, ProposeError, Raft, ReadError, StateMachine};
-use quorate_replication::ProposeRefused;
+use quorate_core::{Applied, Change, Member, MemberKind, NodeId};
+use quorate_raft::{
+    ApplyError, EncodedStateMachine, End, Options, ProposeError, Raft, ReadError, StateMachine,
+};
+use quorate_replication::{ProposeRefused, Replicated};
 use serde::{Deserialize, Serialize};
 
 use crate::clocks::without_stalls;
@@ -183,4 +185,43 @@ async fn a_command_that_cannot_be_decoded_never_reaches_the_log() {
         "{refused:?}"
     );
     assert_eq!(node.apply(HostCommand::Count).await, Ok(1));
+}
+
+#[test]
+fn a_node_follows_a_leader_that_joined_while_it_was_down() {
+    without_stalls(async {
+        let directory = tempfile::tempdir().unwrap();
+        let members = members();
+        let mut nodes = start_all(&members, directory.path()).await;
+        let (_, leader) = apply(&nodes, 1).await;
+        let down = (leader + 1) % 3;
+        nodes[down].clone().stop().await;
+
+        let id = NodeId::new("d").unwrap();
+        let options = Options::new("test", id.clone(), directory.path().join("d"));
+        let new = Raft::start(options.join(members.clone()), Ledger::default()).await.unwrap();
+        let member = Member {
+            kind: MemberKind::Learner,
+            priority: Member::PRIORITY_DEFAULT,
+            address: new.replication().local_addr().to_string(),
+            disk: new.replication().disk(),
+        };
+        let change = |change| nodes[leader].replication().change(change, PATIENCE);
+        change(Change::Add { id: id.clone(), member }).await.unwrap();
+        patiently(async {
+            while change(Change::Promote { ids: [id.clone()].into() }).await.is_err() {}
+            while new.leader().as_ref() != Some(&id) {
+                nodes[leader].transfer_leadership(&id).await;
+            }
+        })
+        .await;
+        assert_eq!(new.within(PATIENCE).apply(2).await, Ok(2));
+
+        nodes[down] = start(&members[down], &members, directory.path()).await;
+        let caught_up = |machine: &Replicated<_, _>, _| {
+            let state: &EncodedStateMachine<Ledger> = machine.state();
+            (state.0 == [1, 2]).then_some(())
+        };
+        patiently(nodes[down].replication().watch(caught_up)).await.unwrap();
+    });
 }

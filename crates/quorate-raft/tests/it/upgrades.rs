@@ -113,6 +113,17 @@ async fn a_build_that_would_drop_a_field_needs_permission_unless_the_data_is_fro
 }
 
 #[tokio::test]
+async fn a_new_volume_is_checked_even_if_its_first_start_fails() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::create_dir(directory.path().join("lost+found")).unwrap();
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let failed =
+        Raft::start(options(directory.path()).bind(taken.local_addr().unwrap()), Old::default());
+    assert!(failed.await.is_err());
+    assert!(directory.path().join("state-machine-checked").exists());
+}
+
+#[tokio::test]
 async fn a_state_that_cannot_be_read_back_does_not_replace_the_log() {
     let directory = tempfile::tempdir().unwrap();
     let node = start::<New<1>>(options(directory.path())).await.unwrap();

@@ -24,6 +24,7 @@ mod consistency_level;
 mod error;
 mod handle;
 mod options;
+mod peer_addresses;
 mod perform;
 
 pub use consistency_level::Written;
@@ -32,6 +33,7 @@ pub use handle::Running;
 pub use options::Options;
 
 use handle::{HeldInput, Shared};
+use peer_addresses::PeerAddresses;
 use perform::Performer;
 
 impl<S: RawStateMachine + 'static> Replicated<S> {
@@ -126,10 +128,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         let shared = Arc::new(Shared::new(identity.node, identity.disk, inputs, failed, local));
         let receiving =
             tokio::spawn(receive_events(PeerEvents::new(events), shared.clone())).abort_handle();
-        for (id, address) in options.members.into_iter().filter(|(id, _)| *id != shared.me) {
-            transport.set_peer(id, address);
-        }
-        let performer = Performer::new(shared.clone(), transport, storage);
+        let addresses = PeerAddresses::new(shared.me.clone(), options.members, &transport);
+        let performer = Performer::new(shared.clone(), transport, addresses, storage);
         let ended = shared.clone();
         let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| {
             ended.retire();

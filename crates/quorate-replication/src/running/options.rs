@@ -63,7 +63,8 @@ impl Options {
     }
 
     /// Joins a cluster with these members and their addresses. The node waits until the leader adds
-    /// it with [`Running::change`](super::Running::change).
+    /// it with [`Running::change`](super::Running::change). Unless it binds to the address at which the others reach
+    /// it, list this node too.
     pub fn join<A: Into<String>>(mut self, members: impl IntoIterator<Item = (NodeId, A)>) -> Self {
         self.members = members.into_iter().map(|(id, address)| (id, address.into())).collect();
         self.bootstraps = false;
@@ -87,8 +88,8 @@ impl Options {
         Configuration::of_members(voters)
     }
 
-    /// The limits of the log. Default [`Config::default`], with a comparison of all states every 10
-    /// s.
+    /// The limits of the log. Default [`Config::default`], with a comparison of all states every 10 s.
+    /// `Config::default` itself compares none, so set `compare_every` to keep that.
     pub const fn config(mut self, config: Config) -> Self {
         self.config = config;
         self

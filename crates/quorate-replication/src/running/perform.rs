@@ -4,10 +4,11 @@ use std::mem::take;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::{Instant, LogId, LogView as _, RawStateMachine};
+use quorate_core::{Instant, LogId, LogView as _, NodeId, RawStateMachine};
 use quorate_tokio::{Perform, StorageThread, Transport};
 
 use super::handle::{PendingRead, Shared};
+use super::peer_addresses::PeerAddresses;
 use super::{End, ProposeError};
 use crate::consensus::leadership::Leadership;
 use crate::io::{ProposalId, ProposeRefused};
@@ -17,6 +18,7 @@ use crate::replicated::io::ReplicatedOutput;
 pub(super) struct Performer<S, L: Leadership> {
     shared: Arc<Shared<S, L>>,
     transport: Transport,
+    addresses: PeerAddresses,
     storage: StorageThread,
     /// The reads that may run in this turn.
     ready_reads: Vec<PendingRead<S>>,
@@ -28,9 +30,10 @@ impl<S: RawStateMachine, L: Leadership> Performer<S, L> {
     pub(super) const fn new(
         shared: Arc<Shared<S, L>>,
         transport: Transport,
+        addresses: PeerAddresses,
         storage: StorageThread,
     ) -> Self {
-        Self { shared, transport, storage, ready_reads: Vec::new(), members_seen: None }
+        Self { shared, transport, addresses, storage, ready_reads: Vec::new(), members_seen: None }
     }
 
     fn reply(&self, id: ProposalId, answer: Result<(LogId, Bytes), ProposeError>) {
@@ -40,21 +43,14 @@ impl<S: RawStateMachine, L: Leadership> Performer<S, L> {
         }
     }
 
-    /// Connects to every member. A removed member keeps its connection, over which it learns of its
-    /// removal.
-    fn connect_members(&mut self, machine: &Replicated<S, L>) {
+    fn connect_members(&mut self, now: Instant, machine: &Replicated<S, L>) {
         let changes = Some(machine.log().configuration_changes());
-        if self.members_seen == changes {
-            return;
+        if self.members_seen != changes {
+            self.members_seen = changes;
+            self.addresses.follow(machine.log().configuration(), &self.transport);
         }
-        self.members_seen = changes;
-        let configuration = machine.log().configuration();
-        for id in configuration.ids().filter(|id| **id != self.shared.me) {
-            let address = configuration.member(id).map_or("", |member| member.address.as_str());
-            if !address.is_empty() {
-                self.transport.set_peer(id.clone(), address.to_owned());
-            }
-        }
+        let is_connected = |id: &NodeId| self.shared.connected.lock().contains(id);
+        self.addresses.alternate(now, is_connected, &self.transport);
     }
 
     /// Releases the data directory and the port.
@@ -113,7 +109,7 @@ impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<
     }
 
     fn turned(&mut self, now: Instant, machine: &Replicated<S, L>) -> Result<(), End> {
-        self.connect_members(machine);
+        self.connect_members(now, machine);
         self.shared.watches.with(|watches| watches.retain(|_, watch| !watch(machine, now)));
         for look in take(&mut self.ready_reads) {
             look(machine.state());

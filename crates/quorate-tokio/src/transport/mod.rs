@@ -211,6 +211,13 @@ impl Transport {
         peers.insert(peer, Peer { target, lanes, peer_alive, answered, task });
     }
 
+    /// The nodes that have connected to this one, with the addresses that they advertise.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn callers(&self) -> Vec<(NodeId, String)> {
+        self.shared.inbound.lock().addresses()
+    }
+
     /// Closes the connection to `peer` and drops its waiting messages, without an event.
     pub fn remove_peer(&self, peer: &NodeId) {
         self.shared.peers.lock().remove(peer);

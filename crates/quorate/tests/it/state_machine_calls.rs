@@ -211,6 +211,25 @@ async fn commands_between_changes_of_keys_leave_no_gap_in_a_watch() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_works_outside_of_a_runtime() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start(directory.path(), "a", None).await;
+    let stock = handle(&node);
+    let read = move || {
+        let mut read = std::pin::pin!(stock.read(|stock| stock.left));
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        loop {
+            if let std::task::Poll::Ready(left) = read.as_mut().poll(&mut context) {
+                return left;
+            }
+            std::thread::yield_now();
+        }
+    };
+    assert_eq!(std::thread::spawn(read).join().unwrap(), Ok(10));
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_panic_in_a_read_reaches_its_caller_only() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(directory.path(), "a", None).await;

@@ -8,6 +8,7 @@ use quorate::{
     Applied, ApplyError, ConfigBuilder, Failure, NamedStateMachine, Node, NodeId, StateMachine,
     StateMachineHandle,
 };
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, member, until, until_advised, with_lasting_leader};
@@ -397,4 +398,59 @@ async fn both_sides_say_why_an_older_program_cannot_join() {
     let _upgraded = redeploy::<_, New>(late, 1).await;
     let is_reported = || a.cluster().advice().iter().any(|advice| advice.contains("version 1"));
     until("the report ends", || !is_reported()).await;
+}
+
+/// A state machine whose commands replace its state.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Cell<T>(T);
+
+impl<T: Clone + Serialize + DeserializeOwned + Send + Sync + 'static> StateMachine for Cell<T> {
+    type Command = T;
+    type Reply = ();
+    fn apply(&mut self, _: Applied, value: T) {
+        self.0 = value;
+    }
+}
+
+#[tokio::test]
+async fn a_node_does_not_start_with_an_initial_state_that_cannot_be_read_back() {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Account {
+        Basic { name: String },
+        Prepaid { name: String, credit: u32 },
+    }
+
+    async fn refusal<T>(initial: Cell<T>) -> String
+    where
+        Cell<T>: StateMachine,
+    {
+        let directory = tempfile::tempdir().unwrap();
+        let config = member(directory.path(), "a", None).build().unwrap();
+        let started = Node::builder(config).state_machine("shop", initial).start().await;
+        started.map(drop).unwrap_err().to_string()
+    }
+    assert!(refusal(Cell(List { items: Vec::new() })).await.contains("missing field `items`"));
+    assert!(refusal(Cell(Some(()))).await.contains("decoded as `None`"));
+    let account = Account::Prepaid { name: "ann".to_owned(), credit: 500 };
+    assert!(refusal(Cell(account)).await.contains("loses the field `credit`"));
+}
+
+#[tokio::test]
+async fn a_command_that_would_change_or_overflow_a_stack_is_refused() {
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    enum Filter {
+        #[default]
+        All,
+        Mail(Option<Option<String>>),
+        Not(Box<Self>),
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let node = try_start::<Cell<Filter>>(member(directory.path(), "a", None)).await.unwrap();
+    let nested = |depth| (0..depth).fold(Filter::All, |inner, _| Filter::Not(Box::new(inner)));
+    shop(&node).apply(nested(256)).await.unwrap();
+    for command in [nested(257), Filter::Mail(Some(None))] {
+        assert!(matches!(shop(&node).apply(command).await, Err(ApplyError::Encoding(_))));
+    }
 }

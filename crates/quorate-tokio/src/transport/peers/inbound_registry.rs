@@ -90,6 +90,12 @@ impl Registry {
         self.entries.get(node).map(|entry| entry.process.clone())
     }
 
+    /// The connected nodes, with the addresses that they advertise.
+    pub(crate) fn addresses(&self) -> Vec<(NodeId, String)> {
+        let entries = self.entries.iter();
+        entries.map(|(node, entry)| (node.clone(), entry.process.address.clone())).collect()
+    }
+
     /// Whether the very process that sent `hello` has a connection.
     pub(crate) fn has_process_of(&self, hello: &Hello) -> bool {
         self.entries.get(&hello.node).is_some_and(|entry| {

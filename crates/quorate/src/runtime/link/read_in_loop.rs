@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_core::{BootClock, Clock as _};
 use quorate_dist_state::running::Link as _;
 use quorate_dist_state::{Failure, Query, ReadLevel, Request, Revision};
 use quorate_machine::NodeMachine;
@@ -18,6 +19,8 @@ impl Embedded {
         wait: Duration,
         mut call: impl FnMut(&NodeMachine) -> Option<T> + Send + 'static,
     ) -> Result<(T, Revision), ReadError> {
+        let end = BootClock.now() + wait;
+        let left = || end.since(BootClock.now());
         let (_, newest) = self.read(Query::Revision, ReadLevel::Linearizable, wait).await?;
         let (caller, result) = oneshot::channel();
         let mut caller = Some(caller);
@@ -37,12 +40,15 @@ impl Embedded {
         // would answer without waking the loop.
         let level = ReadLevel::Session { seen: newest };
         let reached =
-            self.inner.calls.request(Request::Read { query: Query::Revision, level }, wait).await;
+            self.inner.calls.request(Request::Read { query: Query::Revision, level }, left()).await;
         reached.result(|answer| answer.revision())?;
-        match tokio::time::timeout(wait, result).await {
-            Ok(Ok(found)) => Ok((found, newest)),
-            Ok(Err(_)) => Err(ReadError::Failed(Failure::Stopping)),
-            Err(_) => Err(ReadError::Failed(Failure::Behind)),
+        tokio::select! {
+            biased;
+            found = result => match found {
+                Ok(found) => Ok((found, newest)),
+                Err(_) => Err(ReadError::Failed(Failure::Stopping)),
+            },
+            () = self.inner.calls.sleep(left()) => Err(ReadError::Failed(Failure::Behind)),
         }
     }
 }

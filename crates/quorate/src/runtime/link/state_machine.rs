@@ -203,7 +203,10 @@ impl<S: StateMachine> StateMachineHandle<S> {
             biased;
             opening = calls.opening() => opening,
             () = inner.calls.sleep(end.since(BootClock.now())) => {
-                return Err(WriteError::Failed(Failure::NoQuorum));
+                // With a leader, the call has only waited behind too many others.
+                let has_leader = inner.published.status().leader.is_some();
+                let why = if has_leader { Failure::Overloaded } else { Failure::NoQuorum };
+                return Err(WriteError::Failed(why));
             }
         };
         loop {
