@@ -1,6 +1,5 @@
 //! [`Reconnector`]: connects to one node at a time, and reconnects to the next one, with backoff, if that node fails.
 
-use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -10,7 +9,7 @@ use quorate_core::{ClusterId, NodeId, Rng, entropy, mutant};
 use quorate_dist_state::running::Lifecycle;
 use quorate_wire::{ClientHello, ClientRefusal};
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::connection::Connection;
@@ -25,8 +24,9 @@ pub(crate) struct Reconnector {
     /// The CA file, for TLS.
     tls_ca: Option<PathBuf>,
     current: watch::Sender<Current>,
-    /// Calls that wait for a connection get it in their order. `current` alone would wake them in a random one.
-    waiting: AssertUnwindSafe<Mutex<()>>,
+    /// Wakes the waiting calls when dialing has ended. `current` would wake them in a random order, which the simulator
+    /// cannot repeat.
+    dialed: Notify,
     /// The number of successive failures to connect to a node or to use it.
     failures: AtomicU32,
     /// The refusal of the cluster that has replaced this client's own. Once it is set, every call fails.
@@ -108,7 +108,7 @@ impl Reconnector {
             hello,
             tls_ca,
             current,
-            waiting: AssertUnwindSafe(Mutex::new(())),
+            dialed: Notify::new(),
             failures: AtomicU32::new(0),
             replaced: OnceLock::new(),
             lifecycle,
@@ -132,27 +132,22 @@ impl Reconnector {
         if let Some(connection) = self.current.borrow().open() {
             return Ok(connection);
         }
-        if let Some(why) = self.replaced() {
-            return Err(why.clone());
-        }
-        self.start_dialing();
-        let Ok(_first) = timeout_at(deadline, self.waiting.lock()).await else {
-            return Err(self.current.borrow().last.clone());
-        };
-        let mut changes = self.current.subscribe();
+        // The dial task continues as long as there is a receiver.
+        let waiting = self.current.subscribe();
         loop {
-            let settled = changes.wait_for(|current| !current.dialing || current.open().is_some());
-            let Ok(Ok(current)) = timeout_at(deadline, settled).await else {
-                return Err(self.current.borrow().last.clone());
-            };
+            let dialed = self.dialed.notified();
+            if let Some(why) = self.replaced() {
+                return Err(why.clone());
+            }
+            // Waiting calls hold nothing that others need, because their owners may stop polling them.
+            let is_late = self.start_dialing() && timeout_at(deadline, dialed).await.is_err();
+            let current = waiting.borrow();
             if let Some(connection) = current.open() {
                 return Ok(connection);
             }
-            if current.refused {
+            if is_late || current.refused {
                 return Err(current.last.clone());
             }
-            drop(current);
-            self.start_dialing();
         }
     }
 
@@ -183,20 +178,23 @@ impl Reconnector {
         self.lifecycle.begin_stop();
     }
 
-    /// Starts a [`DialTask`] unless there is one.
-    fn start_dialing(self: &Arc<Self>) {
+    /// Starts a [`DialTask`] if one is needed. Returns whether one is running.
+    fn start_dialing(self: &Arc<Self>) -> bool {
         let mut begins = false;
+        let mut is_dialing = false;
         self.current.send_if_modified(|current| {
             begins = !current.dialing && current.open().is_none() && self.replaced().is_none();
             if begins {
                 current.dialing = true;
                 current.refused = false;
             }
+            is_dialing = current.dialing;
             false
         });
         if begins {
             tokio::spawn(DialTask(Arc::clone(self)).run());
         }
+        is_dialing
     }
 
     /// The pause before the next attempt.
@@ -269,6 +267,7 @@ impl DialTask {
 impl Drop for DialTask {
     fn drop(&mut self) {
         self.0.current.send_modify(|current| current.dialing = false);
+        self.0.dialed.notify_waiters();
     }
 }
 

@@ -160,6 +160,40 @@ fn a_write_is_sent_to_another_node_if_there_is_no_leader() {
 }
 
 #[test]
+fn a_call_that_is_no_longer_polled_does_not_keep_others_from_a_new_connection() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, connection) = connected_pair(&node).await;
+        drop(connection);
+        while client.node().is_some() {
+            tokio::task::yield_now().await;
+        }
+        // As in a stream whose consumer is busy.
+        let mut parked = Box::pin(client.get("parked"));
+        poll_once(&mut parked).await;
+        let mut writing = Box::pin(client.set("k", "v"));
+        poll_once(&mut writing).await;
+
+        let respond = async {
+            let mut connection = node.welcome(CLUSTER).await;
+            let (number, _) = connection.next_call().await.expect("a call");
+            connection.answer(number, set()).await;
+            connection
+        };
+        let (written, _connection) = tokio::join!(writing, respond);
+        written.expect("the node has responded");
+    });
+}
+
+async fn poll_once(call: &mut (impl Future + Unpin)) {
+    tokio::select! {
+        biased;
+        _ = call => panic!("the call has ended without a node"),
+        () = std::future::ready(()) => {}
+    }
+}
+
+#[test]
 fn answers_may_arrive_in_any_order() {
     without_stalls(async {
         let node = Node::listen().await;

@@ -46,6 +46,8 @@ impl<L: Link> State<L> {
 
     /// All keys that start with `prefix`, in order. To follow them, [watch](Self::changes) from the revision of
     /// the listing. If a key changes meanwhile, the listing may have the change already, and the watch repeats it.
+    ///
+    /// A listing of more than one page (1,000 keys or 2 MiB) is therefore not a snapshot.
     pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
         let prefix = prefix.into_key();
         // The keys of the first page may have changed before the last page is read, so a watch begins at its revision.

@@ -71,8 +71,10 @@ impl<L: Link> State<L> {
     /// Like [`write`](Self::write), but reserved keys are allowed.
     pub(super) async fn write_any(&self, command: Command) -> Result<Ran, L::WriteError> {
         let span = write_span(&command.op);
+        // Jobs and failover, which write the reserved keys, resolve unknown outcomes themselves.
         let is_retried = self.retries
             && command.tag.is_none()
+            && command.op.check_reserved().is_ok()
             && matches!(
                 command.op,
                 Op::Set { .. } | Op::Delete { .. } | Op::CompareAndSwap { .. } | Op::Txn { .. }

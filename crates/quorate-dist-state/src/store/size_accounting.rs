@@ -6,6 +6,7 @@ use super::Store;
 use super::keys::{NUMBERS_BYTES, size};
 use crate::protocol::command::Op;
 use crate::protocol::reply::Rejection;
+use crate::reserved_keys::is_reserved;
 
 impl Store {
     /// An upper bound for the size of the encoded image with its locks and session keys, in bytes. O(1).
@@ -20,7 +21,8 @@ impl Store {
     /// Checks that the state stays within `bytes_max` after `op`. Call it before you propose the
     /// command. The store does not check this limit when it applies commands. O(log keys).
     ///
-    /// Locks may take an eighth of `bytes_max` even in a full state, so that failover and jobs keep working.
+    /// Locks and the records of failover and jobs may take an eighth of `bytes_max` even in a full state, so that
+    /// those keep working.
     ///
     /// # Errors
     ///
@@ -39,8 +41,11 @@ impl Store {
                 more == 0 || has_room(more)
             }
             _ => {
-                has_room(op.puts().map(|(key, value)| size(key, value)).sum())
-                    || op.puts().all(replaces)
+                let more: u64 = op.puts().map(|(key, value)| size(key, value)).sum();
+                let is_own_record = op.puts().all(|(key, _)| is_reserved(key));
+                let fits_reserve =
+                    self.bytes().saturating_add(more) <= bytes_max.saturating_add(bytes_max / 8);
+                has_room(more) || op.puts().all(replaces) || (is_own_record && fits_reserve)
             }
         };
         if fits { Ok(()) } else { Err(Rejection::Full { limit: bytes_max }) }

@@ -190,7 +190,8 @@ impl Store {
         self.locks.image()
     }
 
-    /// Restores the store from an image of a state without locks. O(state).
+    /// Restores the store from an image of a state without locks, before format 4. For any other, use
+    /// [`restore_parts`](Self::restore_parts). O(state).
     ///
     /// # Errors
     ///
@@ -199,7 +200,7 @@ impl Store {
         Self::restore_with_locks(image, LockImage::default())
     }
 
-    /// Restores the store from the images of its state and of its locks. O(state).
+    /// Restores the store from the images of its state and of its locks, before format 4. O(state).
     ///
     /// # Errors
     ///

@@ -347,6 +347,12 @@ fn a_full_store_accepts_only_commands_that_do_not_make_it_larger() {
     ] {
         assert_eq!(log.store.has_room_for(&op, MAX), answer, "{op:?}");
     }
+    let record = put(&quorate_core::reserved_names::failover_record(""), "{}");
+    let large = 1_000;
+    let mut full_log = Log::new();
+    full_log.apply(None, put("a", &"x".repeat(large - 49)));
+    assert_eq!(full_log.store.has_room_for(&record, large as u64), Ok(()), "it uses the reserve");
+    assert!(full_log.store.has_room_for(&record, large as u64 * 8 / 9).is_err());
     log.apply(None, Op::Delete { key: "a".into() });
     assert_eq!(log.store.has_room_for(&put("c", "3"), MAX), Ok(()));
     let session = log.open(10_000);

@@ -26,7 +26,7 @@ use crate::work::{Ending, FORGIVE_AFTER, run_attempt};
 #[cfg_attr(not(feature = "cron"), expect(dead_code))]
 pub(super) struct Attempt<S> {
     pub(super) lock: Arc<Lock<S>>,
-    pub(super) writer: Arc<RecordWriter<S>>,
+    pub(super) writer: Arc<RecordWriter>,
     pub(super) due: u64,
     pub(super) number: u32,
 }
@@ -326,7 +326,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     }
 
     /// Writes the first record of this holder. Returns `None` if it should yield instead.
-    async fn take_over(&self, clocks: &mut Clocks) -> Result<Option<RecordWriter<S>>, RecordError> {
+    async fn take_over(&self, clocks: &mut Clocks) -> Result<Option<RecordWriter>, RecordError> {
         let Offer { store, rules, .. } = self.offer;
         let is_periodic = matches!(rules.schedule, Schedule::Every(_));
         let stored = Stored::read(store, is_periodic).await?;
@@ -343,7 +343,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             commands,
         };
         let first = rules.take_over(inherited, token.0, clocks.read().wall);
-        let writer = RecordWriter::open(store.clone(), &stored, first.clone()).await?;
+        let writer = RecordWriter::open(store.erased(), &stored, first.clone()).await?;
         tracing::info!(job = self.job(), %token, "this node runs the job");
         report(self.job(), &before, &first);
         Ok(Some(writer))
@@ -353,7 +353,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn carry_out<F, W>(
         &self,
         decision: Decision,
-        writer: &Arc<RecordWriter<S>>,
+        writer: &Arc<RecordWriter>,
         work: &mut F,
         clocks: &mut Clocks,
     ) -> Result<AfterStep, RecordError>
@@ -407,7 +407,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn record_ending(
         &self,
         mut ending: Ending,
-        writer: &RecordWriter<S>,
+        writer: &RecordWriter,
         clocks: &mut Clocks,
     ) -> Result<(), RecordError> {
         if ending == Ending::Succeeded && mutant!("job-not-recorded") {
@@ -426,7 +426,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn attempt<F, W>(
         &self,
         run: &OpenRun,
-        writer: &Arc<RecordWriter<S>>,
+        writer: &Arc<RecordWriter>,
         work: &mut F,
     ) -> Result<Ending, RecordError>
     where
@@ -481,7 +481,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     }
 
     /// Forgets the failures of a continuous job once it has run for a while.
-    async fn forgive_failures(&self, writer: &RecordWriter<S>) -> Result<(), RecordError> {
+    async fn forgive_failures(&self, writer: &RecordWriter) -> Result<(), RecordError> {
         if !self.offer.rules.is_continuous() {
             return Ok(());
         }

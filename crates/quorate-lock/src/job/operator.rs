@@ -148,6 +148,11 @@ impl<S: LockService> Jobs<S> {
         {
             return Err(JobError::Offered(name.to_owned()));
         }
+        // Otherwise a periodic job that is offered again would wait for the old period to end.
+        let key = reserved_names::job_last_run(name);
+        if let Some((_, version)) = self.service.get(&key).await? {
+            self.service.compare_and_swap(&key, version, Vec::new()).await?;
+        }
         self.command(name, |commands| *commands = Commands::default()).await?;
         let remove = |names: &mut BTreeSet<String>| {
             names.remove(name);

@@ -1,5 +1,7 @@
 //! [`RecordWriter`]: how the holder of a job reads and writes its record, by compare-and-swap.
 
+use std::sync::Arc;
+
 use quorate_core::{LockService, Unanswered, reserved_names};
 use tokio::sync::Mutex;
 
@@ -7,8 +9,8 @@ use super::record::{Record, to_json};
 use super::store_retries::RetryingStore;
 
 /// The record of a job, as its holder knows it.
-pub(super) struct RecordWriter<S> {
-    store: RetryingStore<S>,
+pub(super) struct RecordWriter {
+    store: RetryingStore<Arc<dyn LockService>>,
     known: Mutex<Known>,
 }
 
@@ -94,10 +96,10 @@ impl Stored {
     }
 }
 
-impl<S: LockService> RecordWriter<S> {
+impl RecordWriter {
     /// Replaces what is `stored` with the first record of a new holder.
     pub(super) async fn open(
-        store: RetryingStore<S>,
+        store: RetryingStore<Arc<dyn LockService>>,
         stored: &Stored,
         first: Record,
     ) -> Result<Self, RecordError> {

@@ -22,6 +22,15 @@ impl<S: LockService> RetryingStore<S> {
         Self { service, job: job.into(), has_responded: Arc::default() }
     }
 
+    /// The same store, without the type of its service.
+    pub(super) fn erased(&self) -> RetryingStore<Arc<dyn LockService>>
+    where
+        S: Clone + 'static,
+    {
+        let Self { service, job, has_responded } = self.clone();
+        RetryingStore { service: Arc::new(service), job, has_responded }
+    }
+
     /// Repeats `call` until it gets a response, or until [`Retries::after`] gives up.
     pub(super) async fn patiently<'a, T>(
         &self,

@@ -91,3 +91,23 @@ fn a_step_that_could_not_be_recorded_does_not_run() {
         assert!(error.contains("too many steps"), "{error}");
     });
 }
+
+#[test]
+fn a_periodic_job_that_was_forgotten_begins_at_once() {
+    in_simulated_time(async {
+        let store = MemoryLocks::new();
+        for _ in 0..2 {
+            let (report, mut runs) = mpsc::unbounded_channel();
+            let job = Job::new(store.clone(), "report").every(3_600 * SECOND);
+            let offer = tokio::spawn(job.run(move |_| {
+                report.send(()).unwrap();
+                async {}
+            }));
+            assert_eq!(timeout(60 * SECOND, runs.recv()).await, Ok(Some(())));
+            sleep(SECOND).await;
+            offer.abort();
+            sleep(60 * SECOND).await;
+            Jobs::new(store.clone()).forget("report").await.unwrap();
+        }
+    });
+}

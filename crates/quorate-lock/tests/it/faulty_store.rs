@@ -14,6 +14,8 @@ pub(crate) struct FaultyStore {
     pub(crate) locks: MemoryLocks,
     /// After this many writes, each further one hangs.
     pub(crate) writes_left: Arc<AtomicU32>,
+    /// How long each write takes.
+    pub(crate) write_time: Duration,
     /// If set, a wait for a change never reports one, and ends after a second with this result.
     pub(crate) result_of_waits: Option<Result<u64, Unanswered>>,
 }
@@ -21,7 +23,8 @@ pub(crate) struct FaultyStore {
 impl FaultyStore {
     /// A store without a fault so far.
     pub(crate) fn new(locks: MemoryLocks) -> Self {
-        Self { locks, writes_left: Arc::new(u32::MAX.into()), result_of_waits: None }
+        let writes_left = Arc::new(u32::MAX.into());
+        Self { locks, writes_left, write_time: Duration::ZERO, result_of_waits: None }
     }
 }
 
@@ -57,7 +60,12 @@ impl LockService for FaultyStore {
             return Box::pin(pending());
         }
         self.writes_left.store(left - 1, Ordering::Relaxed);
-        self.locks.compare_and_swap(key, at, value)
+        Box::pin(async move {
+            if !self.write_time.is_zero() {
+                sleep(self.write_time).await;
+            }
+            self.locks.compare_and_swap(key, at, value).await
+        })
     }
 
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {

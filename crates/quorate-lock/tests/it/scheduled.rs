@@ -1,12 +1,17 @@
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::{StreamExt as _, stream};
 use quorate_core::{LockService as _, Unanswered};
 use quorate_lock::{Job, MemoryLocks, Missed, Run, RunError};
 use tokio::sync::mpsc;
 
 use crate::clocks::in_simulated_time;
+use crate::faulty_store::FaultyStore;
+
+const SECOND: Duration = Duration::from_secs(1);
 
 /// Each attempt fails after another step, in each way that a run can fail. The steps before are not repeated, and
 /// the run counts once.
@@ -29,7 +34,7 @@ fn z5_a_run_is_tried_again_without_its_finished_steps() {
                     let attempt = run.attempt();
                     let do_once = |name: &'static str| {
                         done.lock().unwrap().entry(run.key(name)).or_default().push(attempt);
-                        std::future::ready(Ok::<_, std::io::Error>(name.to_owned()))
+                        ready(Ok::<_, std::io::Error>(name.to_owned()))
                     };
                     assert_eq!(run.step("export", || do_once("export")).await?, "export");
                     match attempt {
@@ -188,5 +193,31 @@ fn a_job_can_be_awaited_in_a_spawned_task() {
             .await
         });
         assert!(matches!(task.await, Ok(Err(Unanswered::Refused(_)))));
+    });
+}
+
+#[test]
+fn a_step_that_is_not_polled_does_not_block_the_others() {
+    in_simulated_time(async {
+        let store = FaultyStore { write_time: SECOND, ..FaultyStore::new(MemoryLocks::new()) };
+        let (report, mut stored) = mpsc::unbounded_channel();
+        tokio::spawn(Job::new(store, "copy").cron("*/2 * * * *", "UTC").run(move |run| {
+            let report = report.clone();
+            async move {
+                let step =
+                    async |name: String| run.step(&name, || ready(Ok::<_, RunError>(()))).await;
+                let fetches = stream::iter(0..8).map(|item| step(format!("fetch/{item}")));
+                let mut fetched = fetches.buffer_unordered(4).enumerate();
+                while let Some((item, result)) = fetched.next().await {
+                    result?;
+                    step(format!("store/{item}")).await?;
+                    report.send(item)?;
+                }
+                Ok(())
+            }
+        }));
+        for item in 0..8 {
+            assert_eq!(tokio::time::timeout(200 * SECOND, stored.recv()).await, Ok(Some(item)));
+        }
     });
 }

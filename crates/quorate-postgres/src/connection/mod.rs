@@ -23,7 +23,8 @@ mod x509;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_postgres::Row;
 
@@ -108,16 +109,38 @@ impl Lane {
         params: &[Param<'_>],
         access: Access,
     ) -> Result<Vec<Row>, Fault> {
-        let Ok(Ok(slot)) = timeout(SLOT_WITHIN, Arc::clone(&self.slots).acquire_owned()).await
-        else {
-            return Err(Fault::backlog());
-        };
         let params = params.iter().map(Encoded::of).collect::<Result<_, _>>()?;
         let (reply, response) = oneshot::channel();
-        let statement = Statement::new(routine, params, access, reply, slot);
-        self.statements.send(statement).map_err(|_| Fault::stopped())?;
-        response.await.unwrap_or_else(|_| Err(Fault { kind: Kind::Unknown, ..Fault::stopped() }))
+        let statement = move |slot| Statement::new(routine, params, access, reply, slot);
+        match Arc::clone(&self.slots).try_acquire_owned() {
+            Ok(slot) => self.statements.send(statement(slot)).map_err(|_| Fault::stopped())?,
+            Err(_) => {
+                // A caller that is no longer polled, such as a watch with a busy consumer, would keep its slot.
+                let mut task = JoinSet::new();
+                task.spawn(self.clone().send_with_next_slot(statement));
+                task.join_next()
+                    .await
+                    .and_then(Result::ok)
+                    .unwrap_or_else(|| Err(interrupted()))?;
+            }
+        }
+        response.await.unwrap_or_else(|_| Err(interrupted()))
     }
+
+    async fn send_with_next_slot(
+        self,
+        statement: impl FnOnce(OwnedSemaphorePermit) -> Statement,
+    ) -> Result<(), Fault> {
+        let Ok(Ok(slot)) = timeout(SLOT_WITHIN, self.slots.acquire_owned()).await else {
+            return Err(Fault::backlog());
+        };
+        self.statements.send(statement(slot)).map_err(|_| Fault::stopped())
+    }
+}
+
+/// The runtime has shut down while a statement may have been on its way.
+fn interrupted() -> Fault {
+    Fault { kind: Kind::Unknown, ..Fault::stopped() }
 }
 
 fn only_row(mut rows: Vec<Row>) -> Result<Row, Fault> {

@@ -1,6 +1,11 @@
-//! Splits a configuration with several hosts, so that each gets its own connection timeout. `tokio-postgres` would give
+//! Splits a configuration with several hosts or addresses, so that each gets its own connection timeout. `tokio-postgres` would give
 //! up on all of them if the first one doesn't respond.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::net::lookup_host;
+use tokio::time::timeout;
 use tokio_postgres::Config;
 use tokio_postgres::config::Host;
 
@@ -8,6 +13,21 @@ use tokio_postgres::config::Host;
 pub(super) fn servers(config: &Config) -> Vec<Config> {
     let count = config.get_hosts().len().max(config.get_hostaddrs().len());
     (0..count).map(|at| only(config, at)).collect()
+}
+
+/// A configuration for each address of the only host of `server`. If the name can't be resolved, connecting says why.
+pub(super) async fn at_each_address(server: Config, within: Duration) -> Vec<Config> {
+    let addresses = match (server.get_hosts(), server.get_hostaddrs()) {
+        ([Host::Tcp(host)], []) => timeout(within, lookup_host((host.clone(), 0))).await,
+        _ => return vec![server],
+    };
+    let Ok(Ok(addresses)) = addresses else { return vec![server] };
+    let at = |address: SocketAddr| {
+        let mut one = server.clone();
+        one.hostaddr(address.ip());
+        one
+    };
+    addresses.map(at).collect()
 }
 
 /// A copy of `config` that names only the server at index `at`.
@@ -75,6 +95,22 @@ pub(super) fn name(config: &Config) -> String {
         Some(Host::Unix(path)) => format!(" at {}", path.display()),
         None => {
             config.get_hostaddrs().first().map_or_else(String::new, |it| format!(" at {it}{port}"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn each_address_of_a_name_is_a_server_that_keeps_the_name_for_tls() {
+        let config: Config = "host=localhost".parse().unwrap();
+        let servers = at_each_address(config.clone(), Duration::from_secs(60)).await;
+        assert!(!servers.is_empty());
+        for server in servers {
+            assert_eq!(server.get_hosts(), config.get_hosts());
+            assert!(matches!(server.get_hostaddrs(), [address] if address.is_loopback()));
         }
     }
 }

@@ -11,7 +11,7 @@ use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{AsyncMessage, Client, Config, Connection, Socket};
 
 use super::fault::{Fault, Kind};
-use super::multiple_hosts::{name, servers};
+use super::multiple_hosts::{at_each_address, name, servers};
 
 /// Dropping it closes the connection.
 pub(super) struct Session {
@@ -32,13 +32,16 @@ impl Session {
         let servers = servers(&with_defaults(config));
         let default_timeout = if servers.len() == 1 { ONLY_SERVER_WITHIN } else { SERVER_WITHIN };
         let mut faults = Vec::new();
-        for server in &servers {
+        for server in servers {
             let within = server.get_connect_timeout().copied().unwrap_or(default_timeout);
-            match Self::open_within(within, server, tls.clone()).await {
-                Ok(session) => return Ok(session),
-                Err(fault) => faults.push(fault),
+            for server in at_each_address(server, within).await {
+                match Self::open_within(within, &server, tls.clone()).await {
+                    Ok(session) => return Ok(session),
+                    Err(fault) => faults.push(fault),
+                }
             }
         }
+        faults.dedup_by(|next, first| next.text == first.text);
         let all = faults
             .into_iter()
             .reduce(|first, next| Fault { text: format!("{first}; {next}"), ..first });

@@ -113,19 +113,21 @@ BEGIN
     PERFORM quorate_end_read('quorate_records');
 END $$;
 
--- The sessions that have been idle for almost half of their TTL. Short TTLs come first, so that abandoned sessions of
--- retried writes cannot delay the end of a registration.
-CREATE OR REPLACE FUNCTION quorate_idle_sessions(only_with_keys boolean)
-RETURNS TABLE (id bigint, version bigint, ttl_ms bigint, overdue float8) LANGUAGE plpgsql STABLE AS $$
+-- The server's clock, with the sessions whose TTL has ended by it, or with NULL if there are none. Short TTLs come
+-- first, so that abandoned sessions of retried writes cannot delay the end of a registration.
+CREATE OR REPLACE FUNCTION quorate_overdue_sessions(only_with_keys boolean)
+RETURNS TABLE (clock float8, id bigint, version bigint, ttl_ms bigint, overdue float8) LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN QUERY
-    SELECT s.id, s.version, s.ttl_ms, quorate_overdue(used_at, s.ttl_ms) FROM (
-        SELECT * FROM quorate_sessions WHERE NOT only_with_keys
-        UNION ALL
-        SELECT * FROM quorate_sessions s
-        WHERE only_with_keys AND s.id = ANY (ARRAY(SELECT session FROM quorate_keys WHERE session IS NOT NULL))
-    ) AS s
-    WHERE used_at < now() - s.ttl_ms * interval '0.45 ms' ORDER BY s.ttl_ms, used_at LIMIT 4096;
+    SELECT date_part('epoch', now()), due.* FROM (SELECT) AS always LEFT JOIN (
+        SELECT s.id, s.version, s.ttl_ms, date_part('epoch', now() - used_at) - s.ttl_ms / 1000::float8 FROM (
+            SELECT * FROM quorate_sessions WHERE NOT only_with_keys
+            UNION ALL
+            SELECT * FROM quorate_sessions s
+            WHERE only_with_keys AND s.id = ANY (ARRAY(SELECT session FROM quorate_keys WHERE session IS NOT NULL))
+        ) AS s
+        WHERE used_at < now() - s.ttl_ms * interval '1 ms' ORDER BY s.ttl_ms, used_at LIMIT 4096
+    ) AS due ON true;
     PERFORM quorate_end_read('quorate_sessions');
 END $$;
 
@@ -135,7 +137,7 @@ DO $$
 DECLARE
     name text;
 BEGIN
-    FOREACH name IN ARRAY '{load, range, scan, held, record, idle_sessions}'::text[] LOOP
+    FOREACH name IN ARRAY '{load, range, scan, held, record, overdue_sessions}'::text[] LOOP
         EXECUTE format(
             'ALTER FUNCTION quorate_%s SET search_path FROM CURRENT SET plan_cache_mode = force_generic_plan SET jit = off '
             'SET enable_seqscan = off SET enable_bitmapscan = off SET lock_timeout = 800', name

@@ -1,6 +1,6 @@
 //! The task that closes expired sessions and deletes old changes. Every process runs one.
 
-use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Weak;
 use std::time::Duration;
 
@@ -13,18 +13,15 @@ use super::rows::unsigned;
 use crate::connection::{Fault, param};
 use crate::scan_pace::ScanPace;
 
-/// When this process first saw each idle session at its version.
-type Idle = BTreeMap<(SessionId, i64), Instant>;
-
 pub(super) async fn run(shared: Weak<Shared>) {
-    let mut idle = Idle::new();
+    let mut clock = None;
     let full_scans = ScanPace::new(EVERY / 2);
     let mut has_warned = false;
     for round in 0_u64.. {
         let Some(shared) = shared.upgrade() else { return };
         let swept = async {
             // After an error the timing starts over, because the sessions could not be renewed either.
-            idle = expire(&shared, std::mem::take(&mut idle), &full_scans).await?;
+            clock = Some(expire(&shared, clock.take(), &full_scans).await?);
             if round % TRIM_ROUNDS == 0 {
                 shared.locks.background().run("quorate_trim", &[]).await?;
                 shared.locks.sweep_if_due();
@@ -41,28 +38,33 @@ pub(super) async fn run(shared: Weak<Shared>) {
     }
 }
 
-/// A session expires once it has been idle for its TTL by the server's clock, and for half of that by ours. So neither a
-/// jump of the server's clock nor an outage ends a session whose process renews it. After 5 more minutes, the
-/// server's clock is enough, so that short-lived programs clean up, too.
-async fn expire(shared: &Shared, before: Idle, full_scans: &ScanPace) -> Result<Idle, Fault> {
+/// A session expires once it has been idle for its TTL by the server's clock, and that clock has been steady for the last
+/// half of this time. So neither a jump of the clock nor an outage ends a session whose process renews it. After 5 more
+/// minutes, the server's clock is enough, so that short-lived programs clean up, too.
+async fn expire(
+    shared: &Shared,
+    before: Option<SteadyClock>,
+    full_scans: &ScanPace,
+) -> Result<SteadyClock, Fault> {
     let full_scan = full_scans.try_begin();
     // Others notice the expiry of a session only if it has keys.
     let only_with_keys = full_scan.is_none();
-    let rows =
-        shared.locks.background().read("quorate_idle_sessions", &[param(&only_with_keys)]).await;
+    let sent = Instant::now();
+    let lane = shared.locks.background();
+    let rows = lane.read("quorate_overdue_sessions", &[param(&only_with_keys)]).await;
     if let Some(began) = full_scan {
         full_scans.end(began);
     }
-    let mut idle = if only_with_keys { before.clone() } else { Idle::new() };
+    let rows = rows?;
+    let server_time = rows.first().map_or(f64::NAN, |row| row.get("clock"));
+    let clock = SteadyClock::after(before, server_time, sent..Instant::now());
     let mut closing = JoinSet::new();
-    for row in rows? {
+    for row in rows {
+        let Some(overdue_seconds) = row.get::<_, Option<f64>>("overdue") else { continue };
         let session = SessionId(unsigned(&row, "id"));
         let version = row.get("version");
-        let since = before.get(&(session, version)).copied().unwrap_or_else(Instant::now);
-        idle.insert((session, version), since);
-        let is_silent = since.elapsed() >= Duration::from_millis(unsigned(&row, "ttl_ms") / 2);
-        let overdue_seconds: f64 = row.get("overdue");
-        if overdue_seconds > 0.0 && is_silent || overdue_seconds > ABANDONED_AFTER.as_secs_f64() {
+        let is_silent = clock.steady_for() >= Duration::from_millis(unsigned(&row, "ttl_ms") / 2);
+        if is_silent || overdue_seconds > ABANDONED_AFTER.as_secs_f64() {
             let writer = shared.writer.clone();
             let command = Command { tag: None, op: Op::CloseSession { session } };
             closing.spawn(async move {
@@ -73,10 +75,59 @@ async fn expire(shared: &Shared, before: Idle, full_scans: &ScanPace) -> Result<
     for closed in closing.join_all().await {
         closed?;
     }
-    Ok(idle)
+    Ok(clock)
+}
+
+/// For how long the server has been responding, without a jump of its clock.
+#[derive(Clone, Copy)]
+struct SteadyClock {
+    since: Instant,
+    /// The server's last reading, in seconds, and when the query for it was sent.
+    server_time: f64,
+    sent: Instant,
+}
+
+impl SteadyClock {
+    /// Adds the reading `server_time`, which the server took during `query`.
+    fn after(before: Option<Self>, server_time: f64, query: Range<Instant>) -> Self {
+        // Only a jump ahead could end a session early. The factor allows for clocks that are being slewed.
+        let is_steady = |before: &Self| {
+            server_time - before.server_time <= (query.end - before.sent).as_secs_f64() * 1.25
+        };
+        let since = before.filter(is_steady).map_or(query.end, |before| before.since);
+        Self { since, server_time, sent: query.start }
+    }
+
+    fn steady_for(self) -> Duration {
+        self.sent.saturating_duration_since(self.since)
+    }
 }
 
 const EVERY: Duration = Duration::from_millis(500);
 const ABANDONED_AFTER: Duration = Duration::from_secs(300);
 const TRIM_ROUNDS: u64 = 4;
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_jump_ahead_restarts_the_steady_time() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut clock = None;
+        for (second, server_time, steady_for) in [
+            (0, 1_000.0, 0),
+            (10, 1_010.0, 10),
+            (20, 1_022.0, 20),
+            (30, 900.0, 30),
+            (40, 915.0, 0),
+            (50, 925.0, 10),
+        ] {
+            let next = SteadyClock::after(clock, server_time, at(second)..at(second));
+            assert_eq!(next.steady_for().as_secs(), steady_for, "at {second} s");
+            clock = Some(next);
+        }
+    }
+}

@@ -116,12 +116,12 @@ impl Shared {
         let is_unique = matches!(row_owner, RowOwner::Unique(_));
         let (RowOwner::Unique(owner) | RowOwner::Shared(owner)) = row_owner;
         let ttl_ms = millis(call.ttl);
-        let wait_ms = millis(call.wait);
+        // The call waits in this process, so its wait has no limit.
         let op = LockOp::Acquire {
             name: call.name.clone().into(),
             owner: owner.clone().into(),
             ttl_ms,
-            wait_ms,
+            wait_ms: 0,
         };
         limits().check(&Op::Lock(op)).map_err(|why| LockError::Failed(Failure::Rejected(why)))?;
         let shared = Arc::clone(self);

@@ -129,7 +129,9 @@ impl Link for Postgres {
         level: Option<ConsistencyLevel>,
         wait: Duration,
     ) -> Result<Ran, NotDone> {
-        if level == Some(ConsistencyLevel::Strong) {
+        // As in a cluster, the level doesn't apply to locks, or to the records of jobs and failover.
+        let has_level = !matches!(command.op, Op::Lock(_)) && command.op.check_reserved().is_ok();
+        if has_level && level == Some(ConsistencyLevel::Strong) {
             return Err(unsupported(
                 "the level `strong`: configure synchronous replication in the database instead",
             ));

@@ -30,6 +30,22 @@ async fn old_changes_are_deleted_and_a_late_watch_gets_a_gap() {
     assert_eq!(first_after(1).await, Watched::Gap { from: Revision(1), to: Revision(4) });
 }
 
+/// The others are past half of a shorter TTL, and outnumber the rows of one scan.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_expires_among_thousands_that_are_not_due_yet() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    let session = state.session(Duration::from_secs(7_200)).await.unwrap();
+    let _code = session.keep("code", "1234").await.unwrap();
+    let others = "
+        INSERT INTO quorate_sessions (id, version, ttl_ms, used_at, base, data)
+        SELECT 1000000 + n, version, 3600000, now() - interval '30 min', base, data
+        FROM quorate_sessions, generate_series(1, 5000) AS n;
+        UPDATE quorate_sessions SET used_at = now() - interval '126 min' WHERE ttl_ms = 7200000";
+    database.run(others).await;
+    until("the key expires", async || state.get("code").await.unwrap().is_none()).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sweep_deletes_only_locks_that_are_certainly_dead() {
     let Some(database) = Database::start() else { return };

@@ -21,7 +21,7 @@ fn callers_that_give_up_neither_replace_the_connection_nor_fill_it() {
         database.state().await.set("a", "1").await.unwrap();
         let proxy = Proxy::start(database.0.port).await;
         let state = connect(&proxy.address).await.unwrap();
-        until("the sweeper connects", async || proxy.calls("quorate_idle_sessions") > 0).await;
+        until("the sweeper connects", async || proxy.calls("quorate_overdue_sessions") > 0).await;
         proxy.traffic().delay = Duration::from_millis(400);
 
         let impatient = state.clone().within(Duration::from_millis(300));

@@ -185,9 +185,9 @@ async fn sessions_with_keys_are_found_without_a_scan_of_all() {
     let session = state.session(HOUR).await.unwrap();
     let keep = Op::Keep { session: session.id(), key: "kept".into(), value: "".into() };
     session.run(1, 0, keep).await.unwrap();
-    database.run("UPDATE quorate_sessions SET used_at = now() - interval '30 min'").await;
-    assert_eq!(database.count("quorate_idle_sessions(false)").await, 2);
-    let with_keys = "quorate_idle_sessions(true) LEFT JOIN quorate_keys ON id = session";
+    database.run("UPDATE quorate_sessions SET used_at = now() - interval '61 min'").await;
+    assert_eq!(database.count("quorate_overdue_sessions(false)").await, 2);
+    let with_keys = "quorate_overdue_sessions(true) LEFT JOIN quorate_keys ON id = session";
     assert_eq!(database.count(with_keys).await, 1);
     assert_eq!(database.count(&format!("{with_keys} WHERE key = 'kept'")).await, 1);
 }

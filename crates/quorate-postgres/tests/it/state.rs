@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use quorate_core::{ConsistencyLevel, NodeId};
 use quorate_dist_state::running::check_link;
 use quorate_dist_state::{Op, Rejection, Revision, Seen};
@@ -332,4 +333,33 @@ async fn a_key_that_races_with_the_end_of_its_session_does_not_stay() {
         (database.count("quorate_keys").await, database.count("quorate_sessions").await),
         (0, 0)
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn listings_that_are_no_longer_polled_do_not_block_others() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    let mut parked: Vec<_> = (0..100).map(|_| Box::pin(state.list(""))).collect();
+    for listing in &mut parked {
+        let _ = listing.now_or_never();
+    }
+    state.list("").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_options_of_a_handle_do_not_break_its_locks_and_jobs() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await.with_retries().at_level(ConsistencyLevel::Strong);
+    let lock = state.clone().within(Duration::MAX).lock("l", PATIENCE).await.unwrap();
+    assert!(state.extend_lock("l", lock.token()).await.unwrap());
+
+    let (report, mut runs) = mpsc::unbounded_channel();
+    let job = state.job("j").every(PATIENCE).run(move |_| {
+        report.send(()).unwrap();
+        async {}
+    });
+    let job = tokio::spawn(job);
+    timeout(PATIENCE, runs.recv()).await.unwrap().unwrap();
+    state.jobs().pause("j").await.unwrap();
+    job.abort();
 }

@@ -3,6 +3,7 @@
 //! This file has the plain reads and writes. Atomic updates, watches, local caches and service registration build on
 //! them, each in a file of its own.
 
+mod array_elements;
 pub(super) mod events;
 mod feed;
 mod follower;

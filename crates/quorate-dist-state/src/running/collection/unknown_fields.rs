@@ -3,12 +3,13 @@
 //! Three versions of a value are compared: as it is stored, as the type encodes it before the change, and after it. A
 //! field that only the first one has is unknown. Everything is copied as text, so that numbers keep their precision.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use serde_json::value::RawValue;
+
+use super::array_elements::{Tags, elements, fields, origins, stored_elements};
 
 /// The three versions of a value, or of a part of it, as JSON.
 #[derive(Clone, Copy)]
@@ -26,7 +27,8 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
         return None;
     }
     let mut unknown = BTreeSet::new();
-    let mut all = Merge::new(|field| {
+    let tags = Tags::of::<T>(versions.after);
+    let mut all = Merge::new(&tags, |field| {
         unknown.insert(field.clone());
         0
     });
@@ -36,13 +38,13 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
             "an update drops the unknown fields of an array element that it has replaced, or whose first field it has changed"
         );
     }
-    if !unknown.is_empty() && !are_ignored::<T>(versions, |field| unknown.contains(field)) {
-        unknown.retain(|field| are_ignored::<T>(versions, |other| other == field));
+    if !unknown.is_empty() && !are_ignored::<T>(versions, &tags, |field| unknown.contains(field)) {
+        unknown.retain(|field| are_ignored::<T>(versions, &tags, |other| other == field));
     }
     if unknown.is_empty() {
         return None;
     }
-    Some(Merge::new(|field| usize::from(unknown.contains(field))).value(versions, 0))
+    Some(Merge::new(&tags, |field| usize::from(unknown.contains(field))).value(versions, 0))
 }
 
 /// The depth and the name of a field. All elements of an array or a map share them.
@@ -52,9 +54,10 @@ type Field = (usize, String);
 /// `skip_serializing`. Serde rejects a duplicate of any field that it reads, so the trial has each field twice.
 fn are_ignored<T: Serialize + DeserializeOwned>(
     versions: Versions<'_>,
+    tags: &Tags<'_>,
     chosen: impl Fn(&Field) -> bool,
 ) -> bool {
-    let trial = Merge::new(|field| if chosen(field) { 2 } else { 0 }).value(versions, 0);
+    let trial = Merge::new(tags, |field| if chosen(field) { 2 } else { 0 }).value(versions, 0);
     let as_read = |text: &str| -> Option<Value> {
         let encoded = serde_json::to_vec(&serde_json::from_str::<T>(text).ok()?).ok()?;
         let mut value = serde_json::from_slice(&encoded).ok()?;
@@ -84,16 +87,17 @@ fn normalise(value: &mut Value) {
 }
 
 /// One pass over the three versions.
-struct Merge<F> {
+struct Merge<'a, F> {
+    tags: &'a Tags<'a>,
     /// How many copies of an unknown field the result gets.
     copies: F,
     /// Whether an element with unknown fields is gone, while another one is new and may be the same.
     has_unmatched_element: bool,
 }
 
-impl<F: FnMut(&Field) -> usize> Merge<F> {
-    const fn new(copies: F) -> Self {
-        Self { copies, has_unmatched_element: false }
+impl<'a, F: FnMut(&Field) -> usize> Merge<'a, F> {
+    const fn new(tags: &'a Tags<'a>, copies: F) -> Self {
+        Self { tags, copies, has_unmatched_element: false }
     }
 
     fn value(&mut self, versions: Versions<'_>, depth: usize) -> String {
@@ -138,7 +142,7 @@ impl<F: FnMut(&Field) -> usize> Merge<F> {
         let before = elements(versions.before)?;
         let after = elements(versions.after)?;
         let stored = stored_elements(&elements(versions.stored)?, &before)?;
-        let origins = origins(&before, &after);
+        let origins = origins(&before, &after, self.tags, depth);
         if origins.contains(&None) {
             let kept: BTreeSet<usize> = origins.iter().flatten().copied().collect();
             let has_more = |at: usize| stored[at].len() > before[at].len();
@@ -162,93 +166,10 @@ fn is_empty(json: &str) -> bool {
     ["null", "false", "0", "0.0", r#""""#, "[]", "{}"].contains(&json)
 }
 
-/// For each element of `before`, the stored one from which it was decoded. A set may have changed their order.
-fn stored_elements<'a>(stored: &[&'a str], before: &[&'a str]) -> Option<Vec<&'a str>> {
-    let parse = |elements: &[&str]| -> Option<Vec<Value>> {
-        elements.iter().map(|element| serde_json::from_str(element).ok()).collect()
-    };
-    let mut unused: VecDeque<_> = parse(stored)?.into_iter().zip(stored).collect();
-    let mut found = Vec::new();
-    for (value, text) in parse(before)?.iter().zip(before) {
-        let has_fields = value.is_object() || value.is_array();
-        let at = has_fields.then(|| unused.iter().position(|(stored, _)| agree(stored, value)));
-        let source = at.flatten().and_then(|at| unused.remove(at));
-        found.push(source.map_or(*text, |(_, stored)| *stored));
-    }
-    Some(found)
-}
-
-/// Whether `known` may be what a type has made of `stored`: they differ in no field that both have.
-fn agree(stored: &Value, known: &Value) -> bool {
-    match (stored, known) {
-        (Value::Object(stored), Value::Object(known)) => known
-            .iter()
-            .all(|(name, known)| stored.get(name).is_none_or(|stored| agree(stored, known))),
-        (Value::Array(stored), Value::Array(known)) => {
-            let is_in_place = |(stored, known)| agree(stored, known);
-            let is_anywhere = |known| stored.iter().any(|stored| agree(stored, known));
-            stored.len() == known.len()
-                && (stored.iter().zip(known).all(is_in_place) || known.iter().all(is_anywhere))
-        }
-        // A float may be stored without its fraction, or with more digits than an `f32` keeps.
-        (Value::Number(stored), Value::Number(known)) if known.is_f64() => {
-            let both = stored.as_f64().zip(known.as_f64());
-            both.is_some_and(|(stored, known)| (stored - known).abs() <= stored.abs() * 1e-6)
-        }
-        _ => stored == known,
-    }
-}
-
-/// For each element of `after`, the index that it had in `before`; `None` for a new one.
-///
-/// JSON doesn't show whether an element was changed or replaced, and a new one must not inherit the fields of another. A
-/// changed element therefore counts as the same only if its first field, which usually identifies it, is.
-fn origins(before: &[&str], after: &[&str]) -> Vec<Option<usize>> {
-    let mut unchanged: BTreeMap<&str, VecDeque<usize>> = BTreeMap::new();
-    for (at, element) in before.iter().enumerate() {
-        unchanged.entry(element).or_default().push_back(at);
-    }
-    let mut origins: Vec<Option<usize>> =
-        after.iter().map(|element| unchanged.get_mut(element)?.pop_front()).collect();
-
-    // The elements that are left, on both sides, by their first field.
-    let mut changed: BTreeMap<Option<&str>, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
-    for at in unchanged.into_values().flatten() {
-        changed.entry(first_member(before[at])).or_default().0.push(at);
-    }
-    for at in (0..after.len()).filter(|at| origins[*at].is_none()) {
-        changed.entry(first_member(after[at])).or_default().1.push(at);
-    }
-    changed.remove(&None);
-    for (from, to) in changed.into_values() {
-        if let ([from], [to]) = (&from[..], &to[..]) {
-            origins[*to] = Some(*from);
-        }
-    }
-    origins
-}
-
-/// The value of the first field of an object, or the first element of a tuple.
-fn first_member(json: &str) -> Option<&str> {
-    match fields(json) {
-        // The values are slices of `json`.
-        Some(fields) => fields.into_values().min_by_key(|value| value.as_ptr()),
-        None => elements(json)?.first().copied(),
-    }
-}
-
-fn fields(json: &str) -> Option<BTreeMap<String, &str>> {
-    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).ok()?;
-    Some(fields.into_iter().map(|(name, value)| (name, value.get())).collect())
-}
-
-fn elements(json: &str) -> Option<Vec<&str>> {
-    let elements: Vec<&RawValue> = serde_json::from_str(json).ok()?;
-    Some(elements.into_iter().map(RawValue::get).collect())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use serde::Deserialize;
 
     use super::*;
@@ -314,6 +235,65 @@ mod tests {
         };
         check(score_and_sort, "a3 false, g0 null, z2 true");
         assert_eq!(players(&updated::<BTreeSet<Player>>(PLAYERS, |_| {})), "a1 false, z1 true");
+    }
+
+    #[test]
+    fn the_tag_of_an_enum_does_not_identify_an_element() {
+        #[derive(Serialize, Deserialize)]
+        #[serde(tag = "type")]
+        enum Member {
+            User { id: u32, logins: u32 },
+        }
+        let stored = r#"[{"type":"User","id":1,"logins":0,"admin":true},{"type":"User","id":2,"logins":0,"admin":false}]"#;
+        let admins = |change| -> Vec<Value> {
+            let all: Vec<Value> = serde_json::from_str(&updated(stored, change)).unwrap();
+            all.iter().map(|member| member["admin"].clone()).collect()
+        };
+        let replace: fn(&mut Vec<Member>) = |all| all[0] = Member::User { id: 3, logins: 0 };
+        assert_eq!(admins(replace), [Value::Null, false.into()]);
+        let log_in: fn(&mut Vec<Member>) = |all| {
+            for Member::User { logins, .. } in all {
+                *logins += 1;
+            }
+        };
+        assert_eq!(admins(log_in), [true, false]);
+
+        #[derive(Serialize, Deserialize)]
+        #[serde(tag = "t", content = "c")]
+        enum Wrapped {
+            User { id: u32 },
+        }
+        let stored = r#"[{"t":"User","c":{"id":1,"admin":true}}]"#;
+        let replace: fn(&mut Vec<Wrapped>) = |all| all[0] = Wrapped::User { id: 2 };
+        assert_eq!(updated(stored, replace), r#"[{"t":"User","c":{"id":2}}]"#);
+    }
+
+    #[test]
+    fn a_field_that_holds_an_enum_can_identify_an_element() {
+        #[derive(Serialize, Deserialize)]
+        enum Currency {
+            Euro,
+        }
+        #[derive(Serialize, Deserialize)]
+        struct Balance {
+            currency: Currency,
+            sum: u32,
+        }
+        let stored = r#"[{"currency":"Euro","sum":1,"limit":9}]"#;
+        let pay: fn(&mut Vec<Balance>) = |all| all[0].sum = 2;
+        assert_eq!(updated(stored, pay), r#"[{"currency":"Euro","sum":2,"limit":9}]"#);
+    }
+
+    #[test]
+    fn an_element_keeps_its_fields_although_its_type_rewrites_a_known_one() {
+        #[derive(Serialize, Deserialize)]
+        struct Host {
+            id: u32,
+            address: std::net::Ipv6Addr,
+        }
+        let stored = r#"[{"id":1,"address":"0::1","rack":7},{"id":2,"address":"0::2","rack":8}]"#;
+        let expected = r#"[{"address":"::1","id":1,"rack":7},{"address":"::2","id":2,"rack":8}]"#;
+        assert_eq!(updated::<Vec<Host>>(stored, |_| {}), expected);
     }
 
     #[test]

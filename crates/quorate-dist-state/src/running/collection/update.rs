@@ -35,7 +35,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// should not panic on an unexpected value; [`try_update`](Self::try_update) lets it refuse instead. `Ok` means that
     /// exactly one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none.
     ///
-    /// Concurrent updates of one key in a process share their round trips, but each gets a revision of its own.
+    /// Concurrent updates of one key in a process share their round trips, but each gets a revision of its own. An
+    /// update that has begun and is no longer polled holds up the others, which then fail as `Contended`.
     ///
     /// Fields of the stored JSON that `T` does not know are kept, at any depth, so that an older program does not erase
     /// those of a newer one. An element of an array keeps them as long as its first field, such as an ID, stays the same.

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use quorate_core::{LockService, Unanswered};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::task::JoinSet;
 
 use crate::guard::Lock;
 use crate::job::main_loop::Attempt;
@@ -20,7 +21,7 @@ use crate::work::RunError;
 /// One run of a job at one due time, with the [`Lock`] of the job.
 pub struct Run<S> {
     lock: Arc<Lock<S>>,
-    writer: Arc<RecordWriter<S>>,
+    writer: Arc<RecordWriter>,
     job: Arc<str>,
     due: u64,
     attempt: u32,
@@ -130,8 +131,9 @@ impl<S: LockService> Run<S> {
         E: Into<RunError>,
         W: Future<Output = Result<T, E>>,
     {
-        let mut record = self.writer.record().await;
-        let run = self.own(&mut record).ok_or(HAS_ENDED)?;
+        let writer = Arc::clone(&self.writer);
+        let mut record = in_task(async move { writer.record().await }).await?;
+        let run = own_run(&self.names, &mut record)?;
         let unreadable = |why: &dyn fmt::Display| {
             format!(
                 "the step `{name}` has finished, but its result cannot be read: {why}. Cancel the run to go on"
@@ -160,12 +162,10 @@ impl<S: LockService> Run<S> {
     ) -> Result<(), RunError> {
         let error = match value {
             Ok(value) => {
-                let add = |record: &mut Record| {
-                    let run = self.own(record).ok_or(HAS_ENDED)?;
-                    run.steps.insert(name.to_owned(), value);
-                    Ok(())
-                };
-                match self.writer.try_change(add).await {
+                let step = name.to_owned();
+                let add = on_own_run(&self.names, move |run| drop(run.steps.insert(step, value)));
+                let writer = Arc::clone(&self.writer);
+                match in_task(async move { writer.try_change(add).await }).await? {
                     Err(RecordError::Store(Unanswered::Refused(why))) => why,
                     added => return added?,
                 }
@@ -177,20 +177,43 @@ impl<S: LockService> Run<S> {
             error,
             "cannot store the result of a step, so the run cannot be retried past it"
         );
-        let add = |record: &mut Record| {
-            let run = self.own(record).ok_or(HAS_ENDED)?;
-            run.steps_without_result.insert(name.to_owned());
-            Ok(())
-        };
-        self.writer.change(add).await?
+        let step = name.to_owned();
+        let add = on_own_run(&self.names, move |run| {
+            run.steps_without_result.insert(step);
+        });
+        let writer = Arc::clone(&self.writer);
+        in_task(async move { writer.change(add).await }).await??
     }
+}
 
-    /// The open run, unless this attempt has ended.
-    fn own<'a>(&self, record: &'a mut Record) -> Option<&'a mut OpenRun> {
-        let run = record.run.as_mut()?;
-        let has_ended = self.names.lock().has_ended;
-        if has_ended { None } else { Some(run) }
-    }
+/// A change of the record that applies `edit` to the open run, unless the attempt has ended by then.
+fn on_own_run<E: FnOnce(&mut OpenRun)>(
+    names: &Arc<Mutex<StepNames>>,
+    edit: E,
+) -> impl FnOnce(&mut Record) -> Result<(), RunError> + use<E> {
+    let names = Arc::clone(names);
+    move |record| own_run(&names, record).map(edit)
+}
+
+/// The open run, unless the attempt with these steps has ended.
+fn own_run<'a>(
+    names: &Mutex<StepNames>,
+    record: &'a mut Record,
+) -> Result<&'a mut OpenRun, RunError> {
+    let run = record.run.as_mut().filter(|_| !names.lock().has_ended);
+    Ok(run.ok_or(HAS_ENDED)?)
+}
+
+/// Runs a use of the record in a task, which is aborted if the caller is dropped.
+///
+/// Steps take turns at the record. A step that the work has stopped polling, as `buffer_unordered` does while its
+/// consumer is busy, would otherwise keep its turn, and block all the others.
+async fn in_task<T: Send + 'static>(
+    access: impl Future<Output = T> + Send + 'static,
+) -> Result<T, RunError> {
+    let mut task = JoinSet::new();
+    task.spawn(access);
+    Ok(task.join_next().await.ok_or(HAS_ENDED)??)
 }
 
 /// Fails unless the record has room to note that the step `name` has finished, because the store would refuse that forever.
