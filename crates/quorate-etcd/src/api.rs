@@ -11,6 +11,8 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, ConnectError, Status};
 use tonic_prost::ProstCodec;
 
+use crate::request_stream::one_request;
+
 /// A connection to etcd. Its clones share it.
 #[derive(Debug, Clone)]
 pub struct Connection(Grpc<Channel>);
@@ -144,9 +146,7 @@ impl Connection {
         A: Message + Default + 'static,
     {
         self.0.ready().await.map_err(|error| CallError::new(&error))?;
-        let codec = ProstCodec::<Q, A>::default();
-        // The stream of requests stays open, because etcd ends its answers with it.
-        let requests = Requests(Some(request));
+        let (requests, codec) = one_request(request);
         let answer = self.0.streaming(tonic::Request::new(requests), path, codec).await;
         answer.map(tonic::Response::into_inner).map_err(|status| CallError::of_status(&status))
     }
@@ -180,23 +180,6 @@ const PING_EVERY: Duration = Duration::from_secs(6);
 /// How long etcd may take to answer a ping. Then the connection is closed: without this, calls would go to
 /// a failed machine until the kernel gives up, which takes about 15 minutes.
 const PONG_WITHIN: Duration = Duration::from_secs(3);
-
-/// A stream with one request that never ends.
-struct Requests<Q>(Option<Q>);
-
-impl<Q: Unpin> tonic::codegen::tokio_stream::Stream for Requests<Q> {
-    type Item = Q;
-
-    fn poll_next(
-        mut self: std::pin::Pin<&mut Self>,
-        _: &mut std::task::Context<'_>,
-    ) -> std::task::Poll<Option<Q>> {
-        match self.0.take() {
-            Some(request) => std::task::Poll::Ready(Some(request)),
-            None => std::task::Poll::Pending,
-        }
-    }
-}
 
 /// Begins each answer.
 #[derive(Clone, PartialEq, Message)]

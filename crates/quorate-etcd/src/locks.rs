@@ -152,21 +152,19 @@ impl EtcdLocks {
         loop {
             // The server of a watch may hang meanwhile. The next watch finds another one.
             let left = wait.saturating_sub(began.elapsed());
-            let changed = self.watch(prefix, seen, left.min(WATCH_MAX)).await?;
-            if changed.is_some() || began.elapsed() >= wait {
-                return Ok(changed.unwrap_or(seen));
+            match self.watch(prefix, seen, left.min(WATCH_MAX)).await? {
+                Watching::Changed(revision) => return Ok(revision),
+                // Otherwise each watch of an idle job would make etcd search a longer history.
+                Watching::Quiet { began_at } if began.elapsed() >= wait => {
+                    return Ok(began_at.max(seen));
+                }
+                Watching::Quiet { .. } => {}
             }
         }
     }
 
-    /// Waits for a change after the revision `seen`, but not longer than `wait`. 0 if etcd has discarded the
-    /// changes since then (compaction).
-    async fn watch(
-        &self,
-        prefix: &str,
-        seen: u64,
-        wait: Duration,
-    ) -> Result<Option<u64>, Unanswered> {
+    /// Waits for a change after the revision `seen`, but not longer than `wait`.
+    async fn watch(&self, prefix: &str, seen: u64, wait: Duration) -> Result<Watching, Unanswered> {
         let start_revision = number(seen).saturating_add(1);
         let key = prefix.into();
         let range_end = prefix_end(prefix.as_bytes());
@@ -174,15 +172,28 @@ impl EtcdLocks {
         // The first answer only confirms the watch.
         let (mut answer, mut answers): (Watched, _) =
             self.stream("/etcdserverpb.Watch/Watch", Watch { create }).await?;
+        let quiet = Watching::Quiet { began_at: revision(answer.header.as_ref()) };
         let change = async {
             while !answer.canceled && answer.events.is_empty() {
                 answer = next(&mut answers).await?;
             }
             let is_compacted = answer.canceled;
-            Ok(Some(if is_compacted { 0 } else { revision(answer.header.as_ref()).max(seen) }))
+            Ok(Watching::Changed(if is_compacted {
+                0
+            } else {
+                revision(answer.header.as_ref()).max(seen)
+            }))
         };
-        tokio::time::timeout(wait, change).await.unwrap_or(Ok(None))
+        tokio::time::timeout(wait, change).await.unwrap_or(Ok(quiet))
     }
+}
+
+/// How a watch has ended.
+enum Watching {
+    /// The revision after the change; 0 if etcd has discarded the changes in question (compaction).
+    Changed(u64),
+    /// There was no change. etcd was at this revision when the watch began.
+    Quiet { began_at: u64 },
 }
 
 impl LockService for EtcdLocks {

@@ -14,6 +14,8 @@ use quorate_etcd::api::{Connection, Done};
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use quorate_lock::{Lock, check_lock_service};
 use quorate_tests::{PATIENCE, free_port, skip};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::codegen::http::uri::PathAndQuery;
@@ -116,6 +118,36 @@ async fn etcd_is_a_lock_service() {
     let Some((servers, locks)) = start(directory.path(), 1).await else { return };
     let other = EtcdLocks::connect([format!("http://{}", servers[0].address)]).expect("an address");
     assert_eq!(quorate_lock::check_lock_service_pair(&locks, &other, "suite").await, Ok(()));
+}
+
+/// The value of a metric of `server`.
+async fn metric(server: &Server, name: &str) -> u64 {
+    let mut connection = TcpStream::connect(&server.address).await.expect("etcd listens");
+    connection.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.expect("etcd reads");
+    let mut page = String::new();
+    connection.read_to_string(&mut page).await.expect("text");
+    let value = page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
+    value.expect("etcd has this metric")
+}
+
+#[tokio::test]
+async fn renewals_and_waits_leave_nothing_open_and_do_not_fall_behind() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some((servers, locks)) = start(directory.path(), 1).await else { return };
+    let ticket = locks.try_lock("held", "a", TTL).await.expect("a response").expect("it is free");
+    let idle = metric(&servers[0], "go_goroutines").await;
+    let mut seen = 1;
+    for _ in 0..200 {
+        assert_eq!(locks.extend("held", ticket).await, Ok(true));
+        seen = locks.changed("quiet/", seen, Duration::from_millis(1)).await.expect("a response");
+    }
+    assert_eq!(seen, ticket.0);
+    let closed = async {
+        while metric(&servers[0], "go_goroutines").await > idle + 50
+            || metric(&servers[0], "etcd_debugging_mvcc_watcher_total").await > 0
+        {}
+    };
+    timeout(PATIENCE, closed).await.expect("all streams are closed");
 }
 
 /// The suite compares its own clock with that of etcd, so it must run in real time.

@@ -1,0 +1,57 @@
+//! The request side of a streaming call, which must stay open exactly as long as somebody reads the responses.
+//!
+//! etcd ends its responses when the requests end. But while they are open, dropping the responses doesn't close the
+//! call, so both sides would keep it forever.
+
+use std::future::ready;
+
+use futures_util::{Stream, StreamExt as _, stream};
+use prost::Message;
+use tokio::sync::watch;
+use tonic::Status;
+use tonic::codec::{Codec, DecodeBuf, Decoder};
+use tonic_prost::ProstCodec;
+
+/// A stream of one `request`, and the codec for its call. The stream ends once the responses are dropped, which own
+/// the codec's decoder.
+pub(crate) fn one_request<Q, A>(request: Q) -> (impl Stream<Item = Q>, KeepsOpen<ProstCodec<Q, A>>)
+where
+    Q: Message + 'static,
+    A: Message + Default + 'static,
+{
+    let (readers, reader) = watch::channel(());
+    let unread = async move { readers.closed().await };
+    let requests =
+        stream::once(ready(request)).chain(stream::once(unread).filter_map(|()| ready(None)));
+    (requests, KeepsOpen { inner: ProstCodec::default(), reader })
+}
+
+/// A codec or its decoder, which keeps the requests open until it is dropped.
+pub(crate) struct KeepsOpen<T> {
+    inner: T,
+    reader: watch::Receiver<()>,
+}
+
+impl<C: Codec> Codec for KeepsOpen<C> {
+    type Encode = C::Encode;
+    type Decode = C::Decode;
+    type Encoder = C::Encoder;
+    type Decoder = KeepsOpen<C::Decoder>;
+
+    fn encoder(&mut self) -> C::Encoder {
+        self.inner.encoder()
+    }
+
+    fn decoder(&mut self) -> Self::Decoder {
+        KeepsOpen { inner: self.inner.decoder(), reader: self.reader.clone() }
+    }
+}
+
+impl<D: Decoder<Error = Status>> Decoder for KeepsOpen<D> {
+    type Item = D::Item;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<D::Item>, Status> {
+        self.inner.decode(buffer)
+    }
+}
