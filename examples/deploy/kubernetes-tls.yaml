@@ -47,6 +47,8 @@ spec:
         - name: quorated
           image: registry.example/quorate:0.1.1
           args:
+            # Pod addresses are reused, so the name must differ from that of every other cluster.
+            - --cluster-name=$(NAMESPACE).quorate
             - --node-id=$(POD)
             - --data-dir=/data/quorate
             # These addresses work with both IPv4 and IPv6.
@@ -55,6 +57,7 @@ spec:
             - --api-advertise=$(POD).quorate:8080
             - --seeds=quorate-0.quorate,quorate-1.quorate,quorate-2.quorate
           env:
+            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # Not the pod's name: DNS may return the old address for a while after a restart.
             - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }

@@ -46,6 +46,8 @@ spec:
         - name: quorated
           image: registry.example/quorate:0.1.1
           args:
+            # Pod addresses are reused, so the name must differ from that of every other cluster.
+            - --cluster-name=$(NAMESPACE).quorate
             - --node-id=$(POD)
             - --data-dir=/data/quorate
             # These addresses work with both IPv4 and IPv6.
@@ -56,6 +58,7 @@ spec:
             - --insecure-cluster
             - --insecure-api
           env:
+            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # Not the pod's name: DNS may return the old address for a while after a restart.
             - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }

@@ -105,14 +105,18 @@ impl OwnId {
 
 /// Whether this node keeps its ID against a process with the epoch `boot`, a member of `theirs`.
 /// Before the cluster is formed, the process that started first keeps the ID. A member keeps it
-/// against an older process; other members check whether a newer one replaces it.
+/// against an older process; other members check whether a newer one replaces it. A node without a
+/// cluster never stops a member.
 fn keeps_id(boot: BootEpoch, theirs: ClusterId, node: &Node) -> bool {
     if node.own().is_leaving {
         return false;
     }
     let own = node.own().incarnation.boot;
-    let has_cluster = node.info().tags.cluster != ClusterId::NONE || theirs != ClusterId::NONE;
-    if has_cluster { boot <= own } else { boot >= own }
+    match (node.info().tags.cluster, theirs) {
+        (ClusterId::NONE, ClusterId::NONE) => boot >= own,
+        (ClusterId::NONE, _) => false,
+        _ => boot <= own,
+    }
 }
 
 /// Whether `update` is about a terminated process that this one replaces, although it has the higher boot epoch. A node

@@ -78,8 +78,8 @@ impl Running {
     }
 
     /// Sends `payload` to all members, which report it as [`Event::Broadcast`] at most once.
-    /// Members that join or are unreachable at the time may miss it. If this node crashes soon
-    /// after, all members may miss it.
+    /// Members that join or are unreachable at the time may miss it. If this node crashes or leaves soon
+    /// after, or sends hundreds at once, all members may miss it.
     ///
     /// # Errors
     ///

@@ -268,6 +268,20 @@ fn the_earlier_of_two_processes_keeps_the_id_until_the_cluster_is_formed() {
 }
 
 #[test]
+fn a_node_without_a_cluster_never_refuses_a_member_with_its_id() {
+    for boot in [1, 2, 3] {
+        let mut node = Script::new(&[]).node;
+        let mut body = announce(1, 1);
+        let Body::Announce { cluster, .. } = &mut body else { unreachable!() };
+        *cluster = ClusterId(1);
+        let mut packet = packet("a", body, Vec::new());
+        packet.incarnation.boot = BootEpoch(boot);
+        let bodies = bodies(receive_packet(&mut node, Instant::ZERO, packet));
+        assert!(!bodies.iter().any(|body| matches!(body, Body::Refused { .. })), "{boot}");
+    }
+}
+
+#[test]
 fn a_node_that_moved_is_not_refused_as_a_duplicate_of_itself() {
     let (mut node, mut sent) = node_with_conflict(moved());
     // Another node has accepted it meanwhile, and gossips that.

@@ -235,7 +235,8 @@ async fn handshake(
             }
         }
         Err(refusal) => {
-            if let Some(frame) = Handshake::Refusal(&refusal).frame(shared.cluster())
+            let response = within_authority(&refusal, shared.cluster(), hello.cluster);
+            if let Some(frame) = Handshake::Refusal(&response).frame(shared.cluster())
                 && write.write_all(&frame).await.is_ok()
             {
                 let _ = write.shutdown().await;
@@ -258,6 +259,22 @@ async fn handshake(
             }
             Err(End::Closed)
         }
+    }
+}
+
+/// The refusal that a node of the cluster `ours` may send to one of `theirs`. `DuplicateId` stops its receiver, so a
+/// member must not get it from a node that has no cluster, and can't know which process belongs to one.
+fn within_authority(refusal: &Refusal, ours: ClusterId, theirs: ClusterId) -> Refusal {
+    match refusal {
+        Refusal::DuplicateId { node, address }
+            if ours == ClusterId::NONE && theirs != ClusterId::NONE =>
+        {
+            let text = format!(
+                "a process at {address} that is in no cluster has the ID `{node}`, too: stop it, or give it another ID"
+            );
+            Refusal::Other { text }
+        }
+        other => other.clone(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests of several processes with the same node id.
 
-use quorate_core::BootEpoch;
+use quorate_core::{BootEpoch, ClusterId};
 use quorate_tokio::{TransportConfig, TransportEvent};
 use quorate_wire::{FrameKind, Hello, Refusal, negotiate};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -39,6 +39,18 @@ fn t6_a_duplicate_node_id_is_refused_and_reported_to_its_owner() {
             .await;
         assert_eq!((address, boot), (newer.address(), BootEpoch(5)));
         first.reaches(&mut hub).await;
+    });
+}
+
+#[test]
+fn a_node_without_a_cluster_does_not_tell_a_member_that_its_id_is_taken() {
+    without_stalls(async {
+        let empty = Node::start(TransportConfig { cluster: ClusterId::NONE, ..config("a") }).await;
+        let config = TransportConfig { seed: 99, cluster: ClusterId(7), ..config("a") };
+        let mut member = Node::start(config).await;
+        member.transport.set_peer(id("b"), empty.address());
+        let refusal = refused(&mut member).await;
+        assert!(matches!(&refusal, Refusal::Other { text } if text.contains("in no cluster")));
     });
 }
 

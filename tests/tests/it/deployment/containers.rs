@@ -123,10 +123,15 @@ fn the_pods_of_each_manifest_find_each_other() {
     for manifest in ["kubernetes.yaml", "kubernetes-tls.yaml"] {
         let (arguments, variables) = pods(manifest);
         for pod in ["quorate-0", "quorate-1", "quorate-2"] {
-            let argument = |it: &String| it.replace("$(POD)", pod).replace("$(IP)", "10.0.0.7");
+            let argument = |it: &String| {
+                it.replace("$(NAMESPACE)", "shop")
+                    .replace("$(POD)", pod)
+                    .replace("$(IP)", "10.0.0.7")
+            };
             let arguments: Vec<String> = arguments.iter().map(argument).collect();
             let options = options(&arguments, &variables);
             assert_eq!(options["node.id"], pod);
+            assert_eq!(options["cluster.name"], "shop.quorate");
             assert_eq!(options["cluster.address"], "10.0.0.7");
             let name = format!("{pod}.quorate:7946");
             assert!(options["cluster.seeds"].contains(&name), "{options:?}");
