@@ -65,7 +65,7 @@ pub enum Output {
     Check(Run),
     /// Run the recovery of a component, and report its end with [`Input::Recovered`].
     Recover(Run),
-    /// The status of a component has changed.
+    /// The status of a component has changed, or a new component has turned out to get none.
     Changed {
         /// The name of the component.
         component: Arc<str>,
@@ -131,9 +131,10 @@ impl Monitor {
     ) -> Option<T> {
         let component = self.components.get_mut(name)?;
         let status = component.status;
+        let was_pending = component.is_pending();
         let deadline = component.deadline();
         let result = change(component);
-        if component.status != status {
+        if component.status != status || component.is_pending() != was_pending {
             out.push(Output::Changed {
                 component: name.clone(),
                 status: component.status,

@@ -25,6 +25,10 @@ pub struct ComponentHealth {
     pub alive: bool,
     /// The number of failed checks since the component was added.
     pub failures: u64,
+    /// The status is unknown only because the component is new.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub is_pending: bool,
 }
 
 impl ComponentHealth {
@@ -40,6 +44,7 @@ impl ComponentHealth {
             critical: component.settings.critical,
             alive: component.settings.alive,
             failures: component.failed_runs,
+            is_pending: component.is_pending(),
         }
     }
 
@@ -47,7 +52,7 @@ impl ComponentHealth {
     #[must_use]
     pub const fn of_node(status: HealthStatus, detail: String) -> Self {
         let kind = ComponentType::Node;
-        Self { kind, status, detail, critical: false, alive: false, failures: 0 }
+        Self { kind, status, detail, critical: false, alive: false, failures: 0, is_pending: false }
     }
 }
 

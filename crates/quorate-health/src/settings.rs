@@ -50,7 +50,7 @@ impl Settings {
 
     /// The interval, but not so short that checks would use a whole core.
     pub(crate) fn interval(&self) -> Duration {
-        self.interval.max(INTERVAL_MIN)
+        self.interval.clamp(INTERVAL_MIN, INTERVAL_MAX)
     }
 
     /// How long a status stays valid without a new result. A run that ends by its timeout never
@@ -61,6 +61,9 @@ impl Settings {
 }
 
 const INTERVAL_MIN: Duration = Duration::from_millis(10);
+
+/// A century, which keeps the arithmetic from overflowing.
+const INTERVAL_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// After three intervals without a result the status of a component is unknown.
 const INTERVALS_WITHOUT_RESULT: u32 = 3;

@@ -21,6 +21,8 @@ pub(crate) struct Component {
     pub(crate) recovery_error: String,
     /// The number of failed runs since the component was added.
     pub(crate) failed_runs: u64,
+    /// Until when the first status may take; `None` once there has been one, or it is clear that none is coming.
+    pending_until: Option<Instant>,
     successes_in_a_row: u32,
     failures_in_a_row: u32,
     run: Option<RunInProgress>,
@@ -47,9 +49,11 @@ struct RunInProgress {
 impl Component {
     /// A component that is checked at once.
     pub(crate) fn new(name: &Arc<str>, settings: Settings, now: Instant) -> Self {
+        let starts_until = if settings.alive { now + START_MIN } else { now };
         Self {
             recovery: RecoveryId::of(name, &settings),
-            starts_until: if settings.alive { now + START_MIN } else { now },
+            starts_until,
+            pending_until: Some(starts_until + settings.valid_for()),
             settings,
             status: HealthStatus::Unknown,
             detail: "not checked yet".to_owned(),
@@ -64,6 +68,11 @@ impl Component {
             heard_at: now,
             no_result: String::new(),
         }
+    }
+
+    /// Whether the status is unknown only because the component is new.
+    pub(crate) const fn is_pending(&self) -> bool {
+        self.pending_until.is_some()
     }
 
     /// When the next run is due or the status becomes unknown.
@@ -118,7 +127,9 @@ impl Component {
         let run = self.run.take_if(|run| run.number == number)?;
         let result = finding.status;
         self.count(now, finding, run.is_early);
-        if self.status == HealthStatus::Unknown && result != HealthStatus::Unknown {
+        let is_on_its_way = self.status == HealthStatus::Unknown && result != HealthStatus::Unknown;
+        self.pending_until.take_if(|until| !is_on_its_way || *until <= now);
+        if is_on_its_way {
             self.repeat_early(now, result);
         }
         // After a success the component may be about to become healthy, and a restart would disturb

@@ -4,7 +4,7 @@ use std::fs;
 
 use quorate_tests::{Cluster, ClusterOptions, PATIENCE, Witness, wait_until};
 
-use crate::common::prepared;
+use crate::common::{ctl, prepared};
 
 #[test]
 fn a_leader_without_its_database_transfers_its_leadership() {
@@ -63,4 +63,14 @@ fn a_node_that_is_killed_leaves_no_command_behind() {
     assert!(witness.has_started(PATIENCE), "{}", cluster.logs());
     cluster.kill(0);
     assert!(witness.have_all_ended(PATIENCE));
+}
+
+#[test]
+fn a_critical_check_that_cannot_run_fails_the_status_commands() {
+    let flags = ["--check", "app=exec:exit 3?critical=true&timeout=60s"];
+    let cluster = Cluster::start(ClusterOptions::of(1).with_flags(&flags)).expect("it starts");
+    let run = |command| ctl(&["--api", cluster.api_address(0), command]);
+    cluster.until(|| run("status").1.contains("Health checks are failing").then_some(()));
+    let (code, said) = run("health");
+    assert!(code == 1 && said.contains("the node is unknown"), "{code}: {said}");
 }

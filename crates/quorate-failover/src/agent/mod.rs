@@ -12,7 +12,7 @@ use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, mutant
 use crate::config::{AgentConfig, FailoverMode, FailoverRole};
 use crate::io::{Input, Lock, Output, Reply};
 use crate::record::{Candidate, LaterFields, Record};
-use crate::view::View;
+use crate::view::{Holder, View};
 
 /// Makes this node the primary when it is its turn, as a [`Machine`] that emits calls of a lock service.
 ///
@@ -368,11 +368,18 @@ impl Agent {
         let is_home = self.config.role == FailoverRole::Primary && record.home.is_none();
         let is_known = record.candidates.get(me) == Some(&own) && !is_home;
         if self.config.role != FailoverRole::Standby && !is_known {
-            record.register(me, own, |node| !view.ready.contains(node));
+            // Two nodes that aren't ready would evict each other forever.
+            let primary = view.holder.as_ref().and_then(Holder::node);
+            let is_present =
+                |node: &NodeId| view.ready.contains(node) || primary.as_ref() == Some(node);
+            let may_evict = matches!(self.ready, Ready::Yes(_)) || is_present(me);
+            record.register(me, own, |node| may_evict && !is_present(node));
             if is_home {
                 record.home = Some(me.clone());
             }
-            return (record != view.record).then_some(record);
+            if record != view.record {
+                return Some(record);
+            }
         }
         if record.order.is_some() {
             let is_old = self.order_since + HANDOVER + policy.lease() * 2 <= now;

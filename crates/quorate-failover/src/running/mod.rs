@@ -132,7 +132,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     }
 
     /// Waits until this node is the primary, and returns the guard of the role. Dropping the guard lets
-    /// the next primary begin.
+    /// the next primary begin. This node can't become primary again while an earlier guard exists, even a lost one.
     ///
     /// Finish when [`Lock::ends`] returns, within 10 s. Stop at once when [`Lock::lost`] returns: the next
     /// primary can begin a third of the lease later.

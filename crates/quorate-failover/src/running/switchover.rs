@@ -174,7 +174,12 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 let best = ready.iter().find(|node| primary.as_ref() != Some(*node));
                 let to = target.clone().or_else(|| best.cloned()).ok_or(MoveError::NoCandidate)?;
                 target = Some(to.clone());
-                if primary.as_ref() == Some(&to) {
+                // A primary that is handing over is about to lose the role, and isn't ready to take it again yet.
+                let is_leaving = record
+                    .order
+                    .as_ref()
+                    .is_some_and(|order| order.to != to && view.ready.contains(&order.to));
+                if primary.as_ref() == Some(&to) && !is_leaving {
                     if kind == ChangeKind::Switchover {
                         record.home = Some(to);
                     }

@@ -128,6 +128,12 @@ impl<S: LockService + Clone + 'static> Task<S> {
                     self.tell(Input::Finished);
                 }
             }
+            // A stop doesn't wait forever for a guard whose role is gone.
+            if self.is_stopping
+                && let Some(program) = self.program.as_mut().filter(|it| it.role.is_none())
+            {
+                program.revoked_at.get_or_insert_with(Instant::now);
+            }
             if !self.has_handles && self.program.is_none() && !self.is_stopping {
                 self.stop();
             }

@@ -390,3 +390,50 @@ fn a_task_that_outlives_failed_work_gets_a_third_of_the_lease_to_stop() {
         assert_eq!((failure.node, failure.error.as_str()), (id("a"), "disk full"));
     });
 }
+
+#[test]
+fn a_stop_returns_although_the_program_keeps_its_guard() {
+    in_simulated_time(async {
+        let a = start(&MemoryLocks::new(), "a", FailoverRole::Primary);
+        let guard = a.primary().await.unwrap();
+        timeout(Duration::from_secs(15), a.stop())
+            .await
+            .expect("the role is taken away after 10 s");
+        timeout(Duration::ZERO, guard.lost()).await.expect("the program was told");
+    });
+}
+
+#[test]
+fn a_switchover_to_a_primary_that_is_handing_over_is_no_success() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let (begins, _begun) = mpsc::channel(8);
+        let a = start(&locks, "a", FailoverRole::Primary);
+        let guard = a.primary().await.unwrap();
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        serve(&b, "b", &begins);
+        until(&a, |status| status.secondary_nodes == [id("b")]).await;
+        tokio::spawn(async move { b.switch_over(Some(id("b"))).await });
+        guard.ends().await;
+        let undone = a.switch_over(Some(id("a"))).await;
+        assert!(matches!(undone, Err(MoveError::NotReady { .. })), "{undone:?}");
+    });
+}
+
+#[test]
+fn an_unhealthy_primary_is_replaced_among_more_candidates_than_the_record_holds() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let (begins, mut begun) = mpsc::channel(8);
+        let primary = start(&locks, "a", FailoverRole::Primary);
+        serve(&primary, "a", &begins);
+        assert_eq!(begun.recv().await.unwrap(), "a");
+        for name in (0..33).map(|number| format!("b{number}")) {
+            serve(&start(&locks, &name, FailoverRole::Secondary), &name, &begins);
+        }
+        sleep(Duration::from_secs(2)).await;
+        primary.set_healthy(false).await;
+        let next = timeout(Duration::from_secs(10), begun.recv()).await.unwrap();
+        assert!(next.unwrap().starts_with('b'));
+    });
+}

@@ -163,3 +163,14 @@ fn a_setting_of_zero_neither_spins_nor_panics() {
     }
     assert!(world.now >= Instant::from_millis(80), "ten runs within {}", world.now);
 }
+
+#[test]
+fn the_longest_interval_does_not_overflow() {
+    let mut settings = Settings::new(ComponentType::Api);
+    settings.interval = Duration::MAX;
+    let mut world = World::new(settings);
+    for _ in 0..3 {
+        world.check(Healthy);
+    }
+    assert!(world.now >= Instant::ZERO + Duration::from_secs(50 * 365 * 86_400));
+}

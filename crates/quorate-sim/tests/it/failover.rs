@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate::health::{Check, ComponentType};
 use quorate::{Config, FailoverRole, Unanswered};
 use quorate_sim::{Direction, Fault};
 use tokio::time::sleep;
@@ -77,4 +78,25 @@ fn jobs_and_failover_end_with_the_cause_if_the_disk_fails_and_with_ok_after_a_st
     {
         assert!(matches!(notes.all(text)[..], [(_, by)] if by == process), "{text}: {notes:?}");
     }
+}
+
+#[test]
+fn a_node_takes_the_role_only_once_its_critical_checks_pass_and_keeps_it_when_one_is_added() {
+    let notes = play((1, 40), &[], |me| async move {
+        let role = if me.index() == 0 { FailoverRole::Primary } else { FailoverRole::Secondary };
+        let node = node_with(&me, Config::builder().enable_failover().failover_role(role)).await?;
+        let check = |name, result: Result<(), &'static str>| {
+            Check::call(name, ComponentType::Service, move || std::future::ready(result)).critical()
+        };
+        node.health().add(check("app", if me.index() == 0 { Err("it is down") } else { Ok(()) }));
+        let primary = node.failover().primary().await?;
+        note(&me, "begins");
+        // This one has no status for a minute.
+        node.health().add(check("new", Err("it is starting")).every(Duration::from_secs(30)));
+        primary.ends().await;
+        note(&me, "ends");
+        Ok(())
+    });
+    assert!(matches!(notes.all("begins")[..], [(_, 1 | 2)]), "{notes:?}");
+    assert!(notes.all("ends").is_empty(), "{notes:?}");
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::{HealthDigest, Node};
-use quorate_health::{Check, ComponentType};
+use quorate_health::{Check, ComponentType, Finding, HealthStatus};
 
 /// Waits until the node publishes `expected`.
 async fn publishes(node: &Node, expected: HealthDigest) {
@@ -34,6 +34,21 @@ async fn the_worse_of_the_checks_and_the_programs_report_is_published() {
     publishes(&node, HealthDigest::Degraded).await;
     node.cluster().report_health(HealthDigest::Healthy).await;
     publishes(&node, HealthDigest::Healthy).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_check_without_a_result_shows_in_the_health_summary() {
+    let (node, _) = crate::locks::start().await;
+    let check = |name| {
+        Check::call(name, ComponentType::Service, || async {
+            Finding::new(HealthStatus::Unknown, "no curl")
+        })
+    };
+    node.health().add(check("cache"));
+    publishes(&node, HealthDigest::Degraded).await;
+    node.health().add(check("db").critical());
+    publishes(&node, HealthDigest::Unhealthy).await;
+    assert!(node.cluster().verdict().await.title.starts_with("Health checks are failing"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,6 +10,8 @@ mod failover;
 mod health;
 mod large_states;
 mod locks;
+#[cfg(feature = "multi-master")]
+mod multi_master;
 mod one_node_down;
 mod reads;
 mod released;

@@ -320,7 +320,7 @@ impl Perform<NodeMachine> for Performer {
         self.size_log.check(now, &self.inner.current_config.get(), &status.configuration);
         #[cfg(feature = "multi-master")]
         if let Some(data) = self.inner.merged.get() {
-            data.members(&status.node, &status.configuration);
+            data.members(&status);
         }
         self.warn_if_priority_differs(&status);
         self.inner.published.update(now, status, machine.is_applying_on_time());

@@ -123,7 +123,10 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) 
             has_data &= inner.published.leaderless_for(now) < lease * 2;
             has_data |= !has_alternative(&failover).await;
         }
-        let is_well = has_data && !inner.health.is_unhealthy();
+        // A critical check must have passed before the node takes the role, but adding one doesn't take the role away.
+        let is_checked =
+            inner.health.is_ready() || failover.last_status().await.is_ok_and(|it| it.is_primary);
+        let is_well = has_data && is_checked && !inner.health.is_unhealthy();
         if is_healthy != is_well {
             is_healthy = is_well;
             failover.set_healthy(is_healthy).await;

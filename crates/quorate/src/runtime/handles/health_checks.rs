@@ -86,14 +86,17 @@ async fn publish(node: Weak<Inner>, mut changes: watch::Receiver<()>) {
     }
 }
 
-/// The status for the other nodes. A component without a result does not count: otherwise a leader
+/// The status for the other nodes. A new component doesn't count until it has had time for a status: otherwise a leader
 /// would transfer its leadership when a check is added.
 fn digest(components: &BTreeMap<String, ComponentHealth>) -> HealthDigest {
-    let known = components.values().filter(|component| component.status != HealthStatus::Unknown);
-    match overall_status(known) {
-        HealthStatus::Unknown => HealthDigest::Unknown,
+    let mut settled = components.values().filter(|component| !component.is_pending).peekable();
+    if settled.peek().is_none() {
+        return HealthDigest::Unknown;
+    }
+    match overall_status(settled) {
         HealthStatus::Healthy => HealthDigest::Healthy,
         HealthStatus::Degraded => HealthDigest::Degraded,
-        HealthStatus::Unhealthy => HealthDigest::Unhealthy,
+        // In both cases, a critical component keeps the node from being ready.
+        HealthStatus::Unknown | HealthStatus::Unhealthy => HealthDigest::Unhealthy,
     }
 }

@@ -9,7 +9,8 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use parking_lot::Mutex;
-use quorate_core::{Configuration, Lane, MemberKind, NodeId};
+use quorate_core::{Lane, MemberKind, NodeId};
+use quorate_machine::NodeStatus;
 use quorate_multi_master::{End, Link, Merged, MultiMaster};
 use quorate_tokio::TransportEvent;
 use tokio::sync::{mpsc, watch};
@@ -167,7 +168,12 @@ impl MergedData {
 
     /// Updates the masters. A node that is not a member yet, or that was replaced and will return, keeps its
     /// last list.
-    pub(crate) fn members(&self, me: &NodeId, configuration: &Configuration) {
+    pub(crate) fn members(&self, status: &NodeStatus) {
+        let NodeStatus { node: me, configuration, another_disk, .. } = status;
+        // A node that has lost its disk replays old configurations, and may be the only member in one of them.
+        if another_disk.contains_key(me) {
+            return;
+        }
         let is_removed = configuration.removed.contains(me);
         if configuration.member(me).is_none() && !is_removed {
             return;

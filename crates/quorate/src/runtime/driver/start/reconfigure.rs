@@ -50,7 +50,7 @@ impl Node {
         if let Some(data) = super::replay::open_multi_master_data(config, &inner.me).await? {
             data.attach(&inner.network);
             data.stop_node_on_failure(inner.tasks.stop_sender());
-            data.members(&inner.me, &self.status().configuration);
+            data.members(&self.status());
             inner.merged.insert(data);
         }
         Ok(())
