@@ -8,7 +8,7 @@ use quorate_core::{
     PersistBarrier, Term, Token, VoteCertificate, VoteCount,
 };
 
-fn id(n: usize) -> NodeId {
+pub(crate) fn id(n: usize) -> NodeId {
     NodeId::new(&format!("n{n}")).expect("letters and digits make an id")
 }
 
@@ -39,9 +39,9 @@ fn subset() -> impl Strategy<Value = BTreeSet<NodeId>> {
     prop::collection::btree_set((0..6_usize).prop_map(id), 0..6)
 }
 
-struct Log {
-    tip: LogId,
-    configuration: Configuration,
+pub(crate) struct Log {
+    pub(crate) tip: LogId,
+    pub(crate) configuration: Configuration,
 }
 
 impl LogView for Log {

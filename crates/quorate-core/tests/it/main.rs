@@ -1,2 +1,3 @@
 //! The tests of quorate-core.
 mod invariants;
+mod rules;

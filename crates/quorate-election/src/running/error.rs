@@ -29,7 +29,8 @@ pub enum StartError {
     /// The last vote cannot be read, so the node must not vote again under its name.
     #[error(
         "the last vote of this node cannot be read: {why}. It must not vote again under this \
-         name: give it a new name and an empty data directory, and change the name on all voters"
+         name: give it a new name and an empty data directory, and change the name on all voters. Do \
+         that only while all the others are running, or the term may go back"
     )]
     Damaged {
         /// Why the file cannot be read.

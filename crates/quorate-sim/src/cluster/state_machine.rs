@@ -2,14 +2,15 @@
 
 use std::hash::{DefaultHasher, Hasher as _};
 
-use quorate_core::RawStateMachine as _;
-use quorate_raft::{EncodedStateMachine, StateMachine};
+use quorate_core::{Applied, ClusterTime, LogId, RawStateMachine as _};
+use quorate_raft::{EncodedStateMachine, StateMachine, finalization};
 use quorate_sim_engine::machine::MachineWorld;
 
 use super::Replica;
 use super::replicas::compared_by;
 
-/// Like [`replicas`](super::replicas()), but for a [`quorate_raft::StateMachine`]. `first` is its initial state.
+/// Like [`replicas`](super::replicas()), but for a [`quorate_raft::StateMachine`]. `first` is its initial state,
+/// which is upgraded to its `VERSION` as in a new cluster.
 ///
 /// # Example
 ///
@@ -39,9 +40,12 @@ pub fn state_machine<S: StateMachine>(
     first: S,
     command: impl Fn(u32) -> S::Command + 'static,
 ) -> MachineWorld<Replica<EncodedStateMachine<S>>> {
+    let mut first = EncodedStateMachine::new(first);
+    let start = Applied { id: LogId::ZERO, time: ClusterTime::ZERO };
+    first.apply(start, &finalization(S::VERSION));
     compared_by(
         digest,
-        move || EncodedStateMachine::new(first.clone()),
+        move || first.clone(),
         move |number| EncodedStateMachine::<S>::command(&command(number)),
     )
 }

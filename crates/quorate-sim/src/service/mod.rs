@@ -215,7 +215,7 @@ impl<S: Debug + 'static> Simulation<S> {
         self
     }
 
-    /// Adds a condition that must be true at some time after the last fault. To demand new progress, reset what it
+    /// Adds a condition that must come true, together with all others of its kind, from 5 s after the last fault on. To demand new progress, reset what it
     /// looks at in [`after_faults`](Self::after_faults).
     pub fn finally(mut self, text: &str, holds: impl Fn(&S) -> bool + Send + 'static) -> Self {
         self.0.finally.push(condition(text, holds));
@@ -246,10 +246,18 @@ impl<S: Debug + 'static> Simulation<S> {
 
     /// Adds `count` processes outside the cluster, which call the service through [`Me::connect`]. Their indexes follow
     /// those of the service. They suffer faults, too, but all of them run after the last one.
+    ///
+    /// # Panics
+    ///
+    /// If it is called twice. For several kinds of clients, branch on the index.
     pub fn clients<R>(mut self, count: u8, run: impl Fn(Me<S>) -> R + Send + 'static) -> Self
     where
         R: Future<Output: Outcome> + Send + 'static,
     {
+        assert!(
+            self.0.client.is_none(),
+            "call `clients` once, and branch on the index of each client"
+        );
         self.0.shape.clients = count;
         self.0.client = Some(start(run));
         self

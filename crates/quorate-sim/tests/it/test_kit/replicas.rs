@@ -114,3 +114,32 @@ fn bugs_of_a_state_machine_are_found_and_minimised() {
         assert!(plan.faults.len() <= 3 && plan.operations.len() <= 12, "{bug:?}: {plan:?}");
     }
 }
+
+#[test]
+fn a_typed_state_machine_is_tested_with_the_rules_of_its_version() {
+    #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+    struct Stock {
+        oversells: bool,
+        left: i64,
+    }
+
+    impl quorate::StateMachine for Stock {
+        const VERSION: u32 = 2;
+        type Command = ();
+        type Reply = ();
+
+        fn upgrade(&mut self, _: u32) {
+            self.oversells = true;
+        }
+
+        fn apply(&mut self, _: Applied, (): ()) {
+            self.left -= i64::from(self.oversells);
+        }
+    }
+
+    let world = || {
+        quorate_sim::cluster::state_machine(Stock::default(), |_| ())
+            .always("nothing is oversold", |live| live.iter().all(|(_, it)| it.state().left >= 0))
+    };
+    assert!(hunt(machine::plans(&Swarm::default(), 0..3), |_| world()).found.is_some());
+}
