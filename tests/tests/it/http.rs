@@ -152,6 +152,24 @@ fn a_request_that_http_forbids_changes_nothing() {
 }
 
 #[test]
+fn a_write_is_refused_if_its_route_would_ignore_a_demand() {
+    let cluster = single_node();
+    let session = "quorate-session: 5\r\nquorate-seq: 1\r\n";
+    for (path, head, code) in [
+        ("/v1/txn?consistency=strong", "", "unknown_field"),
+        ("/v1/failover/switchover?to=n2", "", "unknown_field"),
+        ("/v1/merged/register/r", "if-none-match: *\r\n", "bad_request"),
+        ("/v1/merged/counter/c", session, "bad_request"),
+        ("/v1/jobs/mail/run", session, "bad_request"),
+    ] {
+        let reply = wire(&cluster).call("POST", path, head, b"{}").expect("a response");
+        assert_eq!(reply.problem(), failed(400, code), "{path}");
+        let demand = head.split(':').next().filter(|name| !name.is_empty()).unwrap_or("query");
+        assert!(reply.json()["detail"].as_str().is_some_and(|it| it.contains(demand)), "{path}");
+    }
+}
+
+#[test]
 fn unknown_routes_are_not_reported_as_absent_keys() {
     let cluster = single_node();
     let mut wire = wire(&cluster);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query};
-use axum::http::header::{CONTENT_RANGE, HeaderName, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
+use axum::http::header::HeaderName;
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use quorate::{SessionId, Tag};
 use serde::de::DeserializeOwned;
@@ -77,23 +77,6 @@ pub(crate) fn deadline(app: &App, headers: &HeaderMap) -> Result<Duration, Probl
     }
     let requested = number::<u64>(app, headers, &DEADLINE_MS)?.map(Duration::from_millis);
     Ok(requested.unwrap_or(DEADLINE).min(DEADLINE_MAX))
-}
-
-/// Refuses conditional writes such as `If-Match`. Ignoring the condition would overwrite newer
-/// values.
-pub(crate) fn refuse_conditions(app: &App, headers: &HeaderMap) -> Result<(), Problem> {
-    if headers.contains_key(CONTENT_RANGE) {
-        // `curl -C` sends only the rest of a file. It would replace the whole value.
-        return Err(Problem::bad_request(app, "content-range: a value is written as a whole"));
-    }
-    // HTTP gives `If-Modified-Since` no meaning for a write.
-    let conditions = [IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE];
-    let Some(name) = conditions.iter().find(|name| headers.contains_key(*name)) else {
-        return Ok(());
-    };
-    let hint = "POST /v1/kv/KEY/cas does a conditional write".to_owned();
-    Err(Problem::bad_request(app, format!("{name}: writes do not support it"))
-        .with_hint(Some(hint)))
 }
 
 /// The session and sequence number that make a retried write idempotent: `Quorate-Session`, `-Seq`, `-Acked`.

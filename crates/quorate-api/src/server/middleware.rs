@@ -14,7 +14,7 @@ use hyper_util::service::TowerToHyperService;
 use tokio::sync::SemaphorePermit;
 
 use super::idle_tracking::TrackedBody;
-use super::{auth, backup_upload, header_checks};
+use super::{auth, backup_upload, header_checks, unmet_demands};
 use crate::app::App;
 use crate::http::body;
 use crate::http::meta::Meta;
@@ -116,6 +116,7 @@ where
     if let Some(refused) = header_checks::refuse(app, &request) {
         return Err(refused);
     }
+    unmet_demands::refuse(app, &request).map_err(Problem::into_response)?;
     Ok((request, permit))
 }
 

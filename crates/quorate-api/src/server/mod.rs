@@ -13,6 +13,7 @@ mod header_checks;
 mod idle_tracking;
 pub(crate) mod middleware;
 mod platform;
+mod unmet_demands;
 mod write_timeout;
 
 use std::io;

@@ -51,6 +51,12 @@ fn only_the_response_of_a_node_counts_as_success() {
 }
 
 #[test]
+fn a_node_that_is_still_loading_passes_the_liveness_probe() {
+    let api = server(|_| ("200 OK".to_owned(), "starting".to_owned()));
+    assert_eq!(ctl(&["--api", &api, "probe"]), (0, "starting\n".to_owned()));
+}
+
+#[test]
 fn a_lock_is_not_taken_in_another_cluster_at_the_address_of_a_member() {
     let other = single_node();
     let reused = other.api_address(0).to_owned();

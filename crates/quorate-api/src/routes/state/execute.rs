@@ -8,7 +8,7 @@ use quorate::{
 
 use crate::app::App;
 use crate::http::forwarding::refuse_forwarding;
-use crate::http::params::{deadline, refuse_conditions, tag};
+use crate::http::params::{deadline, tag};
 use crate::http::problem::{Problem, RequestOutcome};
 
 /// Runs a query, and returns its result with the revision that it was read at.
@@ -32,7 +32,6 @@ pub(super) async fn write(
     op: Op,
     level: Option<ConsistencyLevel>,
 ) -> Result<Ran, Problem> {
-    refuse_conditions(app, headers)?;
     let tag = tag(app, headers)?;
     refuse_forwarding(app, headers)?;
     let mut state = app.node.state().within(deadline(app, headers)?);

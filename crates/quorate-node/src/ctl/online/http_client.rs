@@ -123,11 +123,19 @@ impl Api {
         read_json(method, self.request(method, path, body.as_bytes(), wait, Some(wait))?)
     }
 
-    /// Sends a GET request for a probe, which passes with the text `passed`.
-    pub(crate) fn probe(&self, path: &str, passed: &str) -> Result<(), CommandError> {
+    /// Sends a GET request for a probe, which passes with one of the texts `passed`. Returns that text.
+    pub(crate) fn probe(
+        &self,
+        path: &str,
+        passed: &[&'static str],
+    ) -> Result<&'static str, CommandError> {
         let wait = Duration::from_secs(5);
         let text = read_whole("GET", self.request("GET", path, &[], wait, Some(wait))?)?;
-        if text == passed.as_bytes() { Ok(()) } else { Err(not_from_a_node("GET")) }
+        passed
+            .iter()
+            .copied()
+            .find(|it| it.as_bytes() == text)
+            .ok_or_else(|| not_from_a_node("GET"))
     }
 
     /// Like [`call`](Self::call), for a POST request whose body is a file of any size. The file can be read only once, so
@@ -153,6 +161,10 @@ impl Api {
         path: &str,
         wait: Duration,
     ) -> Result<impl Read + use<>, CommandError> {
+        if self.addresses().nth(1).is_some() {
+            // This moves on to a node that responds. One that hangs would otherwise get all the time of a download.
+            self.get("/v1/status")?;
+        }
         Ok(self.request("GET", path, &[], RESPONSE_MAX, Some(wait))?.into_reader())
     }
 

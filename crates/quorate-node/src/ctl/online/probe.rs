@@ -23,16 +23,13 @@ pub(crate) struct Probe {
 
 const QUESTIONS: [&str; 6] = ["livez", "readyz", "startupz", "leader", "primary", "merged"];
 
+/// What a node responds to a probe that passes.
+const PASSED: &[&str] = &["alive", "starting", "ready", "started", "leader", "primary"];
+
 impl Probe {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         let node = api.nodes().next();
-        let passed = match self.question.as_str() {
-            "livez" => "alive",
-            "readyz" | "merged" => "ready",
-            "startupz" => "started",
-            role => role,
-        };
-        node.as_ref().unwrap_or(api).probe(&format!("/{}", self.question), passed)?;
+        let passed = node.as_ref().unwrap_or(api).probe(&format!("/{}", self.question), PASSED)?;
         if !api.output.print_json(&passed.into()) {
             print_line(passed);
         }
