@@ -51,6 +51,7 @@
 
 pub mod api;
 mod locks;
+mod own_locks;
 mod request_stream;
 mod retries_and_hedging;
 

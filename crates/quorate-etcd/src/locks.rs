@@ -1,5 +1,6 @@
 //! A lock is a key with a lease. Its fencing token is the revision in which the key was created.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{Asked, FencingToken, LockService, Unanswered};
@@ -11,6 +12,7 @@ use crate::api::{
     CallError, Compare, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant, LeaseKeepAlive,
     LeaseRevoke, Put, Range, RangeAnswer, Request, Txn, TxnAnswer, Watch, WatchCreate, Watched,
 };
+use crate::own_locks::OwnLocks;
 use crate::retries_and_hedging::Servers;
 
 /// Locks in an etcd cluster. Clones share their connections.
@@ -23,6 +25,7 @@ use crate::retries_and_hedging::Servers;
 #[derive(Debug, Clone)]
 pub struct EtcdLocks {
     servers: Servers,
+    own: Arc<OwnLocks>,
 }
 
 impl EtcdLocks {
@@ -39,7 +42,7 @@ impl EtcdLocks {
     /// Outside of a tokio runtime.
     pub fn connect<A: Into<String>>(urls: impl IntoIterator<Item = A>) -> Result<Self, Unanswered> {
         let servers = Servers::new(urls.into_iter().map(Into::into));
-        servers.map(|servers| Self { servers }).map_err(Unanswered::Refused)
+        servers.map(|servers| Self { servers, own: Arc::default() }).map_err(Unanswered::Refused)
     }
 
     /// Sends a request that etcd may carry out several times, even after this call has returned.
@@ -132,7 +135,11 @@ impl EtcdLocks {
     }
 
     async fn renew(&self, name: &str, held: FencingToken) -> Result<bool, Unanswered> {
-        let Some(item) = self.item(name).await?.filter(|item| ticket(item) == held) else {
+        let owner = self.own.owner(name, held);
+        let is_held = |item: &Item| {
+            ticket(item) == held && owner.is_none_or(|owner| item.value == owner.as_bytes())
+        };
+        let Some(item) = self.item(name).await?.filter(is_held) else {
             return Ok(false);
         };
         let request = LeaseKeepAlive { id: item.lease };
@@ -203,7 +210,10 @@ impl LockService for EtcdLocks {
         owner: &'a str,
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>> {
-        Box::pin(self.acquire(name, owner, ttl))
+        Box::pin(async move {
+            let token = self.acquire(name, owner, ttl).await?;
+            Ok(token.inspect(|token| self.own.acquired(name, *token, owner, ttl)))
+        })
     }
 
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
@@ -214,7 +224,12 @@ impl LockService for EtcdLocks {
         Box::pin(async move {
             let held = Compare::created(name.as_bytes(), number(ticket.0));
             let delete = Request::Delete(Delete { key: name.into() });
-            let _: TxnAnswer = self.call(TXN, txn(held, delete, None)).await?;
+            let mut release = txn(held, delete, None);
+            if let Some(owner) = self.own.owner(name, ticket) {
+                release.compare.push(Compare::holds(name.as_bytes(), owner.as_bytes()));
+            }
+            let _: TxnAnswer = self.call(TXN, release).await?;
+            self.own.released(name, ticket);
             Ok(())
         })
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_core::{FencingToken, LockService as _, NodeId, Unanswered};
 use quorate_etcd::EtcdLocks;
-use quorate_etcd::api::{Connection, Done};
+use quorate_etcd::api::{Connection, Done, LeaseAnswer, LeaseGrant, Put};
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use quorate_lock::{Lock, check_lock_service};
 use quorate_tests::{PATIENCE, free_port, skip};
@@ -118,6 +118,24 @@ async fn etcd_is_a_lock_service() {
     let Some((servers, locks)) = start(directory.path(), 1).await else { return };
     let other = EtcdLocks::connect([format!("http://{}", servers[0].address)]).expect("an address");
     assert_eq!(quorate_lock::check_lock_service_pair(&locks, &other, "suite").await, Ok(()));
+}
+
+/// After a restore, another owner can get the lock in the same revision. Here the key is rewritten to that effect.
+#[tokio::test]
+async fn a_lock_with_the_same_token_but_another_owner_is_neither_extended_nor_released() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some((servers, locks)) = start(directory.path(), 1).await else { return };
+    let token = locks.try_lock("job", "a", TTL).await.expect("a response").expect("it is free");
+    let mut etcd = Connection::open(&servers[0].address).await.expect("etcd listens");
+    let path = PathAndQuery::from_static;
+    let grant = etcd.call(path("/etcdserverpb.Lease/LeaseGrant"), LeaseGrant { ttl: 600 });
+    let lease: LeaseAnswer = grant.await.expect("a lease");
+    let put = Put { key: "job".into(), value: "b".into(), lease: lease.id };
+    let _: Done = etcd.call(path("/etcdserverpb.KV/Put"), put).await.expect("it is written");
+
+    assert_eq!(locks.extend("job", token).await, Ok(false));
+    assert_eq!(locks.release("job", token).await, Ok(()));
+    assert_eq!(locks.holder("job").await, Ok(Some(("b".to_owned(), token))));
 }
 
 /// The value of a metric of `server`.

@@ -32,6 +32,8 @@ pub(crate) struct Api {
     client: Client,
     /// The server has asked us to send nothing before this time.
     not_before: Mutex<Instant>,
+    /// The same for lists. A server that is filling its cache throttles only those, which must not stop renewals.
+    lists_not_before: Mutex<Instant>,
 }
 
 /// The body of a successful response, or the status of a failed one.
@@ -43,7 +45,7 @@ impl Api {
         config.default_retry = false;
         let client =
             Client::try_from(config).map_err(|error| Unanswered::Refused(describe(&error)))?;
-        Ok(Self { client, not_before: Mutex::new(Instant::ZERO) })
+        Ok(Self { client, not_before: Mutex::default(), lists_not_before: Mutex::default() })
     }
 
     pub(crate) fn namespace(&self) -> &str {
@@ -93,8 +95,8 @@ impl Api {
     }
 
     pub(crate) async fn list<K: Object>(&self) -> Result<ObjectList<K>, Unanswered> {
-        let response =
-            self.send(self.of::<K>().list(&ListParams::default().labels(SELECTOR))).await?;
+        let request = self.of::<K>().list(&ListParams::default().labels(SELECTOR));
+        let response = self.send_after(&self.lists_not_before, request).await?;
         parse(&response.map_err(|status| failure(&status))?)
     }
 
@@ -112,15 +114,23 @@ impl Api {
         Ok(events)
     }
 
-    /// Sends a request, and repeats it for as long as the server throttles it, because then it has had no effect.
     async fn send(
         &self,
+        request: Result<http::Request<Vec<u8>>, impl Error>,
+    ) -> Result<Response, Unanswered> {
+        self.send_after(&self.not_before, request).await
+    }
+
+    /// Sends a request, and repeats it for as long as the server throttles it, because then it has had no effect.
+    async fn send_after(
+        &self,
+        throttle: &Mutex<Instant>,
         request: Result<http::Request<Vec<u8>>, impl Error>,
     ) -> Result<Response, Unanswered> {
         let request = request.map_err(|error| Unanswered::Refused(describe(&error)))?;
         let deadline = BootClock.now() + RESPONSE_WITHIN;
         loop {
-            let not_before = *self.not_before.lock();
+            let not_before = *throttle.lock();
             let now = BootClock.now();
             if not_before > now {
                 if not_before >= deadline {
@@ -131,7 +141,7 @@ impl Api {
             }
             let exchange = tokio::time::timeout(
                 deadline.since(BootClock.now()),
-                self.exchange(request.clone()),
+                self.exchange(throttle, request.clone()),
             );
             let late = |_| {
                 Unanswered::Unknown("the Kubernetes API server did not respond in time".to_owned())
@@ -143,7 +153,11 @@ impl Api {
         }
     }
 
-    async fn exchange(&self, request: http::Request<Vec<u8>>) -> kube::Result<Response> {
+    async fn exchange(
+        &self,
+        throttle: &Mutex<Instant>,
+        request: http::Request<Vec<u8>>,
+    ) -> kube::Result<Response> {
         let (head, body) = self.client.send(request.map(Body::from)).await?.into_parts();
         let body = body.collect_bytes().await?;
         if head.status.is_success() {
@@ -153,7 +167,7 @@ impl Api {
             let seconds =
                 head.headers.get(RETRY_AFTER).and_then(|it| it.to_str().ok()?.parse().ok());
             let pause = Duration::from_secs(seconds.unwrap_or(1).clamp(1, THROTTLE_SECONDS_MAX));
-            *self.not_before.lock() = BootClock.now() + pause;
+            *throttle.lock() = BootClock.now() + pause;
         }
         // A proxy in between may respond with anything.
         let text = || Status::failure(&String::from_utf8_lossy(&body[..body.len().min(200)]), "");

@@ -140,6 +140,28 @@ fn a_throttled_request_is_repeated_after_the_time_that_the_server_names() {
     });
 }
 
+/// A server that has just started throttles lists until it has filled its cache.
+#[tokio::test]
+async fn a_throttled_list_does_not_hold_up_other_requests() {
+    let (locks, _) = mock(|line, _| {
+        let is_list = line.contains("labelSelector");
+        if is_list { ("429 Too Many Requests\r\nRetry-After: 60", "") } else { NOT_FOUND }
+    })
+    .await;
+    let mut seen = 0;
+    let throttled = async {
+        loop {
+            match locks.changed("key", seen, Duration::from_millis(100)).await {
+                Ok(state) => seen = state,
+                Err(error) => return error.to_string(),
+            }
+        }
+    };
+    let error = tokio::time::timeout(Duration::from_secs(60), throttled).await.unwrap();
+    assert!(error.contains("throttling"), "{error}");
+    assert_eq!(locks.get("key").await, Ok(None));
+}
+
 #[tokio::test]
 async fn a_write_that_times_out_is_unknown_and_not_repeated() {
     let (locks, requests) =

@@ -177,7 +177,7 @@ fn keyword_pairs(mut text: &str) -> Option<Vec<(String, String)>> {
     Some(pairs)
 }
 
-const VARIABLES: [(&str, &str); 18] = [
+const VARIABLES: [(&str, &str); 19] = [
     ("PGHOST", "host"),
     ("PGHOSTADDR", "hostaddr"),
     ("PGPORT", "port"),
@@ -194,6 +194,7 @@ const VARIABLES: [(&str, &str); 18] = [
     ("PGSSLROOTCERT", "sslrootcert"),
     ("PGSSLCERT", "sslcert"),
     ("PGSSLKEY", "sslkey"),
+    ("PGSSLCRL", "sslcrl"),
     ("PGSSLMINPROTOCOLVERSION", "ssl_min_protocol_version"),
     ("PGSSLMAXPROTOCOLVERSION", "ssl_max_protocol_version"),
 ];
@@ -288,6 +289,9 @@ mod tests {
         ] {
             let error = parse(text, |_| None).unwrap_err();
             assert!(error.contains(mistake) && !error.contains("secret"), "{error}");
+        }
+        for variable in ["PGREQUIREAUTH", "PGSSLCRL"] {
+            assert!(parse("host=db", |name| (name == variable).then(|| "x".to_owned())).is_err());
         }
     }
 }

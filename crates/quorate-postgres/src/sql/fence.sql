@@ -10,10 +10,13 @@ DECLARE
     deadline timestamptz := clock_timestamp() + greatest(patience_ms, 300) * interval '1 ms';
     -- If this fails, a later holder is claiming. Otherwise it lets a later holder find this connection.
     is_marked boolean := pg_try_advisory_xact_lock_shared(area, mark);
+    -- Until this claim is committed, only its locks show its token, so a second one has the high bits.
+    high_area int := hashtext('quorate_fences'::regclass::oid || '/' || lock_name || '/high');
     fence quorate_fences;
     blocker record;
     blockers text[];
 BEGIN
+    PERFORM pg_try_advisory_xact_lock_shared(high_area, ((lock_token >> 31) & 2147483647)::int);
     LOOP
         BEGIN
             SELECT * INTO fence FROM quorate_fences WHERE name = lock_name;
@@ -43,14 +46,19 @@ BEGIN
         blockers := NULL;
         PERFORM pg_stat_clear_snapshot();
         FOR blocker IN
-            SELECT pid, usename,
-                -- The stored token, or one that is slightly lower than ours and not committed yet.
-                fence.token < lock_token AND objid::bigint = fence.token & 2147483647
-                    OR (mark - objid::bigint) & 2147483647 BETWEEN 1 AND 1073741823 AS is_older
-            FROM pg_locks LEFT JOIN pg_stat_activity USING (pid)
-            WHERE locktype = 'advisory' AND objsubid = 2 AND mode = 'ShareLock' AND pid <> pg_backend_pid()
-                AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-                AND classid::bigint = area::bigint & 4294967295
+            WITH marks AS MATERIALIZED (
+                SELECT pid, classid::bigint, objid::bigint FROM pg_locks
+                WHERE locktype = 'advisory' AND objsubid = 2 AND mode = 'ShareLock' AND pid <> pg_backend_pid()
+                    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+            )
+            SELECT low.pid, usename,
+                -- A transaction that has made no claim is known only if it has the stored token.
+                CASE WHEN high.objid IS NULL THEN fence.token < lock_token AND low.objid = fence.token & 2147483647
+                    ELSE (high.objid << 31) + low.objid < lock_token END AS is_older
+            FROM marks low
+            LEFT JOIN marks high ON high.pid = low.pid AND high.classid = high_area::bigint & 4294967295
+            LEFT JOIN pg_stat_activity activity ON activity.pid = low.pid
+            WHERE low.classid = area::bigint & 4294967295
         LOOP
             blockers := blockers || format('PID %s of the role %s', blocker.pid, blocker.usename);
             BEGIN

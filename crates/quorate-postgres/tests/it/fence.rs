@@ -73,6 +73,23 @@ async fn b2_a_holder_that_stands_still_in_a_transaction_blocks_no_later_one() {
     assert!(late.is_empty());
 }
 
+/// The tokens of `PostgresLocks` count microseconds, so their low bits say nothing about their order.
+#[tokio::test(flavor = "multi_thread")]
+async fn b2_a_holder_that_stands_still_in_its_first_transaction_blocks_no_much_later_one() {
+    let Some(database) = start().await else { return };
+    let mut new = database.connect().await;
+    let mut token = 1_800_000_000_000_000;
+    for minutes in [1, 20, 40] {
+        let mut old = database.connect().await;
+        let stuck = old.transaction().await.unwrap();
+        lock(token).0.fence(&stuck).await.unwrap();
+        token += minutes * 60_000_000;
+        write(&mut new, token, Duration::ZERO).await.expect("it has got the lock");
+        stuck.commit().await.expect_err("its connection has ended");
+        token += 1;
+    }
+}
+
 /// The transaction that has the row is none of a holder, so the new one cannot end it.
 #[tokio::test(flavor = "multi_thread")]
 async fn b2_a_new_holder_waits_for_its_row() {
