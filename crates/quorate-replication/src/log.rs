@@ -38,6 +38,9 @@ pub struct Log {
     is_witness: bool,
     /// Whether the owner has no state, because it is loading a large snapshot. As a leader it could serve nothing.
     is_loading: bool,
+    /// Whether this node began with an empty log and hasn't reached the entry that adds it. Until then, a member with
+    /// its name and no disk ID is a predecessor, whose vote isn't this node's.
+    is_joining: bool,
     /// Each configuration with the index at which it takes effect. Invariant: ascending, never
     /// empty; the first one is in force at the base.
     configurations: Vec<(LogIndex, Configuration)>,
@@ -94,7 +97,9 @@ impl LogView for Log {
         // two configurations must name this disk: the newest one, by which the votes are counted,
         // and one that gives this node a vote.
         let names_this = |configuration: &Configuration| {
-            configuration.accepts_disk(id, self.disk) || mutant!("another-disk-stands")
+            let is_predecessor = self.is_joining && configuration.disk(id) == Some(DiskId::NONE);
+            (configuration.accepts_disk(id, self.disk) && !is_predecessor)
+                || mutant!("another-disk-stands")
         };
         names_this(self.configuration())
             && may_count.any(|(_, voters)| voters.may_lead(id) && names_this(voters))
@@ -121,6 +126,7 @@ impl Log {
             disk: DiskId::NONE,
             is_witness: false,
             is_loading: false,
+            is_joining: false,
             configurations: vec![(base.index, configuration)],
             configuration_changes: 0,
             formats: snapshot.as_ref().and_then(format_of).into_iter().collect(),
@@ -161,6 +167,24 @@ impl Log {
         self.is_loading = is_loading;
     }
 
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn set_joining(&mut self) {
+        self.is_joining = true;
+    }
+
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn is_joining(&self) -> bool {
+        self.is_joining
+    }
+
+    /// Ends the join once the entry that adds `me` is durable. A member is always added without a vote.
+    pub(crate) fn end_join(&mut self, me: &NodeId) {
+        let adds_me = |(from, configuration): &(LogIndex, Configuration)| {
+            *from <= self.durable && configuration.kind(me).is_some_and(|kind| !kind.votes())
+        };
+        self.is_joining = self.is_joining && !self.configurations.iter().any(adds_me);
+    }
+
     /// Whether this node is a witness.
     #[must_use]
     pub const fn is_witness(&self) -> bool {
@@ -181,6 +205,7 @@ impl Log {
             disk: _,
             is_witness: _,
             is_loading,
+            is_joining: _,
             configurations,
             configuration_changes: _,
             formats,

@@ -152,6 +152,12 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
         bootstrapped
     }
 
+    /// Keeps this node from leading in the place of an earlier member with its name.
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn set_joining(&mut self) {
+        self.consensus.replicator_mut().set_joining();
+    }
+
     /// The state after the last entry that was applied here.
     pub const fn state(&self) -> &S {
         &self.state
@@ -224,6 +230,7 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
                 self.consensus.step_log(now, Input::StepDown);
             }
             if self.consensus.is_quiet() {
+                self.consensus.replicator_mut().end_join();
                 return;
             }
             let mut turn = self.consensus.begin_turn();
@@ -283,10 +290,17 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
             Output::Distrusted { peer, why } => {
                 out.push(ReplicatedOutput::Distrusted { peer, why });
             }
-            // If two states differ, the replica with the wrong one reports it.
-            Output::StatesDiffer { .. }
+            #[cfg(feature = "tokio")]
+            Output::StatesDiffer { peer, at } => tracing::error!(
+                %peer,
+                index = at.0,
+                "the state of a peer differs from this node's: make sure that `apply` is deterministic"
+            ),
+            // If a quorum agrees on one state, the replica with the wrong one reports it.
+            #[cfg(not(feature = "tokio"))]
+            Output::StatesDiffer { .. } => {}
             // `Consensus` handles the others.
-            | Output::Persist(_)
+            Output::Persist(_)
             | Output::Send { .. }
             | Output::LeaderHeard { .. }
             | Output::PeerHeard { .. }

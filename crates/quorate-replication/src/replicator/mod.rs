@@ -171,6 +171,15 @@ impl Replicator {
         &self.log
     }
 
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn set_joining(&mut self) {
+        self.log.set_joining();
+    }
+
+    pub(crate) fn end_join(&mut self) {
+        self.log.end_join(&self.me);
+    }
+
     /// The cluster time now: the time of the last entry plus the time that passed on this node's
     /// clock.
     #[must_use]

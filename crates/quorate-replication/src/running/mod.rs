@@ -23,6 +23,7 @@ use crate::replicated::io::{ReplicatedInput, ReplicatedMessage, ReplicatedOutput
 mod consistency_level;
 mod error;
 mod handle;
+mod joining_mark;
 mod options;
 mod peer_addresses;
 mod perform;
@@ -33,6 +34,7 @@ pub use handle::Running;
 pub use options::Options;
 
 use handle::{HeldInput, Shared};
+use joining_mark::JoiningMark;
 use peer_addresses::PeerAddresses;
 use perform::Performer;
 
@@ -93,7 +95,7 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         let opening = tokio::task::spawn_blocking(move || (open_journal(&options), options));
         let joined = opening.await.map_err(|error| StartError::Disk(error.to_string()));
         let (opened, options) = joined?;
-        let (journal, recovered, identity) = opened?;
+        let Opened { journal, recovered, identity, joining } = opened?;
         let first_members = options.first_configuration();
         let (transport, events) = Transport::bind(TransportConfig {
             boot: identity.boot,
@@ -111,6 +113,9 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         let node = (me, identity.disk);
         let mut machine =
             Replicated::led_by(leadership, node, options.config, &recovered, state, now)?;
+        if joining.is_some() {
+            machine.set_joining();
+        }
         let mut first = Outbox::new();
         machine.bootstrap(now, first_members, &mut first);
 
@@ -129,7 +134,7 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         let receiving =
             tokio::spawn(receive_events(PeerEvents::new(events), shared.clone())).abort_handle();
         let addresses = PeerAddresses::new(shared.me.clone(), options.members, &transport);
-        let performer = Performer::new(shared.clone(), transport, addresses, storage);
+        let performer = Performer::new(shared.clone(), transport, addresses, storage, joining);
         let ended = shared.clone();
         let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| {
             ended.retire();
@@ -155,15 +160,24 @@ fn check_config(config: &Config) -> Result<(), StartError> {
     Ok(())
 }
 
+struct Opened {
+    journal: Journal,
+    recovered: Recovered,
+    identity: Identity,
+    joining: Option<JoiningMark>,
+}
+
 /// Opens the journal and writes this node's identity and the number of this start.
-fn open_journal(options: &Options) -> Result<(Journal, Recovered, Identity), StartError> {
+fn open_journal(options: &Options) -> Result<Opened, StartError> {
     let disk = Box::new(FileDisk::open(&options.data_dir)?);
     let (mut journal, recovered) = Journal::open(disk, JournalOptions::default())?;
     let identity = next_identity(&options.me, recovered.identity.as_ref())
         .map_err(|theirs| StartError::OtherNode { ours: options.me.clone(), theirs })?;
     let written = journal.write(&Record::Identity(identity.clone())).and_then(|()| journal.sync());
     written.map_err(|error| StartError::Disk(error.to_string()))?;
-    Ok((journal, recovered, identity))
+    let joining = JoiningMark::open(options, &mut journal, &recovered)
+        .map_err(|error| StartError::Disk(error.to_string()))?;
+    Ok(Opened { journal, recovered, identity, joining })
 }
 
 /// Passes the source's nominations to the machine until the node ends.

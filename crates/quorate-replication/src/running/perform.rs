@@ -8,6 +8,7 @@ use quorate_core::{Instant, LogId, LogView as _, NodeId, RawStateMachine};
 use quorate_tokio::{Perform, StorageThread, Transport};
 
 use super::handle::{PendingRead, Shared};
+use super::joining_mark::JoiningMark;
 use super::peer_addresses::PeerAddresses;
 use super::{End, ProposeError};
 use crate::consensus::leadership::Leadership;
@@ -20,6 +21,7 @@ pub(super) struct Performer<S, L: Leadership> {
     transport: Transport,
     addresses: PeerAddresses,
     storage: StorageThread,
+    joining: Option<JoiningMark>,
     /// The reads that may run in this turn.
     ready_reads: Vec<PendingRead<S>>,
     /// The number of configuration changes at the last look-up of the members' addresses.
@@ -32,8 +34,17 @@ impl<S: RawStateMachine, L: Leadership> Performer<S, L> {
         transport: Transport,
         addresses: PeerAddresses,
         storage: StorageThread,
+        joining: Option<JoiningMark>,
     ) -> Self {
-        Self { shared, transport, addresses, storage, ready_reads: Vec::new(), members_seen: None }
+        Self {
+            shared,
+            transport,
+            addresses,
+            storage,
+            joining,
+            ready_reads: Vec::new(),
+            members_seen: None,
+        }
     }
 
     fn reply(&self, id: ProposalId, answer: Result<(LogId, Bytes), ProposeError>) {
@@ -110,6 +121,9 @@ impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<
 
     fn turned(&mut self, now: Instant, machine: &Replicated<S, L>) -> Result<(), End> {
         self.connect_members(now, machine);
+        if let Some(mark) = self.joining.take_if(|_| !machine.log().is_joining()) {
+            mark.remove();
+        }
         self.shared.watches.with(|watches| watches.retain(|_, watch| !watch(machine, now)));
         for look in take(&mut self.ready_reads) {
             look(machine.state());

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    Applied, Change, FixedMaster, MasterNomination, MasterSource, Member, MemberKind, NamedMaster,
-    NodeId, RawStateMachine, RestoreError,
+    Applied, Change, DiskId, FixedMaster, LogView as _, MasterNomination, MasterSource, Member,
+    MemberKind, NamedMaster, NodeId, RawStateMachine, RestoreError,
 };
 use quorate_replication::{
     Config, ConsistencyLevel, End, Options, ProposeError, ProposeRefused, ReadError, Replica,
@@ -204,6 +204,60 @@ fn a_dead_master_is_replaced_and_returns_as_a_new_member() {
         assert_eq!(commands(&fresh).await, Ok(vec![1, 2]));
         nodes.push(fresh);
         stop(nodes).await;
+    });
+}
+
+/// The first configuration gives that name the only vote, on any disk.
+#[test]
+fn a_node_with_the_name_of_the_founder_leads_only_once_it_was_added() {
+    without_stalls(async {
+        let folder = tempfile::tempdir().unwrap();
+        let members = addresses(&["a", "b"]);
+        let master = NamedMaster::new();
+        let join = async |at: usize| {
+            let empty = options(&members[at], &[], folder.path()).join(members.clone());
+            Replicated::start(empty, Ledger::default(), master.clone()).await.unwrap()
+        };
+        // A program may leave out the disk.
+        let admit = async |leader: &Node, at: usize| {
+            let (id, address) = members[at].clone();
+            let kind = MemberKind::Learner;
+            let member = Member { kind, priority: 1, address, disk: DiskId::NONE };
+            leader.change(Change::Add { id: id.clone(), member }, PATIENCE).await.unwrap();
+            let promote = || Change::Promote { ids: [id.clone()].into() };
+            while leader.change(promote(), PATIENCE).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        master.name(MasterNomination::new(1, id("a")));
+        let old = start(&members[..1], folder.path(), || Box::new(master.clone())).await;
+        assert!(patiently(old[0].wait_for_leader(&id("a"))).await);
+        add(&old[0], 1).await.unwrap();
+        stop(old).await;
+
+        // The directory of a node that was stopped when it had copied the founder's entries.
+        let mark = folder.path().join("a/joining");
+        std::fs::write(&mark, "").unwrap();
+        let copy = join(0).await;
+        assert_eq!(copy.watch(|node, _| Some(node.log().may_lead(&id("a")))).await, Some(false));
+        stop(vec![copy]).await;
+        std::fs::remove_file(&mark).unwrap();
+
+        let a = join(0).await;
+        assert!(patiently(a.wait_for_leader(&id("a"))).await);
+        let b = join(1).await;
+        assert!(folder.path().join("b/joining").exists());
+        patiently(admit(&a, 1)).await;
+        master.name(MasterNomination::new(1 << 20, id("b")));
+        assert!(patiently(b.wait_for_leader(&id("b"))).await);
+        assert_eq!(commands(&b).await, Ok(vec![1]));
+        patiently(async {
+            while folder.path().join("b/joining").exists() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        })
+        .await;
+        stop(vec![a, b]).await;
     });
 }
 
