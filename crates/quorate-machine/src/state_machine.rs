@@ -97,7 +97,9 @@ impl NamedStateMachine {
     }
 
     /// Whether this program has dropped a field of the stored data, with only a warning.
-    pub(crate) fn has_dropped_field(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_dropped_field(&self) -> bool {
         self.supervision.has_warned.load(Ordering::Relaxed)
     }
 

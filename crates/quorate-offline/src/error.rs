@@ -66,6 +66,9 @@ pub enum OfflineError {
     /// The state is too large for a snapshot.
     #[error("the state is too large for one snapshot")]
     TooLarge,
+    /// The state could not be encoded.
+    #[error("the state cannot be saved: {}", .0.0)]
+    Unsaved(RestoreError),
     /// `earlier` is too high: no log indexes are left above it.
     #[error("that many earlier recoveries would exhaust the log indexes: give a lower number")]
     Spent,

@@ -5,12 +5,12 @@ use std::fmt;
 
 use quorate_core::{
     Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId, LogIndex,
-    LogView as _, Member, MemberKind, Payload, Recovered, SnapshotSource, Term, entropy,
-    since_1970,
+    LogView as _, Member, MemberKind, Payload, Recovered, RestoreError, SnapshotSource, Term,
+    entropy, since_1970,
 };
 use quorate_dist_state::{Limits, Revision};
 use quorate_machine::NamedStateMachine;
-use quorate_machine::internal::{Applier, LoadedState, is_of_witness};
+use quorate_machine::internal::{Applier, CHECKED, LoadedState, Supervision, is_of_witness};
 use quorate_storage::Journal;
 
 use crate::data_dir::{Contents, StateSource, log_of, read};
@@ -58,6 +58,7 @@ pub struct Recovery {
     disk: Box<dyn Disk>,
     /// Whether `disk` has no journal yet, because the state is that of a backup.
     is_disk_new: bool,
+    has_state_machine: bool,
     identity: Identity,
     ballot: Ballot,
     pledge: BootstrapPromise,
@@ -85,7 +86,17 @@ impl Recovery {
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, OfflineError> {
         let contents = read(&mut *disk)?;
-        Self::of(disk, contents, Numbering::Strides { earlier }, state_machine)
+        let is_checked = disk.names()?.iter().any(|name| name == CHECKED);
+        let state_machine = state_machine.map(|own| own.supervised(Supervision::default()));
+        let recovery =
+            Self::of(disk, contents, Numbering::Strides { earlier }, state_machine.clone())?;
+        if is_checked && state_machine.is_some_and(|own| own.has_dropped_field()) {
+            return Err(OfflineError::State(RestoreError(format!(
+                "this program would drop a field of its state machine; if that is intended, first delete the file \
+                 `{CHECKED}` from the data directory"
+            ))));
+        }
+        Ok(recovery)
     }
 
     /// Like [`prepare_with`](Self::prepare_with), for an ephemeral node. Log index and revision continue at the Unix time
@@ -123,6 +134,7 @@ impl Recovery {
         if is_witness || is_of_witness(&recovered) {
             return Err(OfflineError::Witness);
         }
+        let has_state_machine = state_machine.is_some();
         let mut applier = load(&mut *disk, &recovered, state, state_machine)?;
         // Apply the whole log, not only up to the commit index on the disk: that one lags, and the
         // last acknowledged writes are after it.
@@ -170,11 +182,20 @@ impl Recovery {
             torn,
         };
         applier.begin_anew(last, next_revision, sole_member(members, &identity));
-        let snapshot = applier.image().split().or(Err(OfflineError::TooLarge))?.into_source(drop);
+        let snapshot = applier.image().split().map_err(OfflineError::Unsaved)?.into_source(drop);
         let ballot = Ballot { term: next_term, vote: None };
         // Keep the promised round, and drop the accepted proposal of the old cluster's bootstrap.
         let pledge = BootstrapPromise { promised: recovered.pledge.promised, accepted: None };
-        Ok(Self { disk, is_disk_new: false, identity, ballot, pledge, snapshot, statement })
+        Ok(Self {
+            disk,
+            is_disk_new: false,
+            has_state_machine,
+            identity,
+            ballot,
+            pledge,
+            snapshot,
+            statement,
+        })
     }
 
     /// Marks the disk as one that has no journal yet.
@@ -196,10 +217,25 @@ impl Recovery {
     /// [`OfflineError::Restore`]: the backup is not restored, and no node starts on the directory.
     /// After any other error it is unchanged.
     pub fn carry_out(self) -> Result<Statement, OfflineError> {
-        let Self { mut disk, is_disk_new, identity, ballot, pledge, snapshot, statement } = self;
+        let Self {
+            mut disk,
+            is_disk_new,
+            has_state_machine,
+            identity,
+            ballot,
+            pledge,
+            snapshot,
+            statement,
+        } = self;
         if is_disk_new {
             let restored = Journal::begin_restore(&mut *disk)
-                .and_then(|()| Ok(record_statement(&mut *disk, &statement)?))
+                .and_then(|()| {
+                    // This program has encoded the state, so it has no fields of an earlier release.
+                    if has_state_machine {
+                        disk.open(CHECKED)?.sync()?;
+                    }
+                    Ok(record_statement(&mut *disk, &statement)?)
+                })
                 .and_then(|()| {
                     Journal::finish_restore_from(&mut *disk, identity, ballot, pledge, &snapshot)
                 });

@@ -75,7 +75,7 @@ pub fn is_same_data(one: &[u8], other: &[u8]) -> bool {
     one == other || parse(one).is_some_and(|one| Some(sorted(one)) == parse(other).map(sorted))
 }
 
-fn has_same_hash(one: &[u8], other: &[u8]) -> bool {
+pub(crate) fn has_same_hash(one: &[u8], other: &[u8]) -> bool {
     let hash = |bytes| unordered_hash(split_version(bytes).1);
     hash(one).is_some_and(|one| Some(one) == hash(other))
 }

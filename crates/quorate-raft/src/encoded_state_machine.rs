@@ -10,11 +10,11 @@ use std::sync::{Arc, Once};
 use bytes::Bytes;
 use quorate_core::{Applied, RestoreError};
 
-use crate::dropped_fields::lost_field;
+use crate::dropped_fields::{has_same_hash, lost_field};
 use crate::state_machine::{DecodedCommand, StateMachine, decode, decode_command, encode};
 use crate::supervision::Supervision;
-use crate::watched_decoding::skipped_fields;
-use crate::watched_encoding::{Encoded, SOME_NIL, encode_watched};
+use crate::watched_decoding::{Skipped, skipped_fields};
+use crate::watched_encoding::{DEPTH_MAX, Encoded, SOME_NIL, encode_watched};
 
 const VERSION_MARK: u8 = 0xc1;
 
@@ -73,39 +73,45 @@ impl<S: StateMachine> EncodedStateMachine<S> {
     /// Encodes the state with its version.
     #[doc(hidden)]
     pub fn encode_state(this: &Self) -> Result<Bytes, RestoreError> {
-        Ok(Self::encode_state_into(this, Vec::new())?.bytes.into())
+        Ok(Self::encode_state_into(this, Vec::new(), usize::MAX)?.bytes.into())
     }
 
     /// As [`encode_state`](Self::encode_state), for a state that was decoded from `stored`. Knowing the size saves the
     /// memory of a buffer that grows by doubling.
     #[doc(hidden)]
     pub fn recode_state(this: &Self, stored: &[u8]) -> Result<Bytes, RestoreError> {
-        Ok(Self::encode_state_into(this, Vec::with_capacity(stored.len()))?.bytes.into())
+        Ok(Self::encode_state_into(this, Vec::with_capacity(stored.len()), usize::MAX)?
+            .bytes
+            .into())
     }
 
-    fn encode_state_into(this: &Self, mut buffer: Vec<u8>) -> Result<Encoded, RestoreError> {
+    fn encode_state_into(
+        this: &Self,
+        mut buffer: Vec<u8>,
+        depth_max: usize,
+    ) -> Result<Encoded, RestoreError> {
         if this.version > 1 {
             buffer.extend(finalization(this.version));
         }
-        encode_watched(&this.state, buffer, usize::MAX)
+        encode_watched(&this.state, buffer, depth_max)
     }
 
     /// Encodes the state, and makes sure that it can be decoded again.
     #[doc(hidden)]
     pub fn encode_and_read_back(this: &Self) -> Result<Bytes, RestoreError> {
-        let state = Bytes::from(Self::encode_state_into(this, Vec::new())?.exact()?);
+        let state = Bytes::from(Self::encode_state_into(this, Vec::new(), DEPTH_MAX)?.exact()?);
         let recoded = Self::recode_state(&Self::decode_state(&state)?, &state)?;
-        if lost_field(&state, &recoded, &[]).is_none() {
+        if state == recoded || has_same_hash(&state, &recoded) {
             return Ok(state);
         }
-        // What this build skips on purpose, such as a cache, is left out, so that it doesn't look like data of a newer one.
-        let skipped = skipped_fields::<S>(split_version(&state).1)?;
-        match lost_field(&state, &recoded, &skipped) {
-            None => Ok(recoded),
-            Some(field) => Err(RestoreError(format!(
+        let Skipped { on_purpose, misspelled } = skipped_fields::<S>(split_version(&state).1)?;
+        if let Some(field) = misspelled.or_else(|| lost_field(&state, &recoded, &on_purpose)) {
+            return Err(RestoreError(format!(
                 "it loses the field `{field}` when it is decoded again; if that is intended, use `#[serde(skip)]`"
-            ))),
+            )));
         }
+        // What this build skips on purpose, such as a cache, is left out, so that it doesn't look like data of a newer one.
+        Ok(if lost_field(&state, &recoded, &[]).is_some() { recoded } else { state })
     }
 
     /// Decodes a state with its version.

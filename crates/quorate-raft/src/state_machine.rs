@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use crate::dropped_fields::lost_field;
 use crate::watched_decoding::decode_watched;
-use crate::watched_encoding::{COMMAND_DEPTH_MAX, encode_watched};
+use crate::watched_encoding::{DEPTH_MAX, encode_watched};
 
 /// A state machine that all nodes of a cluster replicate: start it with `Raft::start`, or beside a
 /// key-value store with `NodeBuilder::state_machine` of the crate `quorate`.
@@ -106,7 +106,7 @@ pub fn encode_and_read_back<S: StateMachine>(
     command: &S::Command,
     drop_fields: &[String],
 ) -> Result<(Bytes, S::Command), RestoreError> {
-    let encoded = Bytes::from(encode_watched(command, Vec::new(), COMMAND_DEPTH_MAX)?.exact()?);
+    let encoded = Bytes::from(encode_watched(command, Vec::new(), DEPTH_MAX)?.exact()?);
     let DecodedCommand { command, recoded } = decode_command::<S::Command>(&encoded)
         .map_err(|error| RestoreError(format!("it could not be decoded again: {}", error.0)))?;
     match recoded.and_then(|recoded| lost_field(&encoded, &recoded, drop_fields)) {

@@ -31,13 +31,28 @@ pub(crate) fn decode_watched<T: DeserializeOwned>(
     Ok(Decoded { value, may_lack_fields: seen.may_lack_fields.get() })
 }
 
-/// The names of the fields in `bytes` that a `T` visibly skips.
-pub(crate) fn skipped_fields<T: DeserializeOwned>(
-    bytes: &[u8],
-) -> Result<Vec<String>, RestoreError> {
+/// The names of the fields that a type visibly skips.
+pub(crate) struct Skipped {
+    pub(crate) on_purpose: Vec<String>,
+    /// One that the type expects in another spelling, as with `rename_all(serialize = ..)`.
+    pub(crate) misspelled: Option<String>,
+}
+
+/// The fields in `bytes` that a `T` skips.
+pub(crate) fn skipped_fields<T: DeserializeOwned>(bytes: &[u8]) -> Result<Skipped, RestoreError> {
     let seen = Seen { names: Some(RefCell::default()), ..Seen::default() };
     decode_into::<T>(bytes, &seen)?;
-    Ok(seen.names.unwrap_or_default().into_inner().skipped.into_iter().collect())
+    let Names { skipped, expected, .. } = seen.names.unwrap_or_default().into_inner();
+    let is_misspelled = |name: &str| {
+        expected.iter().any(|other| *other != name && letters(other).eq(letters(name)))
+    };
+    let misspelled = skipped.iter().find(|name| is_misspelled(name)).cloned();
+    Ok(Skipped { on_purpose: skipped.into_iter().collect(), misspelled })
+}
+
+/// What all of serde's spellings of `name` have in common.
+fn letters(name: &str) -> impl Iterator<Item = char> {
+    name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase)
 }
 
 fn decode_into<T: DeserializeOwned>(bytes: &[u8], seen: &Seen) -> Result<T, RestoreError> {
@@ -54,11 +69,21 @@ struct Seen {
     names: Option<RefCell<Names>>,
 }
 
+impl Seen {
+    fn expect(&self, fields: &[&'static str]) {
+        if let Some(names) = &self.names {
+            names.borrow_mut().expected.extend(fields);
+        }
+    }
+}
+
 #[derive(Default)]
 struct Names {
     /// The last string. Before a field is skipped, this is its name.
     last: String,
     skipped: BTreeSet<String>,
+    /// The fields of all structs.
+    expected: BTreeSet<&'static str>,
 }
 
 /// Forwards each of serde's traits to `inner`, and wraps whatever leads to a nested value in the same way.
@@ -92,7 +117,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.seen.may_lack_fields.set(true);
         if let Some(names) = &self.seen.names {
-            let Names { last, skipped } = &mut *names.borrow_mut();
+            let Names { last, skipped, .. } = &mut *names.borrow_mut();
             skipped.insert(last.clone());
         }
         self.inner.deserialize_ignored_any(visitor)
@@ -101,6 +126,16 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.seen.may_lack_fields.set(true);
         self.inner.deserialize_map(visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        self.seen.expect(fields);
+        self.inner.deserialize_struct(name, fields, Watched::new(visitor, self.seen))
     }
 
     forward_deserialize! {
@@ -113,7 +148,6 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         deserialize_newtype_struct(name: &'static str)
         deserialize_tuple(length: usize)
         deserialize_tuple_struct(name: &'static str, length: usize)
-        deserialize_struct(name: &'static str, fields: &'static [&'static str])
         deserialize_enum(name: &'static str, variants: &'static [&'static str])
     }
 
@@ -246,6 +280,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, A::Error> {
+        self.seen.expect(fields);
         self.inner.struct_variant(fields, Watched::new(visitor, self.seen))
     }
 }

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use quorate_core::RestoreError;
 use serde::ser::{self, Error as _, Serialize, Serializer};
 
-/// The deepest nesting of a command. Decoding is recursive, and a stack overflow would abort every node, at each start.
-pub(crate) const COMMAND_DEPTH_MAX: usize = 256;
+/// The deepest nesting of a command or a state. Decoding is recursive, and a stack overflow would abort every node, at each start.
+pub(crate) const DEPTH_MAX: usize = 256;
 
 /// An encoded value.
 pub(crate) struct Encoded {
@@ -53,7 +53,7 @@ impl<'a> Place<'a> {
     /// The place of the content of a list, a map or a variant.
     fn inside<S: Serializer>(self) -> Result<Self, S::Error> {
         let too_deep =
-            || S::Error::custom(format!("it is nested more than {COMMAND_DEPTH_MAX} levels deep"));
+            || S::Error::custom(format!("it is nested more than {DEPTH_MAX} levels deep"));
         let levels_left = self.levels_left.checked_sub(1).ok_or_else(too_deep)?;
         Ok(Self { levels_left, is_in_some: false, ..self })
     }

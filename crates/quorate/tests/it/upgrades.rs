@@ -361,6 +361,29 @@ async fn a_restored_backup_has_the_version_at_which_it_was_taken() {
     }
 }
 
+#[tokio::test]
+async fn an_older_program_drops_no_field_in_a_recovery_or_after_a_restore() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start::<Old>(directory.path(), "a", None).await;
+    assert_eq!(shop(&node).apply(OldOrder::Pay { amount: 1 }).await, Ok(1));
+    let node = redeploy::<_, New>(node, 0).await;
+    assert_eq!(shop(&node).apply(pay(Some(7))).await, Ok(101));
+    let backup = node.state().within(PATIENCE).backup().await.unwrap();
+    node.shutdown().await;
+
+    let old = Some(NamedStateMachine::new("shop", Old::<0>::default()));
+    let disk = quorate::offline::lock(directory.path().join("a")).unwrap();
+    let refused = quorate::offline::Recovery::prepare_with(disk, 0, old).unwrap_err();
+    assert!(format!("{refused:?}").contains("would drop a field"), "{refused:?}");
+
+    let new = Some(NamedStateMachine::new("shop", New::default()));
+    let id = ids(&["b"]).remove(0);
+    let restore = quorate::offline::restore_with(directory.path().join("b"), id, &backup, 0, new);
+    restore.unwrap().carry_out().unwrap();
+    let refused = try_start::<Old>(member(directory.path(), "b", None)).await.unwrap_err();
+    assert!(refused.contains("has the field `tips`"), "{refused}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_node_joins_a_cluster_whose_old_data_has_a_removed_field() {
     let directory = tempfile::tempdir().unwrap();
@@ -421,6 +444,15 @@ async fn a_node_does_not_start_with_an_initial_state_that_cannot_be_read_back() 
         Prepaid { name: String, credit: u32 },
     }
 
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(rename_all(serialize = "camelCase"))]
+    struct User {
+        paid_until: Option<u64>,
+    }
+
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct Folder(Vec<Self>);
+
     async fn refusal<T>(initial: Cell<T>) -> String
     where
         Cell<T>: StateMachine,
@@ -432,6 +464,10 @@ async fn a_node_does_not_start_with_an_initial_state_that_cannot_be_read_back() 
     }
     assert!(refusal(Cell(List { items: Vec::new() })).await.contains("missing field `items`"));
     assert!(refusal(Cell(Some(()))).await.contains("decoded as `None`"));
+    let user = User { paid_until: Some(2030) };
+    assert!(refusal(Cell(user)).await.contains("loses the field `paidUntil`"));
+    let deep = (0..300).fold(Folder::default(), |inner, _| Folder(vec![inner]));
+    assert!(refusal(Cell(deep)).await.contains("256 levels"));
     let account = Account::Prepaid { name: "ann".to_owned(), credit: 500 };
     assert!(refusal(Cell(account)).await.contains("loses the field `credit`"));
 }

@@ -58,7 +58,11 @@ pub(crate) async fn agree_on(
         for (id, echo) in &echoes {
             let Some(echo) = echo else { continue };
             let is_lossless = |echo: &&Bytes| {
-                runs.state_machine.recode(echo).is_ok_and(|read| is_same_data(&read, &original))
+                // A type may normalize its value when it is decoded, so both are decoded first.
+                match (runs.state_machine.recode(echo), runs.state_machine.recode(&original)) {
+                    (Ok(echo), Ok(original)) => is_same_data(&echo, &original),
+                    _ => false,
+                }
             };
             match echo.command.as_ref().filter(|echo| **echo == original || is_lossless(echo)) {
                 Some(echo) if echo.len() < command.len() => command = echo.clone(),
