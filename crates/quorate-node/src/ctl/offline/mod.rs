@@ -84,3 +84,10 @@ fn join_names<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> String {
     let names: Vec<&str> = ids.into_iter().map(NodeId::as_str).collect();
     if names.is_empty() { "no node".to_owned() } else { names.join(", ") }
 }
+
+/// The new cluster doesn't know the locks that were granted after its data was written.
+const STOP_HOLDERS: &str =
+    "1. Stop all programs that hold a lock, run a job or act as the primary.";
+
+/// The autopilot keeps the number of voters odd.
+const PROMOTE_SECOND: &str = "   If there will be only two nodes, promote the second one yourself.";

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use quorate::offline::{Recovery, Statement};
 
-use super::{confirm, join_names, lock_data_dir};
+use super::{PROMOTE_SECOND, STOP_HOLDERS, confirm, join_names, lock_data_dir};
 use crate::exit::CommandError;
 use crate::online::{Api, recover_live};
 use crate::output::print_line;
@@ -57,13 +57,15 @@ impl Recover {
         confirm(self.confirm.as_deref(), &recovery.statement().node)?;
         let Statement { node, cut_off, number, .. } = recovery.carry_out()?;
         print_line(&format!("\nDone. {node} is a new cluster. Next steps:"));
-        print_line(&format!("1. Start {node} as usual, and wait until /readyz answers with 200."));
+        print_line(STOP_HOLDERS);
+        print_line(&format!("2. Start {node} as usual, and wait until /readyz answers with 200."));
         if !cut_off.is_empty() {
             print_line(&format!(
-                "2. Empty the data directories of {}. Start",
+                "3. Empty the data directories of {}. Start",
                 join_names(&cut_off)
             ));
             print_line("   these nodes with --join in place of --min-nodes.");
+            print_line(PROMOTE_SECOND);
         }
         if number > 0 {
             print_line(

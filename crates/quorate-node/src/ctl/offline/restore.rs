@@ -53,9 +53,11 @@ impl Restore {
         let statement = recovery.carry_out()?;
         let node = &statement.node;
         print_line(&format!("Done. {node} is a new cluster with the backup's state. Next steps:"));
-        print_line(&format!("1. Start {node} as usual, and wait until /readyz answers with 200."));
-        print_line("2. Empty the data directories of the other nodes, and start them with --join");
+        print_line(super::STOP_HOLDERS);
+        print_line(&format!("2. Start {node} as usual, and wait until /readyz answers with 200."));
+        print_line("3. Empty the data directories of the other nodes, and start them with --join");
         print_line("   in place of --min-nodes.");
+        print_line(super::PROMOTE_SECOND);
         if statement.number > 0 {
             print_line("If you restore or recover this cluster again from older data, add");
             print_line(&format!("--earlier-recoveries {}.", statement.number));
