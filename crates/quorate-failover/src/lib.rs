@@ -94,6 +94,6 @@ pub use config::{AgentConfig, FailoverMode, FailoverPolicy, FailoverRole, Policy
 pub use io::{Input, Lock, Output, Reply};
 pub use record::{Candidate, Change, ChangeKind, Order, PrimaryFailure, Record};
 #[cfg(feature = "tokio")]
-pub use running::{Failover, FailoverOptions, MoveError};
+pub use running::{CriticalChecks, Failover, FailoverOptions, MoveError};
 pub use status::{FailoverState, FailoverStatus};
 pub use view::{Holder, View};

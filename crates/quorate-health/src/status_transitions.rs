@@ -44,6 +44,8 @@ struct RunInProgress {
     number: u64,
     began: Instant,
     is_early: bool,
+    /// Whether it has made the component unhealthy by not ending.
+    is_stuck: bool,
 }
 
 impl Component {
@@ -79,8 +81,9 @@ impl Component {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let is_known = self.status != HealthStatus::Unknown;
         let expires = is_known.then(|| self.heard_at + self.settings.valid_for());
-        if self.run.is_some() {
-            return expires;
+        if let Some(run) = &self.run {
+            let next = [expires, self.stuck_at()].into_iter().flatten().min();
+            return if run.is_stuck { None } else { next };
         }
         [Some(self.next_run), self.early_run, expires].into_iter().flatten().min()
     }
@@ -96,12 +99,28 @@ impl Component {
             self.next_run = now + rng.duration(interval * 9 / 10, interval * 11 / 10);
         }
         self.early_run = None;
-        self.run = Some(RunInProgress { number, began: now, is_early });
+        self.run = Some(RunInProgress { number, began: now, is_early, is_stuck: false });
         true
     }
 
-    /// Makes the status unknown if there was no result for too long.
+    /// When the run of an `alive` component counts as deadlocked. Its timeout can't end it if the runtime is blocked.
+    fn stuck_at(&self) -> Option<Instant> {
+        let run = self.run.as_ref()?;
+        self.settings.alive.then(|| run.began + self.settings.valid_for().max(START_MIN))
+    }
+
+    /// Makes the status unknown if there was no result for too long, or unhealthy if the run is deadlocked.
     pub(crate) fn expire(&mut self, now: Instant) {
+        if self.stuck_at().is_some_and(|at| at <= now)
+            && let Some(run) = &mut self.run
+        {
+            run.is_stuck = true;
+            self.status = HealthStatus::Unhealthy;
+            "the check can't finish, because the runtime is blocked".clone_into(&mut self.detail);
+            self.pending_until = None;
+            self.successes_in_a_row = 0;
+            return;
+        }
         let valid_for = self.settings.valid_for();
         if self.status != HealthStatus::Unknown && self.heard_at + valid_for <= now {
             self.status = HealthStatus::Unknown;

@@ -26,6 +26,8 @@ pub struct Agent {
     is_wanted: bool,
     is_stopping: bool,
     unhealthy_since: Option<Instant>,
+    /// Whether this node is good enough to replace a failed primary, but not a working one.
+    is_degraded: bool,
     pub(crate) view: Option<View>,
     pub(crate) seen_at: Option<Instant>,
     /// When to read the view next; `None` while a read is in flight.
@@ -101,6 +103,7 @@ impl Agent {
             is_wanted: false,
             is_stopping: false,
             unhealthy_since: None,
+            is_degraded: false,
             view: None,
             seen_at: None,
             look_at: Some(now),
@@ -153,6 +156,15 @@ impl Agent {
 
     pub(crate) const fn me(&self) -> &NodeId {
         &self.config.node
+    }
+
+    /// The wait for a failback starts over once this node is no longer degraded.
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn set_degraded(&mut self, is_degraded: bool) {
+        self.is_degraded = is_degraded;
+        if is_degraded {
+            self.away_since = None;
+        }
     }
 
     /// A tenth of an interval: the pause before a call is repeated, and between two ranks.
@@ -215,7 +227,7 @@ impl Agent {
         }
         let is_home = view.record.home.as_ref() == Some(self.me());
         let is_away = is_home && !is_own && view.holder.is_some();
-        if !is_away || !matches!(self.ready, Ready::Yes(_)) {
+        if !is_away || self.is_degraded || !matches!(self.ready, Ready::Yes(_)) {
             self.away_since = None;
         } else {
             self.away_since.get_or_insert(now);

@@ -3,6 +3,7 @@
 //! The handle sends commands to a `task`, which drives the agent and performs its `lock_service_calls`. The commands of
 //! operators are in `switchover`, and `work_loop` runs the primary's work.
 
+mod fitness;
 mod lock_service_calls;
 mod role;
 mod switchover;
@@ -19,6 +20,7 @@ use quorate_core::{
 use quorate_lock::Lock;
 use tokio::sync::{mpsc, oneshot};
 
+pub use self::fitness::CriticalChecks;
 use self::lock_service_calls::Group;
 pub use self::switchover::MoveError;
 use self::task::{Command, Granted, Task};
@@ -93,6 +95,17 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     ///
     /// Outside of a tokio runtime with time enabled.
     pub fn start(service: S, node: NodeId, options: FailoverOptions) -> Result<Self, PolicyError> {
+        Self::start_with_checks(service, node, options, || CriticalChecks::Pass)
+    }
+
+    /// As [`start`](Self::start), for a node whose critical health checks decide too. `read_checks` must not block.
+    #[doc(hidden)]
+    pub fn start_with_checks(
+        service: S,
+        node: NodeId,
+        options: FailoverOptions,
+        read_checks: impl Fn() -> CriticalChecks + Send + 'static,
+    ) -> Result<Self, PolicyError> {
         let FailoverOptions { role, priority, policy, group } = options;
         policy.check()?;
         let policy = policy.for_elections(service.election_max());
@@ -102,7 +115,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let agent = Agent::new(config, BootClock.now());
         let (commands, received) = mpsc::channel(COMMANDS_MAX);
         let failure = Arc::new(OnceLock::new());
-        tokio::spawn(Task::new(Group::new(service, &group), agent).run(received, failure.clone()));
+        let task = Task::new(Group::new(service, &group), agent, Box::new(read_checks));
+        tokio::spawn(task.run(received, failure.clone()));
         Ok(Self { commands: Ok(commands), lease, failure })
     }
 

@@ -12,6 +12,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, timeout_at};
 
+use super::fitness::{CriticalChecks, Fitness, ReadChecks};
 use super::lock_service_calls::Group;
 use super::role::Role;
 use crate::agent::{Agent, HANDOVER};
@@ -59,6 +60,7 @@ type Answer = (Option<Input>, Option<Unanswered>);
 pub(super) struct Task<S> {
     group: Group<S>,
     agent: Agent,
+    fitness: Fitness,
     out: Outbox<Output>,
     waiters: VecDeque<oneshot::Sender<Granted<S>>>,
     program: Option<Program>,
@@ -77,10 +79,11 @@ pub(super) struct Task<S> {
 }
 
 impl<S: LockService + Clone + 'static> Task<S> {
-    pub(super) fn new(group: Group<S>, agent: Agent) -> Self {
+    pub(super) fn new(group: Group<S>, agent: Agent, read_checks: ReadChecks) -> Self {
         Self {
             group,
             agent,
+            fitness: Fitness::new(read_checks),
             out: Outbox::new(),
             waiters: VecDeque::new(),
             program: None,
@@ -113,6 +116,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 biased;
                 // Tokio's timers stop in suspend, so read the clock often.
                 () = tokio::time::sleep(left.unwrap_or(SLEEP_MAX).min(SLEEP_MAX)) => {
+                    self.update_health();
                     self.agent.wake(BootClock.now(), &mut self.out);
                     self.perform();
                 }
@@ -181,7 +185,10 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 self.waiters.retain(|waiter| !waiter.is_closed());
                 self.tell(Input::Wanted(!self.waiters.is_empty()));
             }
-            Some(Command::Healthy(is_healthy)) => self.tell(Input::Healthy(is_healthy)),
+            Some(Command::Healthy(is_healthy)) => {
+                self.fitness.is_reported_healthy = is_healthy;
+                self.update_health();
+            }
             Some(Command::Status(view, answer)) => {
                 let now = BootClock.now();
                 let mut status = match view {
@@ -227,7 +234,17 @@ impl<S: LockService + Clone + 'static> Task<S> {
         }
     }
 
+    fn update_health(&mut self) {
+        let checks = self.fitness.checks();
+        self.agent.set_degraded(checks == CriticalChecks::Degraded);
+        if let Some(is_healthy) = self.fitness.change(checks, self.agent.is_primary()) {
+            self.agent.handle(BootClock.now(), Input::Healthy(is_healthy), &mut self.out);
+            self.perform();
+        }
+    }
+
     fn tell(&mut self, input: Input) {
+        self.update_health();
         self.agent.handle(BootClock.now(), input, &mut self.out);
         self.perform();
     }

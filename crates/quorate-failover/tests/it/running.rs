@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use quorate_core::{Asked, FencingToken, LockService, NodeId, Unanswered};
 use quorate_failover::{
-    ChangeKind, Failover, FailoverOptions, FailoverRole, FailoverState, FailoverStatus, MoveError,
+    ChangeKind, CriticalChecks, Failover, FailoverOptions, FailoverRole, FailoverState,
+    FailoverStatus, MoveError,
 };
 use quorate_lock::{Lock, MemoryLocks};
 use tokio::sync::mpsc;
@@ -99,6 +100,36 @@ fn the_role_moves_by_order_and_when_a_node_stops() {
         assert!(b.status().await.is_err());
         a.stop().await;
         of_a.await.unwrap();
+    });
+}
+
+#[test]
+fn critical_checks_decide_whether_a_node_takes_the_role_or_takes_it_back() {
+    in_simulated_time(async {
+        const LONG: Duration = Duration::from_secs(100);
+        let locks = MemoryLocks::new();
+        let (begins, mut begun) = mpsc::channel(8);
+        let (checks, results) = tokio::sync::watch::channel(CriticalChecks::Fail);
+        let options = FailoverOptions { role: FailoverRole::Primary, ..Default::default() };
+        let a =
+            Failover::start_with_checks(locks.clone(), id("a"), options, move || *results.borrow())
+                .unwrap();
+        let _of_a = serve(&a, "a", &begins);
+        assert!(timeout(LONG, begun.recv()).await.is_err());
+        checks.send_replace(CriticalChecks::Degraded);
+        assert_eq!(begun.recv().await.unwrap(), "a");
+
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        let _of_b = serve(&b, "b", &begins);
+        // A check that was just added has no result yet.
+        checks.send_replace(CriticalChecks::Fail);
+        assert!(timeout(LONG, begun.recv()).await.is_err());
+        checks.send_replace(CriticalChecks::Degraded);
+        a.fail_over(Some(id("b"))).await.unwrap();
+        assert_eq!(begun.recv().await.unwrap(), "b");
+        assert!(timeout(LONG, begun.recv()).await.is_err());
+        checks.send_replace(CriticalChecks::Pass);
+        assert_eq!(timeout(LONG, begun.recv()).await.unwrap().unwrap(), "a");
     });
 }
 

@@ -191,3 +191,22 @@ fn a_server_gets_time_to_start_after_its_recovery() {
         }
     }
 }
+
+#[test]
+fn a_run_that_never_ends_restarts_the_process_only_if_the_component_is_alive() {
+    for (alive, expected) in [(true, Unhealthy), (false, Unknown)] {
+        let mut settings = Settings::new(ComponentType::Service);
+        settings.alive = alive;
+        let mut world = World::new(settings);
+        world.check(Healthy);
+        world.check(Healthy);
+        world.await_check();
+        world.pass(Duration::from_secs(29));
+        assert_ne!(world.status(), Unhealthy);
+        world.pass(Duration::from_secs(600));
+        assert_eq!(world.status(), expected);
+        world.check(Healthy);
+        world.check(Healthy);
+        assert_eq!(world.status(), Healthy);
+    }
+}

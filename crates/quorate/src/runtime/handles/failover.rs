@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_config::{Config, ConfigError};
 use quorate_core::{BootClock, Clock as _, LockService, Unanswered};
-use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
+use quorate_failover::{CriticalChecks, FailoverOptions, FailoverRole, HANDOVER};
 use quorate_lock::{STORE_ID_PREFIX, store_id};
 use quorate_machine::NodeEvent;
 
@@ -56,8 +56,10 @@ pub(crate) async fn start(
         }
         None => Local::state(inner),
     };
-    let failover =
-        Failover::start(state, inner.me.clone(), options).map_err(ConfigError::Failover)?;
+    let node = Arc::downgrade(inner);
+    let checks = move || node.upgrade().map_or(CriticalChecks::Fail, |node| critical_checks(&node));
+    let failover = Failover::start_with_checks(state, inner.me.clone(), options, checks)
+        .map_err(ConfigError::Failover)?;
     // A new node must catch up before it can become primary.
     failover.set_healthy(false).await;
     let health = report_health(inner.clone(), failover.clone(), is_outside);
@@ -123,10 +125,7 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) 
             has_data &= inner.published.leaderless_for(now) < lease * 2;
             has_data |= !has_alternative(&failover).await;
         }
-        // A critical check must have passed before the node takes the role, but adding one doesn't take the role away.
-        let is_checked =
-            inner.health.is_ready() || failover.last_status().await.is_ok_and(|it| it.is_primary);
-        let is_well = has_data && is_checked && !inner.health.is_unhealthy();
+        let is_well = has_data && !inner.health.is_unhealthy();
         if is_healthy != is_well {
             is_healthy = is_well;
             failover.set_healthy(is_healthy).await;
@@ -136,6 +135,16 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) 
             _ = inner.stop.ended().wait() => return,
             () = tokio::time::sleep(lease / CHECKS) => {}
         }
+    }
+}
+
+fn critical_checks(inner: &Inner) -> CriticalChecks {
+    if !inner.health.is_ready() {
+        CriticalChecks::Fail
+    } else if inner.health.has_degraded_critical_check() {
+        CriticalChecks::Degraded
+    } else {
+        CriticalChecks::Pass
     }
 }
 
