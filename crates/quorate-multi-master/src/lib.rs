@@ -88,6 +88,7 @@
 //! - Preguiça et al. 2010, "Dotted version vectors".
 
 mod crdt_store;
+mod early_writes;
 mod hybrid_clock;
 mod io;
 mod limits;

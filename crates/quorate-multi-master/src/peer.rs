@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_core::{Instant, NodeId};
 
 use crate::crdt_store::Store;
+use crate::early_writes::EarlyWrites;
 use crate::lww_cell::Key;
 use crate::message::{Body, Message};
 use crate::ordered_delivery::Lane;
@@ -19,6 +20,8 @@ pub(crate) struct Peer {
     pub(crate) had: Option<VersionVector>,
     /// The deletions that it has forgotten.
     pub(crate) forgotten: VersionVector,
+    /// Its writes in the current lane that could not be applied yet.
+    pub(crate) early: EarlyWrites,
     /// The writes that this master has reported to it in the current lane.
     told_seen: VersionVector,
     /// The forgotten deletions that this master has reported to it in the current lane.
@@ -38,6 +41,7 @@ impl Peer {
             is_connected: false,
             had: None,
             forgotten: VersionVector::default(),
+            early: EarlyWrites::default(),
             told_seen: VersionVector::default(),
             told_forgotten: VersionVector::default(),
             tell_at: now,
@@ -50,6 +54,7 @@ impl Peer {
     pub(crate) fn restart(&mut self, count: u64) {
         self.lane.restart(count);
         self.had = None;
+        self.early = EarlyWrites::default();
         self.forgotten = VersionVector::default();
     }
 

@@ -141,7 +141,20 @@ impl MultiMaster {
         }
         self.is_ready = true;
         self.schedule_after_change(now, None);
+        self.apply_early_writes(now, out);
         self.look_for_missing(now);
+    }
+
+    fn apply_early_writes(&mut self, now: Instant, out: &mut Outbox<Output>) {
+        let peers = self.peers.iter_mut();
+        let early: Vec<_> = peers.map(|(id, peer)| (id.clone(), peer.early.take())).collect();
+        for (from, writes) in early {
+            for (key, cell) in writes {
+                if cell.id.number > self.store.seen().get(cell.id.actor) {
+                    self.handle_write(now, &from, key, cell, out);
+                }
+            }
+        }
     }
 
     /// Renumbers the writes that an interrupted pull left behind and that no peer offers any more, as this master's

@@ -370,11 +370,17 @@ impl MultiMaster {
         if let Some(had) = &mut peer.had {
             had.raise(id);
         }
-        if !self.is_ready || !peer.is_usable(&self.store) {
+        if !peer.is_usable(&self.store) {
             return;
+        }
+        if !self.is_ready {
+            return peer.early.push(key, cell);
         }
         let next = self.store.seen().get(id.actor) + 1;
         if id.number != next && !mutant!("merged-gap-raises-seen") {
+            if id.number > next {
+                peer.early.push(key, cell);
+            }
             return self.look_for_missing(now + MISSING_AFTER);
         }
         let seen = [id].into_iter().collect();

@@ -158,3 +158,28 @@ fn an_interrupted_exchange_continues_where_it_ended() {
     }
     assert!(breaks > 0, "the line was never broken");
 }
+
+#[test]
+fn a_master_catches_up_while_the_other_one_keeps_writing() {
+    let mut pair = Pair::new(1 << 20, &[10_000; 200]);
+    for n in 0..400 {
+        let write = Write::Set { name: format!("a{n}").into(), value: Bytes::from(vec![7; 100]) };
+        let level = ConsistencyLevel::Eventual;
+        let within = Duration::from_secs(1);
+        pair.give(
+            0,
+            Some(Input::Write { id: RequestId(1_000 + n), write, level, wall: 2, within }),
+        );
+        if pair.run(pair.now + Duration::from_millis(10)) {
+            let sent = pair.ends[1].sent_bytes;
+            let pushed = pair.ends[1].master.store().cells().count() - 200;
+            // The later writes are small, and each is sent once.
+            assert!(
+                sent < 2_020_000 + 170 * pushed as u64,
+                "{sent} bytes were sent for {pushed} writes"
+            );
+            return;
+        }
+    }
+    panic!("the masters differ");
+}

@@ -24,3 +24,35 @@ async fn a_node_that_has_lost_its_disk_never_takes_itself_for_the_only_master() 
     until("it accepts writes", || merged.is_ready()).await;
     assert_eq!(merged.status().len(), 2);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_removed_while_it_was_down_refuses_writes() {
+    let directory = tempfile::tempdir().unwrap();
+    let start = |id, seed| {
+        started(member(directory.path(), id, seed).flag("replication.mode", "multi_master"))
+    };
+    let a = start("a", None).await;
+    let _b = start("b", Some(a.address())).await;
+    let c = start("c", Some(a.address())).await;
+    until("all vote", || c.status().committed_configuration().voters().count() == 3).await;
+    until("it accepts writes", || c.merged().unwrap().is_ready()).await;
+    let id = c.id().clone();
+    c.shutdown().await;
+    a.cluster().change(quorate::Change::Remove { id, may_return: false }, PATIENCE).await.unwrap();
+    // Only the leader that has removed it would send it that entry.
+    let term = a.status().term;
+    while a.status().term == term {
+        let _ = a.cluster().transfer_leadership(None, PATIENCE).await;
+    }
+
+    let c = start("c", Some(a.address())).await;
+    let merged = c.merged().unwrap();
+    let is_refused =
+        async || merged.add("n", 1).await == Err(quorate_multi_master::WriteError::Removed);
+    let refused = async {
+        while !is_refused().await {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, refused).await.expect("it learns of its removal");
+}

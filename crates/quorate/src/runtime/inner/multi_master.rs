@@ -22,6 +22,9 @@ use crate::runtime::error::StopReason;
 /// the encoding numbers the variants from 0.
 const MARK: u8 = 0xff;
 
+/// The response to a master that was removed. If it was down then, no leader sends it that log entry any more.
+const REMOVED: &[u8] = &[MARK];
+
 /// Where a node keeps its multi-master data, which may be opened and closed while the node runs.
 pub(crate) struct MergedSlot(Mutex<Slot>);
 
@@ -62,7 +65,11 @@ impl MergedSlot {
                     // The other masters keep trying until this node has opened its data.
                     return Some(TransportEvent::Message { from, disk, bytes, room });
                 };
-                data.link.offer(from, &bytes[1..], room);
+                if bytes == REMOVED {
+                    data.note_removal();
+                } else if !data.tell_if_removed(&from) {
+                    data.link.offer(from, &bytes[1..], room);
+                }
                 return None;
             }
             TransportEvent::Connected { ref peer, .. } => {
@@ -102,6 +109,16 @@ struct Peers {
     /// Empty if this node was removed; `None` until the configuration is known.
     masters: Option<BTreeSet<NodeId>>,
     connected: BTreeSet<NodeId>,
+    removed: Vec<NodeId>,
+    has_leader: bool,
+    /// Whether a member has said that this node was removed. A leader's log overrules that.
+    is_told_removed: bool,
+}
+
+impl Peers {
+    fn current_masters(&self) -> Option<BTreeSet<NodeId>> {
+        if self.is_told_removed { Some(BTreeSet::new()) } else { self.masters.clone() }
+    }
 }
 
 impl MergedData {
@@ -158,6 +175,24 @@ impl MergedData {
         });
     }
 
+    /// Tells `peer` if it was removed, and returns whether it was.
+    fn tell_if_removed(&self, peer: &NodeId) -> bool {
+        let is_removed = self.peers.borrow().removed.contains(peer);
+        if is_removed && let Some(network) = self.network.get().and_then(Weak::upgrade) {
+            // If this is lost, the peer's next message gets the same response.
+            let _ = network.transport().send(peer, Lane::CatchUp, Bytes::from_static(REMOVED));
+        }
+        is_removed
+    }
+
+    fn note_removal(&self) {
+        self.peers.send_if_modified(|peers| {
+            let is_new = !peers.has_leader && !peers.is_told_removed;
+            peers.is_told_removed |= is_new;
+            is_new
+        });
+    }
+
     fn set_connected(&self, connected: &BTreeSet<NodeId>) {
         self.peers.send_if_modified(|peers| {
             let is_new = peers.connected != *connected;
@@ -169,7 +204,7 @@ impl MergedData {
     /// Updates the masters. A node that is not a member yet, or that was replaced and will return, keeps its
     /// last list.
     pub(crate) fn members(&self, status: &NodeStatus) {
-        let NodeStatus { node: me, configuration, another_disk, .. } = status;
+        let NodeStatus { node: me, configuration, another_disk, leader, .. } = status;
         // A node that has lost its disk replays old configurations, and may be the only member in one of them.
         if another_disk.contains_key(me) {
             return;
@@ -184,9 +219,12 @@ impl MergedData {
         };
         let masters: BTreeSet<NodeId> = configuration.ids().filter(stores_data).cloned().collect();
         self.peers.send_if_modified(|peers| {
-            let is_new = peers.masters.as_ref() != Some(&masters);
+            let before = peers.current_masters();
             peers.masters = Some(masters);
-            is_new
+            peers.removed.clone_from(&configuration.removed);
+            peers.has_leader = leader.is_some();
+            peers.is_told_removed &= !peers.has_leader;
+            peers.current_masters() != before
         });
     }
 }
@@ -196,13 +234,13 @@ async fn follow(mut changes: watch::Receiver<Peers>, link: Arc<Link>) {
     let mut known = Peers::default();
     while changes.changed().await.is_ok() {
         let peers = changes.borrow_and_update().clone();
-        if let Some(masters) = &peers.masters
-            && peers.masters != known.masters
+        if let Some(masters) = peers.current_masters()
+            && Some(&masters) != known.current_masters().as_ref()
         {
             if masters.is_empty() {
                 link.removed().await;
             } else {
-                link.masters(masters.clone()).await;
+                link.masters(masters).await;
             }
         }
         for peer in known.connected.difference(&peers.connected) {
