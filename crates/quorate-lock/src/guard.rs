@@ -9,7 +9,7 @@ use quorate_core::{
     BootClock, Clock as _, Fenced, FencingToken, Instant, Lease, LockService, Unanswered, certain,
     mutant,
 };
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 
 use crate::renewal::{reached, renew_aligned, repeat};
 
@@ -35,6 +35,8 @@ pub struct Lock<S> {
     ticket: FencingToken,
     lease: watch::Receiver<Tenure>,
     released: oneshot::Receiver<Result<(), Unanswered>>,
+    /// Tells the keeper to release the lock although this guard still exists.
+    given_up: Arc<Notify>,
     /// Tells [`lend`](Self::lend) whether this guard still exists.
     lent: Option<Arc<()>>,
 }
@@ -53,6 +55,7 @@ struct Tenure {
 pub struct Keeper {
     lease: watch::Sender<Tenure>,
     released: oneshot::Sender<Result<(), Unanswered>>,
+    given_up: Arc<Notify>,
     is_shared: bool,
     is_aligned: bool,
 }
@@ -70,8 +73,15 @@ impl<S> Lock<S> {
     pub fn new(service: S, name: String, ticket: FencingToken, until: Instant) -> (Self, Keeper) {
         let (lease, leased) = watch::channel(Tenure { until, is_ending: false });
         let (release, released) = oneshot::channel();
-        let lock = Self { service, name, ticket, lease: leased, released, lent: None };
-        (lock, Keeper { lease, released: release, is_shared: false, is_aligned: false })
+        let given_up = Arc::new(Notify::new());
+        let keeper = Keeper {
+            lease,
+            released: release,
+            given_up: Arc::clone(&given_up),
+            is_shared: false,
+            is_aligned: false,
+        };
+        (Self { service, name, ticket, lease: leased, released, given_up, lent: None }, keeper)
     }
 
     /// Passes the guard to `work`. If that drops it before it returns, the second result holds the lock in its place.
@@ -146,7 +156,7 @@ impl<S> Lock<S> {
     }
 
     /// Runs `work` while the lock is held, and then releases the lock. If the lock is lost first, `work` is dropped,
-    /// and the result is `None`.
+    /// and the result is `None`. Otherwise a task that the work has spawned keeps the lock for as long as it has the guard.
     ///
     /// # Cancel safety
     ///
@@ -158,7 +168,11 @@ impl<S> Lock<S> {
         let lock = Arc::new(self);
         let done = tokio::select! {
             biased;
-            () = lock.lost(), if !mutant!("work-outlives-lock") => return None,
+            () = lock.lost(), if !mutant!("work-outlives-lock") => {
+                // A late renewal must not give the lock back to a task that the work has spawned.
+                lock.given_up.notify_one();
+                return None;
+            }
             done = work(Arc::clone(&lock)) => done,
         };
         if let Some(lock) = Arc::into_inner(lock) {
@@ -319,17 +333,22 @@ pub(crate) async fn keep_until(
         biased;
         () = keeper.dropped() => {}
         () = revoke => keeper.lost(),
+        () = keeper.given_up.notified() => keeper.lost(),
         () = stopping => {}
         () = renew_aligned(keeper.first_lease(ttl), keeper.is_aligned, extend, renewed) => {
             keeper.lost();
             return keeper.released(Ok(()));
         }
     }
-    let release = || service.release(&name, ticket);
     if keeper.is_shared {
-        let released = release().await;
+        let released = service.release(&name, ticket).await;
         return keeper.released(released);
     }
+    // The service's own timeout may be as long as the wait for the lock was.
+    let release = || async {
+        let released = tokio::time::timeout(RELEASE_WITHIN, service.release(&name, ticket)).await;
+        released.unwrap_or_else(|_| Err(Unanswered::Unknown("no response in time".to_owned())))
+    };
     let released = repeat(RELEASE_WITHIN, release).await;
     let is_unknown = matches!(released, Err(Unanswered::Unknown(_)));
     keeper.released(released);

@@ -16,6 +16,8 @@ pub(crate) struct FaultyStore {
     pub(crate) writes_left: Arc<AtomicU32>,
     /// How long each write takes.
     pub(crate) write_time: Duration,
+    /// Whether a release gets no response.
+    pub(crate) hangs_on_release: bool,
     /// If set, a wait for a change never reports one, and ends after a second with this result.
     pub(crate) result_of_waits: Option<Result<u64, Unanswered>>,
 }
@@ -24,7 +26,13 @@ impl FaultyStore {
     /// A store without a fault so far.
     pub(crate) fn new(locks: MemoryLocks) -> Self {
         let writes_left = Arc::new(u32::MAX.into());
-        Self { locks, writes_left, write_time: Duration::ZERO, result_of_waits: None }
+        Self {
+            locks,
+            writes_left,
+            write_time: Duration::ZERO,
+            hangs_on_release: false,
+            result_of_waits: None,
+        }
     }
 }
 
@@ -43,6 +51,9 @@ impl LockService for FaultyStore {
     }
 
     fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        if self.hangs_on_release {
+            return Box::pin(pending());
+        }
         self.locks.release(name, ticket)
     }
 

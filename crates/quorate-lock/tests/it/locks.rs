@@ -4,6 +4,7 @@ use quorate_core::{BootClock, Clock as _, LockService as _, Unanswered};
 use quorate_lock::{Lock, MemoryLocks, check_lock_service, hold};
 
 use crate::clocks::in_simulated_time;
+use crate::faulty_store::FaultyStore;
 
 const TTL: Duration = Duration::from_millis(600);
 
@@ -64,6 +65,38 @@ fn z1_a_holder_without_extensions_gives_up_in_time() {
         assert!(BootClock.now().since(sent) >= CERTAIN);
         drop(keeper);
         assert_eq!(lock.release().await, Err(Unanswered::Stopped));
+    });
+}
+
+#[test]
+fn a_task_that_outlives_lost_work_does_not_keep_the_lock() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let ticket = service.try_lock("x", "a", TTL).await.unwrap().unwrap();
+        let (lock, keeping) = hold(service.clone(), ("x".to_owned(), ticket), BootClock.now(), TTL);
+        let mut orphan = None;
+        let work = |lock| {
+            orphan = Some(lock);
+            std::future::pending::<()>()
+        };
+        assert_eq!(lock.run(work).await, None);
+        // The renewal is late, but the service still has the lock.
+        tokio::spawn(keeping);
+        tokio::time::timeout(10 * TTL, freed(&service)).await.expect("it is released");
+        assert!(orphan.is_some());
+    });
+}
+
+#[test]
+fn a_release_without_a_response_ends_after_five_seconds() {
+    in_simulated_time(async {
+        let service =
+            FaultyStore { hangs_on_release: true, ..FaultyStore::new(MemoryLocks::new()) };
+        let ticket = service.try_lock("x", "a", TTL).await.unwrap().unwrap();
+        let (lock, keeping) = hold(service, ("x".to_owned(), ticket), BootClock.now(), TTL);
+        tokio::spawn(keeping);
+        let released = tokio::time::timeout(Duration::from_secs(6), lock.release()).await;
+        assert!(matches!(released, Ok(Err(Unanswered::Unknown(_)))), "{released:?}");
     });
 }
 
