@@ -47,8 +47,8 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     Some(Merge::new(&tags, |field| usize::from(unknown.contains(field))).value(versions, 0))
 }
 
-/// The depth and the name of a field. All elements of an array or a map share them.
-type Field = (usize, String);
+/// The depth and the name of a field, and the known fields beside it, which tell the structs at one depth apart.
+type Field = (usize, String, Vec<String>);
 
 /// Whether `T` ignores the fields that are `chosen`. It may also read a field that it doesn't write, through `alias` or
 /// `skip_serializing`. Serde rejects a duplicate of any field that it reads, so the trial has each field twice.
@@ -117,7 +117,8 @@ impl<'a, F: FnMut(&Field) -> usize> Merge<'a, F> {
         let mut unknown = Vec::new();
         for (name, value) in &stored {
             if !before.contains_key(name) && !after.contains_key(name) {
-                let copies = (self.copies)(&(depth, name.clone()));
+                let copies =
+                    (self.copies)(&(depth, name.clone(), before.keys().cloned().collect()));
                 unknown.extend(std::iter::repeat_n(field(name, value), copies));
             }
         }
@@ -328,6 +329,23 @@ mod tests {
         }
         let stored = r#"{"note":null,"line":{"n":1,"note":"x"}}"#;
         assert_eq!(updated::<Order>(stored, |_| {}), r#"{"line":{"n":1,"note":"x"}}"#);
+    }
+
+    #[test]
+    fn a_known_field_does_not_hide_an_unknown_one_in_another_struct_at_its_depth() {
+        #[derive(Serialize, Deserialize)]
+        struct Sender {
+            #[serde(alias = "note")]
+            text: String,
+        }
+        #[derive(Serialize, Deserialize)]
+        struct Order {
+            a: Sender,
+            b: Item,
+        }
+        let stored = r#"{"a":{"note":"a"},"b":{"n":1,"note":"x"}}"#;
+        let expected = r#"{"a":{"text":"a"},"b":{"n":1,"note":"x"}}"#;
+        assert_eq!(updated::<Order>(stored, |_| {}), expected);
     }
 
     #[test]

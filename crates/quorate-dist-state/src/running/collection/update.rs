@@ -40,7 +40,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// Fields of the stored JSON that `T` does not know are kept, at any depth, so that an older program does not erase
     /// those of a newer one. An element of an array keeps them as long as its first field, such as an ID, stays the same.
-    /// Use [`set`](Self::set) to remove them.
+    /// A struct that is skipped while it has its default loses them. Use [`set`](Self::set) to remove them.
     ///
     /// # Errors
     ///
