@@ -45,6 +45,21 @@ impl Config {
         self.0.options().map(|option| (option.name, option.value)).collect()
     }
 
+    /// The names of the secrets that differ in `other`.
+    fn changed_secrets(&self, other: &Self) -> Vec<&'static str> {
+        let ours = &self.0;
+        let theirs = &other.0;
+        let differences = [
+            ("api.token", ours.api.token != theirs.api.token),
+            ("api.read_token", ours.api.read_token != theirs.api.read_token),
+            ("arbiter.client_token", ours.arbiter.client_token != theirs.arbiter.client_token),
+            ("cluster.client_token", ours.cluster.client_token != theirs.cluster.client_token),
+            ("cluster.keyring", ours.cluster.keyring != theirs.cluster.keyring),
+            ("store.url", ours.store.url != theirs.store.url),
+        ];
+        differences.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
+    }
+
     /// Starts the node, and its API if that has an address or a port.
     fn start(&self, timeout: f64) -> Call {
         let api_options = self.0.api_options();

@@ -1,5 +1,6 @@
 //! The runtime and other values that belong to one process, and that its forked children must not use.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use pyo3::prelude::*;
@@ -11,7 +12,7 @@ use crate::value::Raise;
 
 /// The runtime, the log and the connections of a process.
 pub(crate) struct Process {
-    id: u32,
+    id: u64,
     pub(crate) runtime: Runtime,
     pub(crate) log: Log,
     pub(crate) connections: Connections,
@@ -20,6 +21,21 @@ pub(crate) struct Process {
 }
 
 static FIRST: OnceLock<Box<Process>> = OnceLock::new();
+
+/// The number of forks that lead to this process.
+static GENERATION: AtomicU32 = AtomicU32::new(0);
+
+/// Tells this process from its ancestors. The PID alone doesn't, because it may be that of one that has exited.
+#[pyfunction]
+pub(crate) fn process_id() -> u64 {
+    u64::from(GENERATION.load(Ordering::Relaxed)) << 32 | u64::from(std::process::id())
+}
+
+/// Runs in the child after each fork.
+#[pyfunction]
+pub(crate) fn note_fork() {
+    GENERATION.fetch_add(1, Ordering::Relaxed);
+}
 
 impl Process {
     /// This process. The first call starts its thread.
@@ -41,7 +57,7 @@ impl Process {
     }
 
     fn is_current(&self) -> bool {
-        self.id == std::process::id() && self.child.get().is_none()
+        self.id == process_id() && self.child.get().is_none()
     }
 
     fn start() -> Self {
@@ -51,7 +67,7 @@ impl Process {
         let runtime = builder.worker_threads(1).thread_name("quorate").enable_all().build();
         let runtime = runtime.expect("the system has room for a thread and its files");
         Self {
-            id: std::process::id(),
+            id: process_id(),
             runtime,
             log: Log::default(),
             connections: Connections::default(),
@@ -62,17 +78,17 @@ impl Process {
 
 /// A value that a forked child can neither use nor drop: its tasks don't run there, and its locks belong to the parent.
 pub(crate) struct Owned<T> {
-    process: u32,
+    process: u64,
     value: Option<T>,
 }
 
 impl<T> Owned<T> {
     pub(crate) fn new(value: T) -> Self {
-        Self { process: std::process::id(), value: Some(value) }
+        Self { process: process_id(), value: Some(value) }
     }
 
     pub(crate) fn get(&self) -> Result<&T, Raise> {
-        if self.process == std::process::id()
+        if self.process == process_id()
             && let Some(value) = &self.value
         {
             return Ok(value);
@@ -85,7 +101,7 @@ impl<T> Owned<T> {
 
 impl<T> Drop for Owned<T> {
     fn drop(&mut self) {
-        if self.process != std::process::id() {
+        if self.process != process_id() {
             std::mem::forget(self.value.take());
         }
     }

@@ -33,7 +33,7 @@ mod _native {
     #[pymodule_export]
     use super::connection::{finish_all_jobs, stop_all};
     #[pymodule_export]
-    use super::fork_safety::descriptors;
+    use super::fork_safety::{descriptors, note_fork, process_id};
     #[pymodule_export]
     use super::job::check_schedule;
     #[pymodule_export]

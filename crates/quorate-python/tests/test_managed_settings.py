@@ -148,6 +148,28 @@ class Presets(ManagedCase):
             (await node("replication.get_replication_status()"))["mode"], "multi_master"
         )
 
+    async def test_configure_keeps_the_arguments_of_enable(self):
+        node = await self.member()
+        port = int(address().partition(":")[2])
+        await node(f"cluster.enable('127.0.0.1', {port})")
+        await node("configure(load_user_config() | {'FAILOVER_RECOVERY_WAIT_TIME': 30})")
+        await node("failover.enable()")
+        self.assertNotIn("restarting", node.log())
+
+    async def test_a_new_secret_takes_effect(self):
+        token = "QUORATE__CLUSTER__CLIENT_TOKEN"
+        node = await self.member(**{token: "the old token of this test"})
+        await node("cluster.enable()")
+        await node(f"configure(load_user_config() | {{{token!r}: 'the new token of this test'}})")
+        await node("cluster.enable()")
+        self.assertIn("restarting the node, because cluster.client_token has changed", node.log())
+
+    async def test_threads_may_enable_at_the_same_time(self):
+        node = await self.member()
+        enable = "asyncio.to_thread(lambda: asyncio.run(state.enable()))"
+        await node(f"await asyncio.gather(*({enable} for _ in range(4)))")
+        await node("state.set_state('key', 1)")
+
     async def test_each_preset_elects_a_primary_and_only_a_pair_warns(self):
         for name, count in [("simple_failover", 2), ("full_ha", 3), ("distributed", 5)]:
             await self.asyncSetUp()

@@ -104,6 +104,7 @@ def _dispatcher_of(loop: asyncio.AbstractEventLoop) -> _Dispatcher:
 
 def _after_fork() -> None:
     """Lets go of the parent's sockets and data directories, so that the parent can restart."""
+    _native.note_fork()
     _dispatchers.clear()
     for number, device, inode in _native.descriptors():
         try:

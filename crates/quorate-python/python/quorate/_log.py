@@ -2,7 +2,6 @@
 
 import contextlib
 import logging
-import os
 import select
 import threading
 
@@ -23,9 +22,10 @@ def forward() -> None:
 
 def forward_in_background() -> None:
     """For processes without an event loop. The thread holds no lock, so a handler can't harm."""
-    if os.getpid() not in _threads:
+    process = _native.process_id()
+    if process not in _threads:
         thread = threading.Thread(target=_keep_forwarding, name="quorate-log", daemon=True)
-        if _threads.setdefault(os.getpid(), thread) is thread:
+        if _threads.setdefault(process, thread) is thread:
             # No thread can start while the interpreter exits.
             with contextlib.suppress(RuntimeError):
                 thread.start()

@@ -11,6 +11,7 @@ from ._log import logger
 from ._managed_locks import ManagedLocks
 from ._managed_role import ManagedRole
 from ._node import Node
+from ._turns import Turns
 
 #: How long `enable` waits for a leader, or for a primary.
 PATIENCE = 10.0
@@ -46,7 +47,7 @@ class ManagedNode:
         self._role: ManagedRole | None = None
         self._has_served_data = False
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._changing = asyncio.Lock()
+        self._changing = Turns()
         self._warned: set[str] = set()
         self.locks = ManagedLocks()
 
@@ -74,7 +75,6 @@ class ManagedNode:
     def configure(self, config: Mapping[str, Any]) -> None:
         _settings.variables(config)
         self._configured = dict(config)
-        self._enabled = {}
 
     def add_check(self, check: Check) -> None:
         self.node._start_check(check)
@@ -93,15 +93,15 @@ class ManagedNode:
         await asyncio.shield(self._shut_down())
 
     async def _shut_down(self) -> None:
-        self._enter_loop()
-        async with self._changing:
+        async with self._changing.take():
+            self._enter_loop()
             await self._stop()
             self._enabled = {}
             self._warned.clear()
 
     async def _enable(self, settings: dict[str, Any], default_id: str | None) -> None:
-        self._enter_loop()
-        async with self._changing:
+        async with self._changing.take():
+            self._enter_loop()
             config = self.user_config()
             if default_id and self._running is None and "CLUSTER_NODE_ID" not in config:
                 settings["CLUSTER_NODE_ID"] = default_id
@@ -110,7 +110,7 @@ class ManagedNode:
             if "FAILOVER_ENABLED" in self._enabled or "FAILOVER_ROLE" in config:
                 self._offer_role(delay=0)
         await self._wait_until_ready()
-        async with self._changing:
+        async with self._changing.take():
             if self._running:
                 self._offer_role(_ROLE_DELAY)
                 self._warn_of_surprises()
@@ -118,7 +118,7 @@ class ManagedNode:
     async def _apply(self, wanted: Node) -> None:
         if self._running is None:
             await self._start(wanted)
-        elif fixed := _changes_that_need_a_restart(self._running.options, wanted.options):
+        elif fixed := _changes_that_need_a_restart(self._running, wanted):
             self._check_restart(wanted, fixed)
             logger.warning("restarting the node, because %s has changed", fixed)
             await self._stop()
@@ -131,7 +131,7 @@ class ManagedNode:
         try:
             await node.ready(PATIENCE)
         except Failed as why:
-            async with self._changing:
+            async with self._changing.take():
                 if node is not self._running:
                     return  # Another call has restarted it or shut it down.
                 if node._open_node().is_stopping():
@@ -148,7 +148,6 @@ class ManagedNode:
         loop = asyncio.get_running_loop()
         if self._loop is None or self._loop is not loop and not self._loop.is_running():
             self._loop = loop
-            self._changing = asyncio.Lock()
             if self._running:
                 self._start_checks()
 
@@ -179,7 +178,8 @@ class ManagedNode:
                 "CLUSTER_SEED_NODES before the first enable(), and use an empty data directory"
             )
         directory = self.node.options["node.data_dir"]
-        if self._has_served_data and wanted.options["node.data_dir"] != directory:
+        has_data = self._has_served_data or self.node.options["cluster.seeds"]
+        if has_data and wanted.options["node.data_dir"] != directory:
             raise ConfigError(
                 f"these settings would leave the data in {directory} behind: set them before the "
                 "first enable(), or set CLUSTER_DATA_DIR"
@@ -242,10 +242,13 @@ def _changed(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[str]:
     return [name for name in after if before[name] != after[name]]
 
 
-def _changes_that_need_a_restart(before: Mapping[str, Any], after: Mapping[str, Any]) -> str:
+def _changes_that_need_a_restart(running: Node, wanted: Node) -> str:
     def is_applied_live(name: str) -> bool:
         if name == "health.enabled":
-            return after[name] is not False
+            return wanted.options[name] is not False
         return name.startswith(("failover.", "replication.mode", "replication.consistency"))
 
-    return ", ".join(name for name in _changed(before, after) if not is_applied_live(name))
+    # The options hide the value of a secret.
+    secrets = running._config.changed_secrets(wanted._config)
+    changed = dict.fromkeys(_changed(running.options, wanted.options) + secrets)
+    return ", ".join(name for name in changed if not is_applied_live(name))

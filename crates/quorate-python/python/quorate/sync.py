@@ -36,7 +36,7 @@ class Client(Keys):
 
         # Not a method, because a reference cycle would delay the closing of a dropped client.
         def connection() -> Connection:
-            process = os.getpid()
+            process = _native.process_id()
             return connections.get(process) or connections.setdefault(process, Connection(opening))
 
         super().__init__(lambda: connection().state())
