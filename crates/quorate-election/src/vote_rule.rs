@@ -67,7 +67,12 @@ mod tests {
         ] {
             let ballot = Ballot { term: Term(3), vote: vote.cloned() };
             let request = Request { candidate, term: Term(term), tip: theirs };
-            assert_eq!(decide(&ballot, mine, request).is_some(), granted, "{request:?}");
+            let expected = granted.then(|| Ballot { term: Term(3), vote: Some(candidate.clone()) });
+            assert_eq!(
+                decide(&ballot, mine, request).map(Grant::into_ballot),
+                expected,
+                "{request:?}"
+            );
         }
     }
 }

@@ -48,6 +48,16 @@ impl<S: RawStateMachine> RawStateMachine for Audited<S> {
         quorate_wire::encode(&content).expect("a simulated state is small").into()
     }
 
+    fn try_snapshot(&self) -> Option<Bytes> {
+        let Some(state) = self.state.try_snapshot() else {
+            let text =
+                "the state cannot be saved and read back, so a node would never compact its log";
+            self.audit().report("restore", text.to_owned());
+            return None;
+        };
+        Some(quorate_wire::encode(&(self.at, state)).expect("a simulated state is small").into())
+    }
+
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
         let content = quorate_wire::decode::<((LogId, u64), Bytes)>(snapshot);
         let (at, state) = content.map_err(|error| RestoreError(error.to_string()))?;

@@ -321,8 +321,9 @@ impl World for ServiceWorld<'_> {
         self.slow.clear();
         self.surroundings.loses_datagrams.set(false);
         cx.end_rare_branches();
+        let now = LocalClock::new().show(cx.time());
         for act in &self.test.after_faults {
-            act(&mut *self.outside);
+            self.runtime.run(now, || act(&mut *self.outside));
         }
         cx.after(SETTLING, SETTLED);
     }
