@@ -26,6 +26,10 @@ impl EarlyWrites {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.writes.is_empty()
+    }
+
     pub(crate) fn take(&mut self) -> VecDeque<(Key, Cell)> {
         std::mem::take(self).writes
     }

@@ -3,6 +3,7 @@
 use quorate_core::{Instant, NodeId, Outbox, mutant};
 
 use crate::crdt_store::{Change, Forgotten, Received};
+use crate::early_writes::EarlyWrites;
 use crate::io::Output;
 use crate::lww_cell::Key;
 use crate::master::{ADOPT_AFTER, MultiMaster, send};
@@ -112,6 +113,12 @@ impl MultiMaster {
         received.seen = pull.seen.unwrap_or(received.seen);
         let seen = received.seen.clone();
         let after = pull.after.take();
+        if pull.complete {
+            // The sender may have forgotten the deletion of an early write.
+            for peer in self.peers.values_mut() {
+                peer.early = EarlyWrites::default();
+            }
+        }
         let is_copy = pull.complete && !self.store.seen().is_empty();
         if pull.complete && after.is_none() && until.is_none() {
             // Release 29345a6 can read this change, but not `ReplaceRange`.

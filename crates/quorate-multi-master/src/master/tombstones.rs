@@ -9,6 +9,10 @@ use crate::master::MultiMaster;
 impl MultiMaster {
     /// Discards the tombstones of the deletions that every master has on disk. Returns whether there may be more.
     pub(super) fn forget_deletions(&mut self) -> bool {
+        // An early write is applied after later reports of its sender, so it may still need a tombstone to lose against.
+        if self.peers.values().any(|peer| !peer.early.is_empty()) {
+            return false;
+        }
         let others = self.store.masters().iter().filter(|master| **master != self.me);
         let mut everywhere = self.store.seen().clone();
         for master in others {

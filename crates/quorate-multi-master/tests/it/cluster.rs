@@ -309,6 +309,21 @@ impl Cluster {
         }
     }
 
+    /// Lets `nanos` pass, and then delivers what was sent before.
+    pub(crate) fn tick(&mut self, nanos: u64) {
+        self.pass(nanos);
+        for node in 0..self.nodes.len() {
+            self.sync(node, usize::MAX);
+        }
+        let waiting: Vec<_> =
+            self.links.iter().map(|(ends, link)| (*ends, link.queue.len())).collect();
+        for ((from, to), messages) in waiting {
+            for _ in 0..messages {
+                self.deliver(from, to, false);
+            }
+        }
+    }
+
     /// Delivers one message, or a leftover of an earlier connection.
     fn deliver(&mut self, from: usize, to: usize, leftover: bool) {
         let Some(link) = self.links.get_mut(&(from, to)) else { return };

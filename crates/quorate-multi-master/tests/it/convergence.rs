@@ -126,3 +126,29 @@ fn every_seeded_bug_is_found() {
     choose_mutant(None);
     assert!(missed.is_empty(), "not found: {missed:?}");
 }
+
+#[test]
+fn g3_a_key_that_is_written_and_deleted_during_a_long_pull_stays_deleted() {
+    use quorate_multi_master::{ConsistencyLevel::Eventual, Write};
+    const TICK: u64 = 100_000_000;
+    let set = |name: &str| Write::Set { name: name.into(), value: vec![0; 1_000].into() };
+    let mut cluster = Cluster::new(1, 3, Faults::default());
+    cluster.write(0, set("first"), Eventual);
+    cluster.settle();
+    cluster.crash(2);
+    for n in 0..50 {
+        cluster.write(1, set(&format!("missed{n}")), Eventual);
+    }
+    cluster.flush();
+    cluster.start(2);
+    for tick in 0..150 {
+        if tick == 20 {
+            cluster.write(1, set("cart"), Eventual);
+        } else if tick == 25 {
+            cluster.write(0, Write::Delete { name: "cart".into() }, Eventual);
+        }
+        cluster.tick(TICK);
+    }
+    cluster.settle();
+    cluster.check();
+}
