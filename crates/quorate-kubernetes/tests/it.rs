@@ -157,7 +157,7 @@ async fn a_throttled_list_does_not_hold_up_other_requests() {
             }
         }
     };
-    let error = tokio::time::timeout(Duration::from_secs(60), throttled).await.unwrap();
+    let error = timeout(Duration::from_secs(60), throttled).await.unwrap();
     assert!(error.contains("throttling"), "{error}");
     assert_eq!(locks.get("key").await, Ok(None));
 }

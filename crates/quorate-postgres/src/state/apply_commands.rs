@@ -146,6 +146,10 @@ impl Batch {
     fn session_columns(&self) -> Result<SessionColumns, Fault> {
         let mut columns = SessionColumns::default();
         for (id, version) in &self.sessions {
+            // Its command has timed out since the load. Storing it would renew a session that was to be closed.
+            if *version > 0 && !self.used.sessions.contains(id) {
+                continue;
+            }
             let row = self.store.session_row(*id);
             let encoded = row.as_ref().map(quorate_wire::encode).transpose().map_err(|error| {
                 Fault::new(Kind::Refused, format!("cannot store session {id}: {error}"))
@@ -192,4 +196,18 @@ struct ChangeColumns<'a> {
     create_revisions: Vec<i64>,
     versions: Vec<i64>,
     sessions: Vec<Option<i64>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_session_that_a_command_has_used_is_stored() {
+        let session_versions = [(SessionId(1), 5), (SessionId(2), 5)].into();
+        let mut batch =
+            Batch::new(Wanted::default(), Loaded { session_versions, ..Loaded::default() });
+        batch.apply(&Command { tag: None, op: Op::KeepAlive { session: SessionId(2) } });
+        assert_eq!(batch.session_columns().unwrap().ids, [2]);
+    }
 }

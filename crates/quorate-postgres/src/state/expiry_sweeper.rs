@@ -58,24 +58,47 @@ async fn expire(
     let rows = rows?;
     let server_time = rows.first().map_or(f64::NAN, |row| row.get("clock"));
     let clock = SteadyClock::after(before, server_time, sent..Instant::now());
-    let mut closing = JoinSet::new();
+    let mut expired = Vec::new();
     for row in rows {
         let Some(overdue_seconds) = row.get::<_, Option<f64>>("overdue") else { continue };
         let session = SessionId(unsigned(&row, "id"));
         let version = row.get("version");
         let is_silent = clock.steady_for() >= Duration::from_millis(unsigned(&row, "ttl_ms") / 2);
         if is_silent || overdue_seconds > ABANDONED_AFTER.as_secs_f64() {
+            expired.push((session, version));
+        }
+    }
+    close(shared, &expired).await?;
+    Ok(clock)
+}
+
+/// Closes the sessions that still have these versions. A close loads all keys of its session, and other writes wait for
+/// it, so the groups grow only while they are fast.
+async fn close(shared: &Shared, mut sessions: &[(SessionId, i64)]) -> Result<(), Fault> {
+    let mut size = GROUP_MIN;
+    while !sessions.is_empty() {
+        let (group, rest) = sessions.split_at(size.min(sessions.len()));
+        let began = Instant::now();
+        let mut closing = JoinSet::new();
+        for &(session, version) in group {
             let writer = shared.writer.clone();
             let command = Command { tag: None, op: Op::CloseSession { session } };
             closing.spawn(async move {
-                writer.write(command, Some(version), Instant::now() + CLOSE_WITHIN).await
+                writer.write(command, Some(version), began + CLOSE_WITHIN).await
             });
         }
+        for closed in closing.join_all().await {
+            closed?;
+        }
+        size = next_group_size(size, began.elapsed());
+        sessions = rest;
     }
-    for closed in closing.join_all().await {
-        closed?;
-    }
-    Ok(clock)
+    Ok(())
+}
+
+fn next_group_size(size: usize, took: Duration) -> usize {
+    let next = if took < GROUP_WITHIN { size * 2 } else { size / 2 };
+    next.clamp(GROUP_MIN, GROUP_MAX)
 }
 
 /// For how long the server has been responding, without a jump of its clock.
@@ -94,7 +117,10 @@ impl SteadyClock {
         let is_steady = |before: &Self| {
             server_time - before.server_time <= (query.end - before.sent).as_secs_f64() * 1.25
         };
-        let since = before.filter(is_steady).map_or(query.end, |before| before.since);
+        let was_silent = query.end - query.start > READING_MAX;
+        let since = before
+            .filter(|before| is_steady(before) && !was_silent)
+            .map_or(query.end, |before| before.since);
         Self { since, server_time, sent: query.start }
     }
 
@@ -107,10 +133,34 @@ const EVERY: Duration = Duration::from_millis(500);
 const ABANDONED_AFTER: Duration = Duration::from_secs(300);
 const TRIM_ROUNDS: u64 = 4;
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+const GROUP_MIN: usize = 2;
+const GROUP_MAX: usize = 256;
+const GROUP_WITHIN: Duration = Duration::from_millis(500);
+
+/// A reading that takes longer has waited for the end of an outage, in which no session could be renewed.
+const READING_MAX: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reading_that_hangs_restarts_the_steady_time() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let before = SteadyClock::after(None, 0.0, at(0)..at(0));
+        assert_eq!(
+            SteadyClock::after(Some(before), 69.0, at(60)..at(69)).steady_for().as_secs(),
+            0
+        );
+    }
+
+    #[test]
+    fn groups_of_closes_grow_only_while_they_are_fast() {
+        for (size, millis, next) in [(2, 10, 4), (256, 10, 256), (64, 900, 32), (2, 4_000, 2)] {
+            assert_eq!(next_group_size(size, Duration::from_millis(millis)), next);
+        }
+    }
 
     #[test]
     fn only_a_jump_ahead_restarts_the_steady_time() {
