@@ -168,18 +168,20 @@ impl<S> Lock<S> {
         let lock = Arc::new(self);
         let done = tokio::select! {
             biased;
-            () = lock.lost(), if !mutant!("work-outlives-lock") => {
-                // A late renewal must not give the lock back to a task that the work has spawned.
-                lock.given_up.notify_one();
-                return None;
-            }
-            done = work(Arc::clone(&lock)) => done,
+            () = lock.lost(), if !mutant!("work-outlives-lock") => None,
+            done = work(Arc::clone(&lock)) => Some(done),
         };
+        // Work that blocks its thread can outlast the lock between two polls.
+        if done.is_none() || (lock.left().is_zero() && !mutant!("work-outlives-lock")) {
+            // A late renewal must not give the lock back to a task that the work has spawned.
+            lock.given_up.notify_one();
+            return None;
+        }
         if let Some(lock) = Arc::into_inner(lock) {
             // If this fails, the release is repeated in the background.
             let _ = lock.release().await;
         }
-        Some(done)
+        done
     }
 
     /// Releases the lock. When this returns, others can acquire it.

@@ -725,6 +725,172 @@ mod tests {
         assert_eq!(outcomes, [Outcome::Succeeded, Outcome::GaveUp]);
     }
 
+    const CONTINUOUS_JOB: Rules = Rules { schedule: Schedule::Continuous, attempts: None };
+    const HOURLY_JOB: Rules =
+        Rules { schedule: Schedule::Every(Duration::from_secs(3_600)), attempts: None };
+
+    fn take_over(rules: &Rules, record: Record, commands: Commands, now: u64) -> Record {
+        let last_run_began = Some(record.done);
+        rules.take_over(Inherited { record: Some(record), last_run_began, commands }, 1, now)
+    }
+
+    #[test]
+    fn a_new_schedule_replaces_the_period_and_the_next_due_time() {
+        let old = Record { done: START, next: Some(START + MINUTE), ..Record::default() };
+        let hourly = take_over(&HOURLY_JOB, old, Commands::default(), START);
+        assert_eq!((hourly.period, hourly.next), (Some(HOUR), Some(START + HOUR)));
+        let continuous = take_over(&CONTINUOUS_JOB, hourly, Commands::default(), START);
+        assert_eq!((continuous.period, continuous.next), (None, None));
+    }
+
+    #[test]
+    fn a_death_is_no_failure_before_the_work_was_called_or_after_a_cancel() {
+        let run = OpenRun { due: START, running: true, request: Some(7), ..OpenRun::default() };
+        for (request, cancel, failures) in
+            [(Some(7), None, 0), (Some(8), None, 1), (None, Some(START), 0), (None, Some(1), 1)]
+        {
+            let record = Record { run: Some(run.clone()), ..Record::default() };
+            let commands = Commands { run: request, cancel, ..Commands::default() };
+            let record = take_over(&CONTINUOUS_JOB, record, commands, START);
+            assert_eq!(record.run.unwrap().failures, failures, "{commands:?}");
+        }
+    }
+
+    #[test]
+    fn an_overdue_run_casts_doubt_on_the_clock_unless_the_job_is_paused() {
+        let rules = cron("0 2 * * *", Missed::Once);
+        let record = Record { next: Some(START), ..Record::default() };
+        for (paused, doubt) in [(false, Some(Doubt::Ahead)), (true, None)] {
+            let commands = Commands { paused, ..Commands::default() };
+            assert_eq!(rules.doubt(&record, commands, START + DAY), doubt);
+        }
+    }
+
+    #[test]
+    fn a_pause_ends_continuous_work_unless_that_began_during_it() {
+        let paused = Commands { paused: true, pauses: 1, ..Commands::default() };
+        let mut ignored = Some(1);
+        let orders = [paused, Commands::default(), paused].map(|commands| {
+            CONTINUOUS_JOB.order_for_attempt(&OpenRun::default(), commands, &mut ignored)
+        });
+        assert_eq!(orders, [Order::Continue, Order::Continue, Order::Finish]);
+    }
+
+    #[test]
+    fn a_request_starts_only_the_run_that_it_is_meant_for() {
+        // The attempts of the open run, the run that the request retries, and whether it asks for an extra one.
+        for (attempts, retry, extra, is_accepted) in [
+            (None, None, false, true),
+            (None, Some(1), false, false),
+            (None, Some(1), true, true),
+            (Some(0), None, false, false),
+            (Some(1), None, false, true),
+            (Some(1), None, true, false),
+            (Some(1), Some(START), false, true),
+            (Some(1), Some(1), false, false),
+        ] {
+            let run = attempts.map(|attempt| OpenRun { due: START, attempt, ..OpenRun::default() });
+            let mut record = Record { run, ..Record::default() };
+            let commands = Commands { run: Some(7), retry, extra, ..Commands::default() };
+            let accepted = HOURLY_JOB.accept_request(&mut record, commands, START);
+            assert_eq!(accepted.is_some(), is_accepted, "{attempts:?}, {commands:?}");
+        }
+    }
+
+    #[test]
+    fn continuous_work_that_has_given_up_waits_for_an_operator() {
+        for (gave_up, step) in [(0, Step::Attempt), (3, Step::Wait(Duration::MAX))] {
+            let mut record = Record { gave_up, ..Record::default() };
+            assert_eq!(CONTINUOUS_JOB.next_step(&mut record, Commands::default(), at(START)), step);
+        }
+    }
+
+    #[test]
+    fn each_ending_leaves_its_trace_in_the_history_and_the_counters() {
+        let failed = || Ending::Failed("no".to_owned());
+        let limited = Rules { attempts: Some(1), ..HOURLY_JOB };
+        for (rules, ending, outcome, gave_up, stays_open) in [
+            (&HOURLY_JOB, Ending::Succeeded, Some(Outcome::Succeeded), 0, false),
+            (&HOURLY_JOB, Ending::Cancelled, Some(Outcome::Cancelled), 0, false),
+            (&HOURLY_JOB, Ending::Interrupted, Some(Outcome::Interrupted), 0, true),
+            (&HOURLY_JOB, failed(), None, 0, true),
+            (&limited, failed(), Some(Outcome::GaveUp), 1, false),
+            (&CONTINUOUS_JOB, Ending::Succeeded, None, 0, false),
+            (&CONTINUOUS_JOB, Ending::Cancelled, Some(Outcome::Cancelled), 0, false),
+            (&CONTINUOUS_JOB, Ending::Interrupted, None, 0, true),
+            (&CONTINUOUS_JOB, failed(), Some(Outcome::Failed), 0, true),
+        ] {
+            let has_succeeded = matches!(ending, Ending::Succeeded);
+            let run = OpenRun { due: START, began: START, running: true, ..OpenRun::default() };
+            let mut record = Record { run: Some(run), ..Record::default() };
+            rules.end_attempt(&mut record, ending, START + MINUTE);
+            assert_eq!(record.history.first().map(|past| past.outcome), outcome, "{rules:?}");
+            assert_eq!((record.gave_up, record.run.is_some()), (gave_up, stays_open), "{record:?}");
+            assert_eq!(record.last_success.is_some(), has_succeeded, "{record:?}");
+        }
+    }
+
+    #[test]
+    fn a_periodic_run_advances_the_schedule_although_the_clock_stands_still() {
+        let run = Some(OpenRun { began: START, ..OpenRun::default() });
+        let mut record = Record { done: START, run, ..Record::default() };
+        HOURLY_JOB.end_attempt(&mut record, Ending::Succeeded, START);
+        assert_eq!(record.done, START + 1);
+    }
+
+    #[test]
+    fn a_pause_holds_back_all_but_what_an_operator_has_asked_for() {
+        let interrupted = OpenRun { during_pause: Some(1), ..OpenRun::default() };
+        let failed = OpenRun { retry_at: Some(START), ..interrupted.clone() };
+        let earlier = OpenRun::default();
+        for (run, request, extra, expected) in [
+            (None, None, false, true),
+            (Some(&interrupted), None, false, false),
+            (Some(&failed), None, false, true),
+            (Some(&earlier), Some(7), false, true),
+            (Some(&earlier), None, true, true),
+            (Some(&earlier), Some(7), true, false),
+        ] {
+            let commands =
+                Commands { paused: true, pauses: 1, run: request, extra, ..Commands::default() };
+            assert_eq!(is_held_back(run, commands), expected, "{run:?}, {commands:?}");
+        }
+    }
+
+    #[test]
+    fn a_request_to_retry_is_obsolete_once_its_run_has_ended() {
+        let commands = Commands { retry: Some(START), ..Commands::default() };
+        for (open, obsolete) in [(None, Some(START)), (Some(1), Some(START)), (Some(START), None)] {
+            let run = open.map(|due| OpenRun { due, ..OpenRun::default() });
+            assert_eq!(obsolete_retry(&Record { run, ..Record::default() }, commands), obsolete);
+        }
+    }
+
+    #[test]
+    fn a_failure_is_recent_for_three_seconds() {
+        for (attempts, ending, is_failure) in [
+            (None, Ending::Failed("no".to_owned()), true),
+            (Some(1), Ending::Failed("no".to_owned()), true),
+            (None, Ending::Succeeded, false),
+        ] {
+            let mut record = Record { run: Some(OpenRun::default()), ..Record::default() };
+            Rules { attempts, ..HOURLY_JOB }.end_attempt(&mut record, ending, START);
+            let is_recent = [2_999, 3_000].map(|later| has_just_failed(&record, START + later));
+            assert_eq!(is_recent, [is_failure, false], "{record:?}");
+        }
+    }
+
+    #[test]
+    fn a_manual_run_gets_the_next_odd_time_that_no_run_has_used() {
+        let mut record = Record::default();
+        for (now, due) in [(START, START + 1), (START, START + 3), (START + 5, START + 5)] {
+            open_manual_run(&mut record, now);
+            let run = record.run.clone().unwrap();
+            assert_eq!((run.due, run.manual), (due, true));
+            HOURLY_JOB.end_attempt(&mut record, Ending::Succeeded, now);
+        }
+    }
+
     /// One holder: its clock error and schedule, the time before it, whether a run is requested, and for each of its minutes
     /// the number of writes that it survives.
     fn holders() -> impl Strategy<Value = Vec<(i64, usize, u64, bool, Vec<u32>)>> {
