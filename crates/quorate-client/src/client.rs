@@ -14,7 +14,6 @@ use quorate_dist_state::{
     Answer, ClientCall, Command, Failure, Found, LockError, Op, Query, Ran, ReadLevel, Revision,
     Seen, UnknownOutcome, WaitCall,
 };
-use tokio::runtime::Handle;
 
 use crate::builder::ClientBuilder;
 use crate::error::{ReadError, Unreachable, WriteError};
@@ -119,7 +118,7 @@ impl Link for Remote {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        Handle::try_current().unwrap_or_else(|_| self.reconnector.runtime.clone()).spawn(task);
+        self.reconnector.runtime.spawn(task);
     }
 
     fn pools(&self) -> Option<&Pools> {

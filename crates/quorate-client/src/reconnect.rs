@@ -32,7 +32,7 @@ pub(crate) struct Reconnector {
     /// The refusal of the cluster that has replaced this client's own. Once it is set, every call fails.
     replaced: OnceLock<Unreachable>,
     lifecycle: Lifecycle,
-    /// The runtime in which the client has connected, for callers outside of any.
+    /// The runtime in which the client has connected. Its tasks serve all callers, whose own runtimes may end sooner.
     pub(crate) runtime: Handle,
 }
 

@@ -133,3 +133,19 @@ async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
     .await;
     nodes[1].0.clone().shutdown().await;
 }
+
+#[tokio::test]
+async fn a_task_of_the_client_outlives_the_runtime_of_its_caller() {
+    use quorate_dist_state::running::Link as _;
+    let (node, _data_dir) = node(|config| config).await;
+    let client = client(&node).await;
+    let (ran, has_run) = tokio::sync::oneshot::channel();
+    let link = client.link().clone();
+    let caller = std::thread::spawn(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        let _entered = runtime.enter();
+        link.spawn(async { ran.send(()).expect("the test waits") });
+    });
+    caller.join().expect("no panic");
+    assert_eq!(within_limit(has_run).await, Ok(()));
+}

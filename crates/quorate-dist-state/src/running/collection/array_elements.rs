@@ -1,7 +1,7 @@
 //! Finds the same element in the versions of a JSON array, so that an update keeps its unknown fields with it.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -12,26 +12,74 @@ pub(super) fn stored_elements<'a>(stored: &[&'a str], before: &[&'a str]) -> Opt
     let parse = |elements: &[&str]| -> Option<Vec<Value>> {
         elements.iter().map(|element| serde_json::from_str(element).ok()).collect()
     };
-    let mut unused: VecDeque<_> = parse(stored)?.into_iter().zip(stored).collect();
+    let mut unused = Unused::new(parse(stored)?);
     let mut found = Vec::new();
-    for value in &parse(before)? {
+    for (value, text) in parse(before)?.iter().zip(before) {
         let has_fields = value.is_object() || value.is_array();
-        let at = has_fields.then(|| unused.iter().position(|(stored, _)| agree(stored, value)));
-        found.push(at.flatten().and_then(|at| unused.remove(at)).map(|(_, stored)| *stored));
+        found.push(if has_fields { unused.take(value, text) } else { None });
     }
-    // A type may write a known field differently from how it is stored. Then only the first field can tell.
-    let by_first_field = |text: &str| {
-        let (name, value) = members(text).into_iter().next()?;
-        let value: Value = serde_json::from_str(value).ok()?;
-        let mut alike = unused.iter().filter(|(stored, _)| stored.get(&name) == Some(&value));
-        let (_, only) = alike.next()?;
-        alike.next().is_none().then_some(**only)
-    };
-    let source = |(found, text): (Option<&'a str>, &&'a str)| {
-        found.or_else(|| by_first_field(text)).unwrap_or(text)
+    let source = |(found, text): (Option<usize>, &&'a str)| {
+        found.or_else(|| unused.only_one_like(text)).map_or(*text, |at| stored[at])
     };
     Some(found.into_iter().zip(before).map(source).collect())
 }
+
+/// The stored elements that no decoded one has been matched with yet.
+struct Unused {
+    values: Vec<Value>,
+    indexes: BTreeSet<usize>,
+    /// The same indexes, by the name and the value of each field that is the first one of a decoded element.
+    by_field: BTreeMap<String, BTreeMap<String, BTreeSet<usize>>>,
+}
+
+impl Unused {
+    fn new(values: Vec<Value>) -> Self {
+        Self { indexes: (0..values.len()).collect(), values, by_field: BTreeMap::new() }
+    }
+
+    /// Takes the first element that agrees with `known`, whose JSON is `text`.
+    fn take(&mut self, known: &Value, text: &str) -> Option<usize> {
+        let first_field = self.index_first_field(text);
+        let alike = first_field.and_then(|(name, value)| self.by_field.get(&name)?.get(&value));
+        // The next element is the usual match, and the index keeps a set in another order from taking quadratic time.
+        let next = self.indexes.first().into_iter();
+        let mut candidates = next.chain(alike.into_iter().flatten()).chain(&self.indexes).copied();
+        let at = candidates.find(|at| agree(&self.values[*at], known))?;
+        self.indexes.remove(&at);
+        for (name, by_value) in &mut self.by_field {
+            let value = self.values[at].get(name).map(Value::to_string);
+            if let Some(alike) = value.and_then(|value| by_value.get_mut(&value)) {
+                alike.remove(&at);
+            }
+        }
+        Some(at)
+    }
+
+    /// A type may write a known field differently from how it is stored. Then only the first field can tell.
+    fn only_one_like(&mut self, text: &str) -> Option<usize> {
+        let (name, value) = self.index_first_field(text)?;
+        let alike = self.by_field.get(&name)?.get(&value)?;
+        if alike.len() == 1 { alike.first().copied() } else { None }
+    }
+
+    /// Returns the keys of the first field of `text` in `by_field`. Maps have other names in each element, so only a few
+    /// names are indexed.
+    fn index_first_field(&mut self, text: &str) -> Option<(String, String)> {
+        let (name, value) = members(text).into_iter().next()?;
+        let value: Value = serde_json::from_str(value).ok()?;
+        if !self.by_field.contains_key(&name) && self.by_field.len() < INDEXED_NAMES_MAX {
+            let by_value = self.by_field.entry(name.clone()).or_default();
+            for at in &self.indexes {
+                if let Some(value) = self.values[*at].get(&name) {
+                    by_value.entry(value.to_string()).or_default().insert(*at);
+                }
+            }
+        }
+        Some((name, value.to_string()))
+    }
+}
+
+const INDEXED_NAMES_MAX: usize = 32;
 
 /// Whether `known` may be what a type has made of `stored`: they differ in no field that both have.
 fn agree(stored: &Value, known: &Value) -> bool {

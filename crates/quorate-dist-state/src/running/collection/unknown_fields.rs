@@ -23,7 +23,8 @@ pub(super) struct Versions<'a> {
 pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     versions: Versions<'_>,
 ) -> Option<String> {
-    if versions.stored == versions.before {
+    if versions.stored == versions.before || differ_only_in_order(versions.stored, versions.before)
+    {
         return None;
     }
     let mut unknown = BTreeSet::new();
@@ -47,24 +48,35 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     Some(Merge::new(&tags, |field| usize::from(unknown.contains(field))).value(versions, 0))
 }
 
+fn differ_only_in_order(one: &str, other: &str) -> bool {
+    one.len() == other.len() && normalised(one.as_bytes()) == normalised(other.as_bytes())
+}
+
 /// The depth and the name of a field, and the known fields beside it, which tell the structs at one depth apart.
 type Field = (usize, String, Vec<String>);
 
 /// Whether `T` ignores the fields that are `chosen`. It may also read a field that it doesn't write, through `alias` or
-/// `skip_serializing`. Serde rejects a duplicate of any field that it reads, so the trial has each field twice.
+/// `skip_serializing`. Serde rejects a duplicate of any field that it reads, so one trial has each field twice.
+/// Untagged enums and flattened options swallow that error, so the other trial is the text that would be stored.
 fn are_ignored<T: Serialize + DeserializeOwned>(
     versions: Versions<'_>,
     tags: &Tags<'_>,
     chosen: impl Fn(&Field) -> bool,
 ) -> bool {
-    let trial = Merge::new(tags, |field| if chosen(field) { 2 } else { 0 }).value(versions, 0);
-    let as_read = |text: &str| -> Option<Value> {
-        let encoded = serde_json::to_vec(&serde_json::from_str::<T>(text).ok()?).ok()?;
-        let mut value = serde_json::from_slice(&encoded).ok()?;
-        normalise(&mut value);
-        Some(value)
+    let trial = |copies| {
+        Merge::new(tags, |field| if chosen(field) { copies } else { 0 }).value(versions, 0)
     };
-    as_read(&trial).is_some_and(|trial| Some(trial) == as_read(versions.after))
+    let as_read = |text: &str| -> Option<Value> {
+        normalised(&serde_json::to_vec(&serde_json::from_str::<T>(text).ok()?).ok()?)
+    };
+    let expected = as_read(versions.after);
+    expected.is_some() && [2, 1].into_iter().all(|copies| as_read(&trial(copies)) == expected)
+}
+
+fn normalised(json: &[u8]) -> Option<Value> {
+    let mut value = serde_json::from_slice(json).ok()?;
+    normalise(&mut value);
+    Some(value)
 }
 
 /// Sorts all arrays and objects, because a hash set has another order each time that it is decoded.
@@ -365,6 +377,33 @@ mod tests {
             account.note = None;
         };
         assert_eq!(updated(stored, migrate), r#"{"cents":7,"new":true}"#);
+    }
+
+    #[test]
+    fn a_field_that_would_change_the_meaning_of_the_value_is_not_kept() {
+        #[derive(Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Invoice {
+            Paid { cents: u32, at: u32 },
+            Open { cents: u32 },
+            Draft { text: String },
+        }
+        let open: fn(&mut Invoice) = |invoice| *invoice = Invoice::Open { cents: 7 };
+        assert_eq!(updated(r#"{"text":"x","at":5}"#, open), r#"{"cents":7}"#);
+    }
+
+    #[test]
+    fn the_elements_of_a_large_reordered_set_keep_their_fields() {
+        #[derive(Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+        struct Grant {
+            user: u32,
+        }
+        let json = |users: &mut dyn Iterator<Item = u32>| {
+            let elements: Vec<_> = users.map(|n| format!(r#"{{"user":{n},"x":{n}}}"#)).collect();
+            format!("[{}]", elements.join(","))
+        };
+        let stored = json(&mut (0..30_000).rev());
+        assert!(updated::<BTreeSet<Grant>>(&stored, |_| {}) == json(&mut (0..30_000)));
     }
 
     #[test]
