@@ -26,11 +26,13 @@ pub(crate) enum Standing {
     Leaving,
 }
 
-/// Whether a leaving voter would be succeeded by a single one, only because another voter is away.
+/// Whether a leaving voter would be succeeded by a single one, only because another member is away.
 pub(crate) fn would_leave_one(seats: &[Seat<'_>]) -> bool {
-    let has_voter = |standing| seats.iter().any(|seat| seat.votes && seat.standing == standing);
+    let has_leaving_voter =
+        seats.iter().any(|seat| seat.votes && seat.standing == Standing::Leaving);
+    let is_any_away = seats.iter().any(|seat| seat.standing == Standing::Away);
     let candidates = seats.iter().filter(|seat| seat.standing <= Standing::CaughtUp);
-    has_voter(Standing::Leaving) && has_voter(Standing::Away) && candidates.count() == 1
+    has_leaving_voter && is_any_away && candidates.count() == 1
 }
 
 /// The change that leads to the right voters; `None` if there is nothing to do, or no candidate. `seats` are ordered by
@@ -105,6 +107,17 @@ mod tests {
             None => letter,
         };
         ids.iter().zip(before.chars()).map(letter).collect()
+    }
+
+    #[test]
+    fn a_leaving_voter_waits_for_a_learner_that_is_away() {
+        let id = &NodeId::new("n").unwrap();
+        let seat = |votes, standing| Seat { id, votes, standing };
+        for (learner, waits) in [(Standing::Away, true), (Standing::Lost, false)] {
+            let seats =
+                [seat(true, Standing::Stable), seat(true, Standing::Leaving), seat(false, learner)];
+            assert_eq!(would_leave_one(&seats), waits);
+        }
     }
 
     #[test]

@@ -35,8 +35,7 @@ impl Log {
                     WriteState::Committed
                 }
                 Some(_) => WriteState::Overwritten,
-                // Terms never decrease along a log, so the compacted entry is not of a later term.
-                None if id.term > self.base().term => WriteState::Overwritten,
+                // Its term proves nothing, because the terms start over when an ephemeral cluster restores a backup.
                 None => WriteState::Unknown,
             };
         }

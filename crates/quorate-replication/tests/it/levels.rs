@@ -149,6 +149,6 @@ fn x9_the_outcome_of_a_compacted_write_is_not_guessed() {
     let state = |term, index| harness.replicator.write_status(LogId::new(term, index)).state;
     assert_eq!((state(2, 5), state(1, 5)), (WriteState::Committed, WriteState::Overwritten));
     assert_eq!((state(2, 3), state(1, 3)), (WriteState::Unknown, WriteState::Unknown));
-    assert_eq!(state(3, 3), WriteState::Overwritten, "terms never fall along a log");
+    assert_eq!(state(3, 3), WriteState::Unknown, "the snapshot may be a restored backup");
     assert_eq!(state(2, 0), WriteState::Unknown, "no entry has that index");
 }

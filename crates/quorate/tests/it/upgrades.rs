@@ -490,3 +490,53 @@ async fn a_command_that_would_change_or_overflow_a_stack_is_refused() {
         assert!(matches!(shop(&node).apply(command).await, Err(ApplyError::Encoding(_))));
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_has_just_started_asks_the_members_before_its_first_command() {
+    let directory = tempfile::tempdir().unwrap();
+    let [_a, _b, c] = three_voters(directory.path(), with_lasting_leader).await;
+    assert_eq!(shop(&c).apply(OldOrder::Pay { amount: 1 }).await, Ok(1));
+    let c = redeploy::<_, New>(c, 2).await;
+    while c.status().leader.as_ref() != Some(c.id()) {
+        let _ = c.cluster().transfer_leadership(Some(c.id().clone()), PATIENCE).await;
+    }
+    let config = with_lasting_leader(member(directory.path(), "d", Some(c.address())));
+    let d = try_start::<New>(config).await.unwrap();
+    let refused = shop(&d).apply(Order::Audit).await;
+    assert!(
+        matches!(refused, Err(ApplyError::Failed(Failure::StateMachineMissing { .. }))),
+        "{refused:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_state_machine_that_was_added_later_is_checked_after_a_crash() {
+    let directory = tempfile::tempdir().unwrap();
+    let plain = crate::common::started(member(directory.path(), "a", None)).await;
+    plain.state().within(PATIENCE).set("k", "v").await.unwrap();
+    plain.shutdown().await;
+    let node = start::<Old>(directory.path(), "a", None).await;
+    assert_eq!(shop(&node).apply(OldOrder::Pay { amount: 1 }).await, Ok(1));
+    assert!(directory.path().join("a/state-machine-checked").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_voter_can_stop_while_another_one_drains() {
+    let directory = tempfile::tempdir().unwrap();
+    let [a, b, c] = three_voters(directory.path(), with_lasting_leader).await;
+    let until_it_can_stop = async |expected: bool| {
+        let cluster = a.cluster();
+        let can_stop = async || cluster.stop_guards(b.id(), PATIENCE).await.unwrap().is_empty();
+        let wait = async {
+            while can_stop().await != expected {
+                tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, wait).await.unwrap();
+    };
+    until_it_can_stop(true).await;
+    let _request = c.untyped().delay_stop(PATIENCE * 2);
+    c.untyped().stop();
+    until_it_can_stop(false).await;
+    assert_eq!(a.status().connected.len(), 2);
+}

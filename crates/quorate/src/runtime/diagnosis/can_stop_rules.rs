@@ -22,7 +22,7 @@ pub enum StopGuard {
     /// Without the node the others have no quorum.
     #[error("without it the others have no quorum{}", listed(.unwell))]
     Quorum {
-        /// Voters that were silent for more than 1 s, or lack writes older than that.
+        /// Voters that are stopping, were silent for more than 1 s, or lack writes older than that.
         unwell: Vec<NodeId>,
     },
     /// Without the node the others cannot elect a leader.
@@ -40,7 +40,7 @@ fn names(nodes: &[NodeId]) -> Vec<&str> {
 fn listed(unwell: &[NodeId]) -> String {
     match unwell {
         [] => String::new(),
-        _ => format!(": {} cannot be reached, or is behind", names(unwell).join(", ")),
+        _ => format!(": {} cannot be reached, is behind or is stopping", names(unwell).join(", ")),
     }
 }
 
@@ -71,7 +71,11 @@ impl Cluster {
                 let is_heard = replica.silent_for.is_some_and(|silent| silent <= silent_max);
                 is_heard && replica.durable.lag.age <= LAG_MAX
             });
-            is_there && keeps_up
+            let is_stopping = status
+                .neighbours
+                .get(id)
+                .is_some_and(|peer| peer.tags.extra.contains_key(super::warning_tags::STOPPING));
+            is_there && keeps_up && !is_stopping
         };
         let moves_votes = self.node.inner.config.cluster.autopilot;
         let cut = status.cut_links(BootClock.now());

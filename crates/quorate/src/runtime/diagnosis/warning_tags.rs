@@ -21,10 +21,14 @@ pub(super) const HANGS: &str = "hangs";
 /// The tag of a member that has known no leader for some seconds.
 pub(super) const NO_LEADER: &str = "no_leader";
 
+/// The tag of a node that has begun to stop. Gossip reports it as left only after its drain.
+pub(super) const STOPPING: &str = "stopping";
+
 /// Publishes the warnings as tags until the node stops. `directory` is that of the journal.
 pub(crate) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
     let mut published: BTreeMap<&str, String> = BTreeMap::new();
     let mut checks = SelfChecks { directory, ..SelfChecks::default() };
+    let mut is_stopping = false;
     loop {
         let warnings = checks.run(&inner).await;
         for name in published.keys().filter(|name| !warnings.contains_key(*name)) {
@@ -39,6 +43,10 @@ pub(crate) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
         tokio::select! {
             biased;
             () = tokio::time::sleep(CHECK_EVERY) => {}
+            () = inner.stop.stopping(), if !is_stopping => {
+                is_stopping = true;
+                set_tag(&inner, STOPPING, Some("true".to_owned())).await;
+            }
             _ = inner.stop.ended().wait() => return,
         }
     }

@@ -74,8 +74,10 @@ pub(crate) async fn agree_on(
             return Err(Failure::StateMachineMissing { members });
         }
         let agrees = |id: &NodeId| !needs_echo(id) || echoes.iter().any(|(echoed, _)| echoed == id);
-        // Before this node has joined, only the leader can check the command.
-        let is_agreed = status.configuration.is_empty() || status.configuration.has_quorum(agrees);
+        // A node that has just started doesn't know the members yet, or can't tell which of them are down.
+        let is_agreed = status.is_member()
+            && status.configuration.has_quorum(agrees)
+            && (runs.has_had_time_to_connect() || status.configuration.ids().all(agrees));
         if is_agreed && required <= active.max(1) {
             return Ok(command);
         }

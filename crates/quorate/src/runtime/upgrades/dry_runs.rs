@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_core::{ConsistencyLevel, Lane, LogId, NodeId};
+use quorate_core::{BootClock, Clock as _, ConsistencyLevel, Instant, Lane, LogId, NodeId};
 use quorate_dist_state::{Answer, Command, Op, Reply, Request, Revision, StateMachineOp};
 use quorate_machine::{NamedStateMachine, PeerMessage};
 use quorate_tokio::Transport;
@@ -21,6 +22,9 @@ const PREFIX: &[u8] = &[0xc1, 0xc1];
 
 /// The IDs of forwarded requests stay far below this one.
 const FIRST_ID: u64 = 1 << 63;
+
+/// How long a node that has just started waits for a member before it assumes that the member is down.
+const CONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// A member's response to a dry run.
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,6 +50,8 @@ pub(crate) struct DryRuns {
     trusted: Mutex<BTreeSet<NodeId>>,
     waiting: Mutex<BTreeMap<u64, oneshot::Sender<Option<Echo>>>>,
     next: AtomicU64,
+    /// When a command first had the agreement of a quorum.
+    first_wait: OnceLock<Instant>,
 }
 
 impl DryRuns {
@@ -62,6 +68,7 @@ impl DryRuns {
             trusted: Mutex::default(),
             waiting: Mutex::default(),
             next,
+            first_wait: OnceLock::new(),
         }
     }
 
@@ -78,6 +85,12 @@ impl DryRuns {
     /// Whether `peer` needs no dry run.
     pub(super) fn trusts(&self, peer: &NodeId) -> bool {
         self.trusted.lock().contains(peer)
+    }
+
+    /// Whether a member that hasn't responded can be assumed to be down. The time counts from the first call.
+    pub(super) fn has_had_time_to_connect(&self) -> bool {
+        let now = BootClock.now();
+        now.since(*self.first_wait.get_or_init(|| now)) >= CONNECT_MAX
     }
 
     /// The connection to `peer` has changed, so it may run another build now.

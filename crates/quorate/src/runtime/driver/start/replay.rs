@@ -15,7 +15,7 @@ use super::data_dir::Stored;
 use super::run_blocking;
 use crate::runtime::driver::load_progress::{LoadProgress, Reporter};
 use crate::runtime::driver::start_error::StartError;
-use crate::runtime::driver::state_machine::supervise;
+use crate::runtime::driver::state_machine::{mark_checked, supervise};
 use crate::runtime::error::catching;
 #[cfg(feature = "multi-master")]
 use crate::runtime::inner::MergedData;
@@ -105,6 +105,10 @@ pub(super) async fn replay(
                 now,
                 &mut out,
             )?;
+            // A state machine that this program adds has no data of an earlier release.
+            if dry_runs.is_some() && !is_checked && machine.state_machine_version().is_none() {
+                mark_checked(&mut journal);
+            }
             Ok::<_, StartError>(NewMachine { journal, machine, dry_runs, out, now })
         }
     };
