@@ -48,17 +48,20 @@ static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
 /// Prints a line. An error doesn't interrupt the command; [`check_printed`] reports it afterwards.
 pub(crate) fn print_line(text: &str) {
     let written = writeln!(io::stdout().lock(), "{text}");
-    // A reader such as `head` closes the pipe when it has seen enough.
-    if let Err(error) = written
-        && error.kind() != ErrorKind::BrokenPipe
-    {
+    if let Err(error) = written {
         WRITE_ERROR.get_or_init(|| error);
     }
 }
 
+/// Whether nobody reads the output any more, so that a command that watches should end.
+pub(crate) fn is_output_closed() -> bool {
+    WRITE_ERROR.get().is_some()
+}
+
 /// Fails if a line was lost, for example because the output goes to a full disk.
 pub(crate) fn check_printed() -> Result<(), CommandError> {
-    match WRITE_ERROR.get() {
+    // A reader such as `head` closes the pipe when it has seen enough.
+    match WRITE_ERROR.get().filter(|error| error.kind() != ErrorKind::BrokenPipe) {
         None => Ok(()),
         Some(error) => Err(CommandError::Failed(format!(
             "standard output: {error}; the command was carried out, but its output is incomplete"

@@ -2,7 +2,9 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
+use std::process::{Command, Stdio};
 
+use quorate_tests::{PATIENCE, binary, wait_until};
 use serde_json::{Value, json};
 
 use crate::common::{ctl, single_node};
@@ -76,4 +78,17 @@ fn a_lock_is_not_taken_in_another_cluster_at_the_address_of_a_member() {
     let (code, said) = ctl(&["--api", &api, "lock", "nightly", "--", "echo", "it ran"]);
     assert!(code == 1 && !said.contains("it ran"), "{code}: {said}");
     assert!(said.contains("instead of shop"), "{said}");
+}
+
+#[test]
+fn a_watch_ends_when_its_output_is_closed() {
+    let api = server(|_| ("200 OK".to_owned(), "not a node".to_owned()));
+    let mut command = Command::new(binary().with_file_name("quoratectl"));
+    command.args(["--api", &api, "status", "-w"]).stdout(Stdio::piped());
+    let mut watch = command.spawn().expect("it starts");
+    drop(watch.stdout.take());
+    let ended = wait_until(PATIENCE, || watch.try_wait().expect("a child"));
+    let _ = watch.kill();
+    let _ = watch.wait();
+    assert!(ended.is_some());
 }

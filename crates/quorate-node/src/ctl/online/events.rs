@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::http_client::encode;
 use super::{Api, pause};
 use crate::exit::CommandError;
-use crate::output::{print_line, printable};
+use crate::output::{is_output_closed, print_line, printable};
 
 /// Shows the recent events of a node: elections, lost and returned members, rolled-back writes
 #[derive(Debug, Args)]
@@ -23,6 +23,9 @@ pub(crate) struct Events {
 /// The interval between attempts to reach a node that does not respond.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// How long one stream is read. A watch then continues with another one.
+const STREAM_MAX: Duration = Duration::from_secs(15);
+
 /// An event with its id.
 struct Received {
     id: String,
@@ -33,32 +36,33 @@ struct Received {
 impl Events {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         // A stream without `after` begins with the id of the newest event.
-        let newest = next(&mut api.follow("/v1/events")?).map(|received| received.id);
+        let newest = next(&mut api.follow("/v1/events", STREAM_MAX)?).map(|received| received.id);
         let mut last = "0".to_owned();
         loop {
-            let mut stream = match api.follow(&format!("/v1/events?after={}", encode(&last))) {
-                Ok(stream) => stream,
-                // The node is restarting, or the network is partitioned.
-                Err(CommandError::Failed(_) | CommandError::Later(_))
-                    if self.watch && last != "0" =>
-                {
-                    pause(RETRY);
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
+            let mut stream =
+                match api.follow(&format!("/v1/events?after={}", encode(&last)), STREAM_MAX) {
+                    Ok(stream) => stream,
+                    // The node is restarting, or the network is partitioned.
+                    Err(CommandError::Failed(_) | CommandError::Later(_))
+                        if self.watch && last != "0" =>
+                    {
+                        pause(RETRY);
+                        continue;
+                    }
+                    Err(error) => return Err(error),
+                };
             while let Some(Received { id, event }) = next(&mut stream) {
                 if let Some(event) = event {
                     show(api, &event);
                 }
-                if !self.watch && newest.as_ref() == Some(&id) {
+                if is_output_closed() || (!self.watch && newest.as_ref() == Some(&id)) {
                     return Ok(());
                 }
                 last = id;
             }
             if !self.watch {
                 return Err(CommandError::Failed(
-                    "the node is shutting down: query another one".to_owned(),
+                    "the list may be incomplete, because the node is shutting down or a load balancer is in between: query a running node directly".to_owned(),
                 ));
             }
             pause(RETRY);

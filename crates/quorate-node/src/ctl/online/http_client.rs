@@ -168,9 +168,13 @@ impl Api {
         Ok(self.request("GET", path, &[], RESPONSE_MAX, Some(wait))?.into_reader())
     }
 
-    /// Sends a GET request for an endless stream of lines.
-    pub(crate) fn follow(&self, path: &str) -> Result<impl BufRead + use<>, CommandError> {
-        let answer = self.request("GET", path, &[], Duration::from_secs(5), None)?;
+    /// Sends a GET request for an endless stream of lines, and ends it after `whole`, because its node may hang.
+    pub(crate) fn follow(
+        &self,
+        path: &str,
+        whole: Duration,
+    ) -> Result<impl BufRead + use<>, CommandError> {
+        let answer = self.request("GET", path, &[], Duration::from_secs(5), Some(whole))?;
         Ok(BufReader::new(answer.into_reader()))
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::members::print_members;
 use super::{Api, pause, rows, texts};
 use crate::exit::CommandError;
-use crate::output::{print_line, print_wrapped};
+use crate::output::{is_output_closed, print_line, print_wrapped};
 
 /// Shows the health of the cluster, its leader, its primary and the next steps
 ///
@@ -33,6 +33,9 @@ impl Status {
                 print_line(error.text());
             }
             print_line("");
+            if is_output_closed() {
+                return Ok(());
+            }
             pause(Duration::from_secs(1));
         }
     }
