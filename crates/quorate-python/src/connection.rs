@@ -96,6 +96,16 @@ impl Connection {
         self.state.link().stopping().await;
     }
 
+    /// The result of a call that has ended because of a stop: an error if the node or the client has failed.
+    pub(crate) async fn end_of_call(&self) -> CallResult {
+        tokio::select! {
+            biased;
+            () = self.stopping() => self.state.link().stopped().await?,
+            () = std::future::ready(()) => {}
+        }
+        Ok(Value::NONE)
+    }
+
     /// Returns when the jobs should end, although the connection stays open.
     pub(crate) async fn jobs_end(&self) {
         raised(&self.jobs_end).await;

@@ -55,7 +55,10 @@ impl Offer {
                     drop(straggler);
                 });
                 drop(running);
-                outcome.unwrap_or(Ok(Value::NONE))
+                match outcome {
+                    Some(outcome) => outcome,
+                    None => offer.connection.end_of_call().await,
+                }
             }
         })
     }
@@ -81,7 +84,7 @@ impl Offer {
             tokio::select! {
                 biased;
                 () = borrower.winds_down() => return Ok(Value::NONE),
-                () = self.connection.stopping() => return Ok(Value::NONE),
+                () = self.connection.stopping() => return self.connection.end_of_call().await,
                 _ = async { tokio::join!(borrower.caller.turned(), borrower.turn()) } => {}
             }
         }

@@ -218,6 +218,38 @@ class Managers(Case):
         _, _, errors = await (await self.start(body)).exit()
         self.assertRegex(errors, "quorate.Failed: the node has stopped: .*journal")
 
+    async def test_a_job_and_a_watch_raise_once_the_node_has_failed(self):
+        body = """
+            import contextlib, resource, threading
+            node = await quorate.Node(data_dir="own", bind="127.0.0.1:0", failover=False)
+            await node.ready()
+            began, may_end = threading.Event(), threading.Event()
+            job = node.job("j", lambda run: began.set() or may_end.wait(), timeout=0.01)
+            running = asyncio.create_task(job.run())
+            await asyncio.to_thread(began.wait)
+            for _ in range(200):  # Meanwhile, the run times out.
+                await node.set("k", "0")
+            async with node.watch("other") as watch:
+                resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0))
+                with contextlib.suppress(quorate.Error):
+                    await node.set("k", "1")
+                ends = await asyncio.gather(running, anext(watch), return_exceptions=True)
+            may_end.set()
+            assert all(isinstance(end, quorate.Error) for end in ends), ends"""
+        await self.succeeds(await self.start(body))
+
+    async def test_a_signal_during_the_start_of_a_call_loses_no_result(self):
+        body = """
+            def interrupt(frame, event, function):
+                if event == "c_return" and function.__qualname__ == "Call.start":
+                    sys.setprofile(None)
+                    raise TimeoutError
+            await state.enable()
+            sys.setprofile(interrupt)
+            await asyncio.gather(*(state.get_state("k") for _ in range(3)))"""
+        code, _, errors = await (await self.start(body)).exit()
+        self.assertEqual(code, 0, errors)
+
     async def test_a_new_port_restarts_the_node_with_its_checks(self):
         body = """
             await state.enable("n7")

@@ -4,6 +4,7 @@ import asyncio
 import contextvars
 import itertools
 import os
+from collections import deque
 from collections.abc import Callable
 from typing import Any, TypeAlias
 
@@ -17,36 +18,55 @@ EVENTS = frozenset({"begin", "ending", "lost", "check", "recover"})
 
 
 class _Dispatcher:
+    """A signal handler may raise at any line, so what is left of a batch stays queued."""
+
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.queue = _native.Queue()
         self.handlers: dict[int, Handler | asyncio.Future[Outcome]] = {}
-        self.batch: list[tuple[_native.Call, asyncio.Future[Outcome]]] = []
+        self.batch: deque[tuple[_native.Call, asyncio.Future[Outcome]]] = deque()
+        self._messages: deque[tuple[int, str, Any]] = deque()
         # The handlers must not inherit the context variables of whoever made the first call.
         contextvars.Context().run(loop.add_reader, self.queue.fileno(), self._drain)
 
     def start(self, call: _native.Call, handler: Handler | asyncio.Future[Outcome]) -> None:
         number = next(_numbers)
-        call.start(self.queue, number)
         self.handlers[number] = handler
+        try:
+            call.start(self.queue, number)
+        except _errors.Error:
+            del self.handlers[number]
+            raise
 
     def start_batch(self) -> None:
-        batch, self.batch = self.batch, []
-        for call, future in batch:
-            try:
-                if not future.cancelled():
-                    self.start(call, future)
-            except _errors.Forked as error:
-                future.set_exception(error)
+        try:
+            while self.batch:
+                call, future = self.batch.popleft()
+                try:
+                    if not future.cancelled():
+                        self.start(call, future)
+                except _errors.Forked as error:
+                    future.set_exception(error)
+        finally:
+            if self.batch:
+                asyncio.get_running_loop().call_soon(self.start_batch)
 
     def _drain(self) -> None:
-        for number, kind, value in self.queue.drain():
-            # A job that was left behind still sends events after its result.
-            handler = self.handlers.get(number) if kind in EVENTS else self.handlers.pop(number)
-            if callable(handler):
-                handler(kind, value)
-            elif handler and not handler.done():
-                handler.set_result((kind, value))
+        try:
+            self._messages.extend(self.queue.drain())
+            while self._messages:
+                self._deliver(*self._messages.popleft())
+        finally:
+            if self._messages:
+                asyncio.get_running_loop().call_soon(self._drain)
         _log.forward()
+
+    def _deliver(self, number: int, kind: str, value: Any) -> None:
+        # A job that was left behind still sends events after its result.
+        handler = self.handlers.get(number) if kind in EVENTS else self.handlers.pop(number, None)
+        if callable(handler):
+            handler(kind, value)
+        elif handler and not handler.done():
+            handler.set_result((kind, value))
 
 
 _dispatchers: dict[asyncio.AbstractEventLoop, _Dispatcher] = {}

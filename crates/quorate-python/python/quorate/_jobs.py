@@ -169,7 +169,9 @@ class _Attempt:
             self._loop.call_soon(task.cancel)
 
     def _ended(self, task: asyncio.Task[BaseException | None]) -> None:
-        error = asyncio.CancelledError() if task.cancelled() else task.exception() or task.result()
+        error = asyncio.CancelledError() if task.cancelled() else task.exception()
+        if error is None:
+            error = task.result()
         is_expected = self._is_cancelled or self._offer.is_winding_down
         if not (isinstance(error, asyncio.CancelledError) and is_expected):
             _runs.conclude(self.run, error, self.run._close)

@@ -25,7 +25,7 @@ async def in_thread(function: Callable[[], T], ended: Callable[[], None] = lambd
         except BaseException as error:  # noqa: BLE001 - it is raised in the caller
             outcome = (None, error)
         try:
-            if outcome[1] and future.cancelled():
+            if outcome[1] is not None and future.cancelled():
                 logger.error("a thread failed after its caller was cancelled", exc_info=outcome[1])
         finally:
             ended()
@@ -39,7 +39,7 @@ async def in_thread(function: Callable[[], T], ended: Callable[[], None] = lambd
         raise
     result: T
     result, error = await future
-    if error:
+    if error is not None:
         raise error
     return result
 
