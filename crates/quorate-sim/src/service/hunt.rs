@@ -174,6 +174,7 @@ impl Runner<'_> {
             |violation: &Violation| violation.invariant == STARTS && self.test.allows_restarts;
         let violation = match report.violation {
             Some(violation) if !is_tolerated(&violation) => violation,
+            _ if !panics::are_noticed() => Violation::new("panics are noticed", OTHER_HOOK),
             _ => Violation::new("the service works", idle?),
         };
         Some(unreduced(calm, violation, report.nanos, readable(report.trace)))
@@ -293,3 +294,6 @@ fn unreduced(
 
 /// When the minimiser may stop early.
 const GOAL: Goal = Goal { faults: 2, operations: 0 };
+
+const OTHER_HOOK: &str = "`std::panic::set_hook` has replaced the simulator's hook, so a task could panic unnoticed. Set your hook \
+    outside of the simulated code, or let it call the previous one.";

@@ -33,6 +33,14 @@ pub(super) fn install_hook() {
     });
 }
 
+/// Whether panics still reach the hook. A service may have replaced it.
+pub(super) fn are_noticed() -> bool {
+    let was_quiet = IS_QUIET.replace(true);
+    let _ = panic::catch_unwind(|| panic!("the simulator checks that it notices panics"));
+    IS_QUIET.set(was_quiet);
+    take().is_some()
+}
+
 /// Whether a panic is being printed. A backtrace can take many seconds on a busy machine, which is no endless loop.
 pub(super) fn is_printing() -> bool {
     PRINTING.load(Ordering::Relaxed) > 0

@@ -185,3 +185,19 @@ fn the_timeline_shows_the_write_with_the_unknown_outcome_and_folds_polling() {
     );
     assert!(text.contains(" times)"), "{text}");
 }
+
+/// The hook belongs to the whole process, so the test runs in one of its own.
+#[test]
+fn a_service_that_replaces_the_panic_hook_does_not_pass() {
+    const IS_ALONE: &str = "QUORATE_TEST_IS_ALONE";
+    if std::env::var_os(IS_ALONE).is_none() {
+        let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = test.arg("replaces_the_panic_hook").env(IS_ALONE, "1").output().unwrap();
+        return assert!(output.status.success(), "{output:?}");
+    }
+    let simulation = service(1, u32::default, |me| async move {
+        std::panic::set_hook(Box::new(|_| {}));
+        me.outside().tell(|work| *work += 1);
+    });
+    assert!(failure(simulation).contains("set_hook"));
+}
