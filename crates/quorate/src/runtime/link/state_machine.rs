@@ -112,6 +112,10 @@ impl<S: StateMachine> StateMachineHandle<S> {
         let own = inner.dry_runs.as_ref().map(|runs| &runs.state_machine);
         let _kept = own.map(|own| own.keep_decoded(encoded.clone(), Box::new(decoded)));
         let end = BootClock.now() + self.state.timeout();
+        if !inner.published.status().is_member() {
+            // Opening the session waits for the join, or says why this node can't join.
+            drop(self.next_number(end).await?);
+        }
         let agreed = upgrades::agree_on(inner, encoded, required, end).await;
         let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
         decode(&reply).map_err(|error| ApplyError::UnreadableReply(error.0))
