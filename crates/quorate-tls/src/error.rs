@@ -1,14 +1,14 @@
 //! Errors of certificates and handshakes.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Why certificates cannot be used. The text names the file and the fix.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {
     /// The file cannot be read.
-    #[error("cannot read {}: {source}", file.display())]
+    #[error("cannot read {}: {source}", shown(file))]
     File {
         /// The file.
         file: PathBuf,
@@ -34,6 +34,16 @@ pub enum TlsError {
     /// The program was built with `--cfg quorate_without_tls`, as the demo is.
     #[error("this program was built without TLS: build it without `--cfg quorate_without_tls`")]
     Absent,
+}
+
+/// The name of `file`, unless it is really the content of one, which may be a private key.
+fn shown(file: &Path) -> String {
+    let name = file.display().to_string();
+    if name.contains("-----BEGIN") {
+        "a file whose name is PEM text (give the path instead)".to_owned()
+    } else {
+        name
+    }
 }
 
 #[cfg(not(quorate_without_tls))]
@@ -75,4 +85,16 @@ pub fn reason(error: &io::Error) -> Option<&'static str> {
 #[cfg(quorate_without_tls)]
 pub const fn reason(_: &io::Error) -> Option<&'static str> {
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn content_in_the_place_of_a_path_is_not_shown() {
+        let file = "-----BEGIN X-----\nsecret".into();
+        let error = TlsError::File { file, source: io::ErrorKind::NotFound.into() };
+        assert!(!error.to_string().contains("secret"), "{error}");
+    }
 }
