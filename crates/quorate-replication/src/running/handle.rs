@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_core::{Change, DiskId, Instant, LogId, NodeId};
+use quorate_core::{Change, ChangeRefused, DiskId, Instant, LogId, MemberKind, NodeId};
 use quorate_tokio::driver::{Requests, StopHandle};
 use quorate_tokio::{Ended, WithPermit};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -171,6 +171,12 @@ impl<S: 'static, L: Leadership> Running<S, L> {
     ///
     /// Dropping the future does not cancel the change.
     pub async fn change(&self, change: Change, within: Duration) -> Result<(), ProposeError> {
+        // Only a complete node can run as a witness.
+        if let Change::Add { id, member } = &change
+            && member.kind == MemberKind::Witness
+        {
+            return Err(ChangeRefused::BeginsAsLearner { id: id.clone(), kind: member.kind }.into());
+        }
         self.ask(within, None, |id| ReplicatedInput::Change { id, change }).await.map(drop)
     }
 

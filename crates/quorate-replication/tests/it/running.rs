@@ -189,6 +189,9 @@ fn a_dead_master_is_replaced_and_returns_as_a_new_member() {
             address: members[0].1.clone(),
             disk: fresh.disk(),
         };
+        let witness = Member { kind: MemberKind::Witness, ..member.clone() };
+        let refused = nodes[0].change(Change::Add { id: id("a"), member: witness }, PATIENCE).await;
+        assert!(matches!(refused, Err(ProposeError::ChangeRefused(_))), "{refused:?}");
         let joins = Change::Add { id: id("a"), member };
         patiently(nodes[0].change(joins, PATIENCE)).await.unwrap();
         patiently(async {
