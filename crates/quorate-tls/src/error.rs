@@ -48,10 +48,7 @@ fn shown(file: &Path) -> String {
 
 #[cfg(not(quorate_without_tls))]
 impl TlsError {
-    pub(crate) fn certificate(
-        file: &std::path::Path,
-        why: &(impl std::error::Error + 'static),
-    ) -> Self {
+    pub(crate) fn certificate(file: &Path, why: &(impl std::error::Error + 'static)) -> Self {
         let fix = crate::error_hints::fix(why).unwrap_or(
             "It needs the key of the same pair, and between nodes a signature from the configured \
              certificate authority for server and client use",
