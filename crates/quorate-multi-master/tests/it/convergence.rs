@@ -133,6 +133,7 @@ fn g3_a_key_that_is_written_and_deleted_during_a_long_pull_stays_deleted() {
     const TICK: u64 = 100_000_000;
     let set = |name: &str| Write::Set { name: name.into(), value: vec![0; 1_000].into() };
     let mut cluster = Cluster::new(1, 3, Faults::default());
+    cluster.settle();
     cluster.write(0, set("first"), Eventual);
     cluster.settle();
     cluster.crash(2);
