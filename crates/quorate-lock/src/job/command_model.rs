@@ -8,10 +8,10 @@ use std::time::Duration;
 use quorate_core::FencingToken;
 
 use super::commands::Commands;
-use super::cron::missed_runs::{Cron, Missed};
-use super::cron::next_due_time::Calendar;
 use super::operator::waiting_run;
 use super::record::{Outcome, Record};
+use super::rules::missed_runs::{Cron, Missed};
+use super::rules::next_due_time::Calendar;
 use super::rules::{Inherited, Now, Order, Rules, Schedule, Step, obsolete_retry};
 use super::status::JobStatus;
 use crate::work::Ending;

@@ -28,14 +28,14 @@ use std::time::Duration;
 use quorate_core::{BoxFuture, LockService, Unanswered};
 
 #[cfg(feature = "cron")]
-pub use self::cron::missed_runs::Missed;
-#[cfg(feature = "cron")]
 pub use self::cron::scheduled::{Scheduled, check_schedule};
 #[cfg(feature = "cron")]
 pub use self::cron::steps::Run;
 use self::main_loop::Attempt;
 pub use self::operator::{JobError, Jobs};
 pub use self::record::{Outcome, PastRun};
+#[cfg(feature = "cron")]
+pub use self::rules::missed_runs::Missed;
 use self::rules::{Rules, Schedule};
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
 use crate::guard::Lock;

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use quorate_core::{LockService, Unanswered};
 
-use super::missed_runs::{Cron, Missed};
-use super::next_due_time::Calendar;
 use super::steps::Run;
 use crate::job::Job;
 use crate::job::clocks::wall_clock;
 use crate::job::rules::Schedule;
+use crate::job::rules::missed_runs::{Cron, Missed};
+use crate::job::rules::next_due_time::Calendar;
 use crate::work::{RunError, described};
 
 /// A job with a cron schedule: see [`Job::cron`].

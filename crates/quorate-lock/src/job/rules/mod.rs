@@ -1,12 +1,22 @@
 //! The decisions of a job's holder, as pure functions of the record, the commands and the clock.
+//!
+//! For a cron schedule, `cron_parser` reads the expression, `next_due_time` computes its times, and `missed_runs` decides
+//! which of them get a run.
+
+#[cfg(feature = "cron")]
+mod cron_parser;
+#[cfg(feature = "cron")]
+pub(super) mod missed_runs;
+#[cfg(feature = "cron")]
+pub(super) mod next_due_time;
 
 use std::time::Duration;
 
 use quorate_core::{millis, mutant};
 
-use super::commands::Commands;
 #[cfg(feature = "cron")]
-use super::cron::missed_runs::{self, Cron};
+use self::missed_runs::Cron;
+use super::commands::Commands;
 use super::record::{OpenRun, Outcome, Record, Success};
 use crate::work::Ending;
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use super::missed_runs::Missed;
+use super::next_due_time::Calendar;
 use super::*;
-use crate::job::cron::missed_runs::Missed;
-use crate::job::cron::next_due_time::Calendar;
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;

@@ -4,7 +4,7 @@ use croner::Cron;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 
-use super::parser::{Fields, find_zone, parse};
+use super::cron_parser::{Fields, find_zone, parse};
 
 /// A cron expression in a time zone. Times are in milliseconds since 1970.
 ///
@@ -42,7 +42,7 @@ impl Calendar {
     /// # Errors
     ///
     /// The schedule is never due after `now`.
-    pub(super) fn announce(&self, job: &str, now: u64) -> Result<(), String> {
+    pub(in crate::job) fn announce(&self, job: &str, now: u64) -> Result<(), String> {
         let schedule = &self.name;
         let words = self.cron.describe();
         let next = self.next(now).and_then(|next| self.at(next));

@@ -8,8 +8,8 @@
 use std::time::Duration;
 
 use super::next_due_time::Calendar;
+use super::{Doubt, Due};
 use crate::job::record::{OpenRun, Outcome, Record, TimeRange};
-use crate::job::rules::{Doubt, Due};
 
 /// What happens to the due times that passed while the job could not run: during an outage, a pause or an earlier run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
