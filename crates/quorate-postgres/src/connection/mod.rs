@@ -7,7 +7,6 @@ mod database;
 mod fault;
 mod multiple_hosts;
 mod password_file;
-mod pipeline;
 mod reconnect;
 mod schema;
 mod search_path;
@@ -15,6 +14,7 @@ mod session;
 mod sql_parameters;
 mod sslmode;
 mod statement;
+mod statement_queue;
 #[cfg(feature = "tls")]
 mod tls;
 #[cfg(feature = "tls")]
@@ -39,7 +39,7 @@ use self::statement::{Access, PROBE, Statement};
 /// A connection that opens on first use, and again after a failure. It stays open while one of its lanes exists.
 pub(crate) struct Connection(mpsc::UnboundedSender<Statement>);
 
-/// A share of a connection, with a limit of statements in flight. However many callers wait in one lane, they delay
+/// A share of a connection, with a limit of queued statements. However many callers wait in one lane, they delay
 /// those of another only by that many statements.
 #[derive(Debug, Clone)]
 pub(crate) struct Lane {

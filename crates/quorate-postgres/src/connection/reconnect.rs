@@ -7,24 +7,24 @@ use tokio::time::Instant;
 
 use super::database::Database;
 use super::fault::Fault;
-use super::pipeline::Pipeline;
 use super::statement::Statement;
+use super::statement_queue::StatementQueue;
 
 pub(super) async fn run(database: Database, queue: mpsc::UnboundedReceiver<Statement>) {
-    let mut pipeline = Pipeline::new(queue);
+    let mut statements = StatementQueue::new(queue);
     let mut outage: Option<Outage> = None;
-    while pipeline.has_work().await {
+    while statements.has_work().await {
         match database.open().await {
             Ok((session, schema)) => {
                 if outage.take().is_some_and(|outage| outage.warned_at.is_some()) {
                     tracing::info!("connected to PostgreSQL");
                 }
-                pipeline.serve(&session, schema).await;
+                statements.serve(&session, schema).await;
             }
             Err(fault) => {
                 let outage = outage.get_or_insert_default();
                 let until = Instant::now() + outage.next_pause(&fault);
-                pipeline.refuse_until(until, &fault).await;
+                statements.refuse_until(until, &fault).await;
             }
         }
     }

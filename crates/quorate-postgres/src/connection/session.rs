@@ -101,7 +101,7 @@ async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-/// The statements in flight report why the connection has ended.
+/// The statement in flight reports why the connection has ended.
 async fn exchange<T: AsyncRead + AsyncWrite + Unpin>(connection: &mut Connection<Socket, T>) {
     while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
         let AsyncMessage::Notice(notice) = message else { continue };

@@ -3,7 +3,6 @@
 //! A get joins only a statement that has not been sent, so it sees every write that was acknowledged before it began.
 
 use bytes::Bytes;
-use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use quorate_dist_state::Item;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -22,7 +21,7 @@ struct Request {
 impl Getter {
     pub(super) fn start(runtime: &Handle, connection: &Connection) -> Self {
         let (sender, requests) = mpsc::channel(QUEUE_MAX);
-        runtime.spawn(run(connection.lane(STATEMENTS_MAX), requests));
+        runtime.spawn(run(connection.lane(1), requests));
         Self(sender)
     }
 
@@ -35,18 +34,11 @@ impl Getter {
 }
 
 async fn run(lane: Lane, mut requests: mpsc::Receiver<Request>) {
-    let mut statements = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            biased;
-            Some(()) = statements.next() => {}
-            first = requests.recv(), if statements.len() < STATEMENTS_MAX => {
-                let Some(first) = first else { return };
-                let waiting = std::iter::from_fn(|| requests.try_recv().ok());
-                let awaited = [first].into_iter().chain(waiting).filter(|it| !it.reply.is_closed());
-                statements.push(read(&lane, awaited.take(BATCH_MAX).collect()));
-            }
-        }
+    while let Some(first) = requests.recv().await {
+        let waiting = std::iter::from_fn(|| requests.try_recv().ok());
+        let awaited = [first].into_iter().chain(waiting).filter(|it| !it.reply.is_closed());
+        let batch = awaited.take(BATCH_MAX).collect();
+        read(&lane, batch).await;
     }
 }
 
@@ -71,6 +63,3 @@ const QUEUE_MAX: usize = 4_096;
 
 /// A value may have 1 MiB.
 const BATCH_MAX: usize = 64;
-
-/// With a second statement in flight, a get rarely waits for a whole round trip before it is sent.
-const STATEMENTS_MAX: usize = 2;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::LockService as _;
 use quorate_postgres::{Failure, NotDone, PostgresLocks, connect};
-use quorate_tests::PATIENCE;
+use quorate_tests::{PATIENCE, pgbouncer_with};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -178,5 +178,53 @@ fn a_large_write_may_take_long_on_a_slow_network() {
         // The proxy forwards 64 KiB at a time, so this takes 6 s.
         proxy.traffic().delay = Duration::from_millis(380);
         state.set("large", vec![0; 1 << 20]).await.unwrap();
+    });
+}
+
+/// PgBouncer before 1.21 mixes up the bytes of its clients if one of them sends a statement before the last response.
+#[test]
+fn concurrent_large_records_stay_intact_behind_a_pooler() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        database.state().await;
+        let Some(pooler) = pgbouncer_with(database.0.port, "default_pool_size = 2") else { return };
+        let url = format!("host=127.0.0.1 port={} user=postgres", pooler.port);
+        let mut writers = JoinSet::new();
+        for process in 0..3 {
+            let locks = PostgresLocks::from_url(&url).unwrap();
+            for record in 0..3 {
+                writers.spawn(rewrite_record(locks.clone(), process * 3 + record));
+            }
+        }
+        writers.join_all().await;
+    });
+}
+
+async fn rewrite_record(locks: PostgresLocks, number: u8) {
+    let key = number.to_string();
+    let value = vec![number; 50_000];
+    let mut version = 0;
+    for _ in 0..40 {
+        assert_eq!(locks.compare_and_swap(&key, version, value.clone()).await, Ok(true));
+        let stored = locks.get(&key).await.expect("the server runs").expect("it was written");
+        assert!(stored.0 == value, "record {key} is corrupt");
+        version = stored.1;
+    }
+}
+
+/// An error arrives before the end of its response, which only the round trip of another Sync message waits for.
+#[test]
+fn a_failed_statement_has_ended_before_the_next_one_is_sent() {
+    const SYNC: &str = "S\0\0\0\x04";
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        database.connect().await;
+        let proxy = Proxy::start(database.0.port).await;
+        let locks = PostgresLocks::from_url(&proxy.address).unwrap();
+        locks.get("record").await.unwrap();
+        database.run("ALTER TABLE quorate_records RENAME TO gone").await;
+        let before = proxy.calls(&SYNC.repeat(2));
+        assert!(locks.get("record").await.is_err());
+        assert!(proxy.calls(&SYNC.repeat(2)) > before);
     });
 }
