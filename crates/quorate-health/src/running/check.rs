@@ -1,5 +1,6 @@
 //! A check with its settings.
 
+use std::any::type_name;
 use std::fmt;
 use std::future::Future;
 use std::path::PathBuf;
@@ -65,11 +66,22 @@ impl Check {
 
     /// Calls a closure, for example with a client that knows the credentials. The future returns a
     /// `Result` or a [`Finding`].
+    ///
+    /// **Any `Ok` is healthy, whatever it contains**, so flatten the nested result of a `timeout` or of `spawn_blocking`.
+    /// The log warns if `Ok` contains a `Result`, a `Finding` or a `bool`.
     pub fn call<F, R>(name: impl Into<Arc<str>>, kind: ComponentType, check: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
         R: Future<Output: Into<Finding>> + Send + 'static,
     {
+        let name = name.into();
+        if can_hide_failure::<R::Output>() {
+            tracing::warn!(
+                component = %name,
+                returns = type_name::<R::Output>(),
+                "this check is healthy whatever its `Ok` contains: return a `Finding`, or `Err` for each failure"
+            );
+        }
         Self::new(name, kind, check)
     }
 
@@ -193,5 +205,27 @@ impl Check {
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
+    }
+}
+
+/// Whether `T` is a `Result` whose `Ok` can itself describe a failure. Released programs may return any type there, so no
+/// trait bound can rule that out.
+fn can_hide_failure<T>() -> bool {
+    let Some((result, contents)) = type_name::<T>().split_once('<') else { return false };
+    let ok = contents.split(['<', ',']).next().unwrap_or_default();
+    [result, type_name::<Finding>(), type_name::<bool>()].contains(&ok)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_inside_of_ok_is_noticed() {
+        assert!(can_hide_failure::<Result<std::io::Result<()>, String>>());
+        assert!(can_hide_failure::<Result<Finding, String>>());
+        assert!(can_hide_failure::<Result<bool, String>>());
+        assert!(!can_hide_failure::<Result<Vec<bool>, String>>());
+        assert!(!can_hide_failure::<Finding>());
     }
 }

@@ -57,6 +57,8 @@ async fn postgres_answers() {
     let too_many = [&b"R\0\0\0\x08\0\0\0\0"[..], &postgres_error("53300")].concat();
     expect(check, too_many, Degraded, "the message").await;
     expect(check, postgres_error("57P03"), Degraded, "the message").await;
+    let stopping = b"E\0\0\0\x39SFATAL\0C57P03\0Mthe database system is shutting down\0\0";
+    expect(check, stopping, Unhealthy, "shutting down").await;
     // PgBouncer 1.18 at its limit, and without its database.
     let full = b"E\0\0\0BSFATAL\0C08P01\0Mno more connections allowed (max_client_conn)\0\0";
     expect(check, full, Degraded, "no more connections allowed").await;
@@ -90,6 +92,7 @@ async fn mariadb_answers() {
     expect(check, then(parsec), Healthy, "").await;
     expect(check, then(packet(2, b"P0salt")), Unhealthy, "not from a MariaDB").await;
     expect(check, error(0, 1040), Degraded, "the message").await;
+    expect(check, error(0, 1053), Unhealthy, "the message (1053)").await;
     expect(check, error(0, 1129), Unhealthy, "the message (1129)").await;
     expect(check, "SSH-2.0-x\r\n", Unhealthy, "not from a MariaDB").await;
 }

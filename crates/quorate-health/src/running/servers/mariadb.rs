@@ -73,8 +73,8 @@ fn refused(packet: &[u8]) -> Finding {
     match u16::from_le_bytes([*low, *high]) {
         // Access denied in several forms, or only with encryption: the server works.
         1044 | 1045 | 1251 | 1698 | 3159 | 4151 => Finding::healthy(),
-        // Too many connections, or stopping.
-        1040 | 1053 | 1203 => Finding::degraded(message),
+        // Too many connections.
+        1040 | 1203 => Finding::degraded(message),
         code => Finding::unhealthy(format!("{message} ({code})")),
     }
 }

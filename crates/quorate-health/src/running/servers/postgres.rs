@@ -60,7 +60,9 @@ fn refused(body: &[u8]) -> Finding {
     let code = field(b'C');
     let message = field(b'M');
     match &*code {
-        // cannot_connect_now: starting, stopping or in recovery; too_many_connections.
+        // Unlike a server that is starting, one that is stopping won't come back. Only the text tells them apart.
+        "57P03" if message.contains("shutting down") => Finding::unhealthy(message),
+        // cannot_connect_now: starting or in recovery; too_many_connections.
         "57P03" | "53300" => Finding::degraded(message),
         // PgBouncer has this code for all its errors. It names the limit that was reached: `(max_client_conn)`.
         "08P01" if message.contains("(max_") => Finding::degraded(message),
