@@ -199,8 +199,8 @@ pub enum Event {
         /// The address of the other process.
         holder: String,
     },
-    /// Another process uses this node's ID with a higher boot epoch. This process must stop.
-    /// Reported at most once a minute.
+    /// Another process uses this node's ID with a higher boot epoch. This process must stop, unless
+    /// [`ClockBehind`](Self::ClockBehind) follows because the other one has ended. Reported at most once a minute.
     DuplicateId {
         /// The source of the packet: the other process, or a member that knows it.
         from: SocketAddr,

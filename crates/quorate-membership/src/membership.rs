@@ -252,6 +252,13 @@ impl Membership {
         &self.node.own().me
     }
 
+    /// A generous bound for the time from a member's crash until this node hears that it is dead.
+    #[cfg(feature = "tokio")]
+    pub(crate) fn death_known_within(&self) -> Duration {
+        let config = self.node.config();
+        (config.probe_interval + config.suspicion(config.members_max)) * 10
+    }
+
     /// Whether all contacted members acknowledged the leave.
     #[cfg(feature = "tokio")]
     pub(crate) fn is_leave_known(&self) -> bool {

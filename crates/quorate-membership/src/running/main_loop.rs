@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{Clock as _, Instant, NodeId, Outbox};
+use quorate_core::{BootEpoch, Clock as _, Instant, NodeId, Outbox};
 use quorate_tokio::driver::{EndGuard, MainLoop};
 use quorate_tokio::{
     BootClock, PACKET_BYTES_MAX, Perform, Resolver, StateDir, Transport, TransportEvent,
@@ -106,6 +106,13 @@ pub(super) struct Performer {
     own: Incarnation,
     /// When to update all members in the snapshot, for fields that change without an event.
     refresh_at: Instant,
+    duplicate: Option<Duplicate>,
+}
+
+/// A later process with this node's ID, of which gossip has told.
+struct Duplicate {
+    boot: BootEpoch,
+    heard_at: Instant,
 }
 
 impl Performer {
@@ -127,6 +134,7 @@ impl Performer {
             members,
             own: Incarnation::default(),
             refresh_at: Instant::ZERO,
+            duplicate: None,
             shared,
         }
     }
@@ -171,6 +179,18 @@ impl Performer {
         });
     }
 
+    /// Ends this process if a later one with its ID has stayed. One member may gossip about a duplicate that another has
+    /// refused, so stopping at once could end both. Once the duplicate is declared dead, this node takes a higher epoch.
+    fn yield_to_duplicate(&mut self, now: Instant, machine: &Membership) -> Result<(), End> {
+        let Some(duplicate) = &self.duplicate else { return Ok(()) };
+        if machine.own().incarnation.boot > duplicate.boot {
+            self.duplicate = None;
+        } else if now.since(duplicate.heard_at) >= machine.death_known_within() {
+            return Err(End::DuplicateId);
+        }
+        Ok(())
+    }
+
     /// Updates the snapshot and the metrics, then sends the events.
     fn publish(&mut self, now: Instant, machine: &Membership) {
         *self.shared.gauges.lock() = Gauges::of(machine);
@@ -208,16 +228,19 @@ impl Performer {
 impl Perform<Membership> for Performer {
     type Error = End;
 
-    fn perform(&mut self, _: Instant, output: Output) -> Result<(), End> {
+    fn perform(&mut self, now: Instant, output: Output) -> Result<(), End> {
         match output {
             Output::Send { to, over, packet } => self.send(to, over, &packet),
             Output::Resolve { name } => self.resolve(name),
             Output::Event(event) => {
                 tracing::debug!(?event);
-                let duplicate_id =
-                    matches!(event, Event::DuplicateId { .. } | Event::Refused { .. });
+                let is_trusted = self.transport.trusts_packets();
+                if is_trusted && let Event::DuplicateId { boot, .. } = event {
+                    self.duplicate.get_or_insert(Duplicate { boot, heard_at: now });
+                }
+                let is_refused = matches!(event, Event::Refused { .. });
                 self.pending.push(event);
-                if duplicate_id && self.transport.trusts_packets() {
+                if is_trusted && is_refused {
                     return Err(End::DuplicateId);
                 }
             }
@@ -227,7 +250,7 @@ impl Perform<Membership> for Performer {
 
     fn turned(&mut self, now: Instant, machine: &Membership) -> Result<(), End> {
         self.publish(now, machine);
-        Ok(())
+        self.yield_to_duplicate(now, machine)
     }
 }
 

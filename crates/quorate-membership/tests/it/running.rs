@@ -217,6 +217,55 @@ fn a_second_process_with_the_same_id_is_rejected_while_the_first_answers() {
     });
 }
 
+/// Starts a second process with the ID of `original` in a separate group, and joins that group to `member`. No node has
+/// checked the duplicate when the original hears of it. Returns the duplicate and the two other new nodes.
+async fn duplicate_by_hearsay(original: &Running, member: &Running) -> [Running; 3] {
+    let seed = start(options("seed")).await;
+    let duplicate = start(options(original.id().as_str()).seeds([at(&seed)])).await;
+    all_see_all(&[&seed, &duplicate]).await;
+    let mut events = original.events();
+    let bridge = start(options("bridge").seeds([at(&seed), at(member)])).await;
+    loop {
+        let notification = patiently(events.next()).await.expect("the original runs");
+        if let Notification::Event(Event::DuplicateId { .. } | Event::ClockBehind { .. }) =
+            notification
+        {
+            return [duplicate, seed, bridge];
+        }
+    }
+}
+
+#[test]
+fn gossip_about_a_duplicate_that_has_ended_does_not_stop_the_original() {
+    without_stalls(async {
+        let [a, b, _c] = three(|options| options).await;
+        let [duplicate, seed, _bridge] = duplicate_by_hearsay(&b, &a).await;
+        drop(duplicate);
+        let is_back = |seed: &Running| {
+            seed.members().get(b.id()).is_some_and(|member| member.info.address == at(&b))
+        };
+        tokio::select! {
+            biased;
+            end = b.ended() => panic!("the original has ended: {end:?}"),
+            () = until(&seed, is_back) => {}
+        }
+    });
+}
+
+#[test]
+fn one_of_two_processes_ends_although_nobody_has_checked_the_later_one() {
+    without_stalls(async {
+        let [a, b, _c] = three(|options| options).await;
+        let [duplicate, _seed, _bridge] = duplicate_by_hearsay(&b, &a).await;
+        let end = tokio::select! {
+            biased;
+            end = patiently(b.ended()) => end,
+            end = duplicate.ended() => end,
+        };
+        assert_eq!(end, End::DuplicateId);
+    });
+}
+
 fn keys() -> [Key; 2] {
     [1, 2].map(|of| {
         let mut bytes = [of; Key::BYTES];
