@@ -40,6 +40,9 @@ pub(super) struct Record {
     /// The earliest due time of an earlier schedule that no run has followed yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) owed: Option<u64>,
+    /// The due times of an earlier schedule that each still need a run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) backlog: Option<Backlog>,
     /// The times that `done` has passed without a run. They can still get one, in case the clock that passed them was
     /// wrong. Despite the stored name, this has nothing to do with [`Outcome::Skipped`].
     #[serde(rename = "skipped", default, skip_serializing_if = "Vec::is_empty")]
@@ -53,6 +56,13 @@ pub(super) struct Record {
     /// The latest runs, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) history: Vec<PastRun>,
+}
+
+/// The due times of `schedule` within `times`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Backlog {
+    pub(super) schedule: String,
+    pub(super) times: TimeRange,
 }
 
 /// The times after `after`, up to and including `through`. It is stored as a pair.

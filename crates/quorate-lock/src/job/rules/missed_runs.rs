@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::next_due_time::Calendar;
 use super::{Doubt, Due};
-use crate::job::record::{OpenRun, Outcome, Record, TimeRange};
+use crate::job::record::{Backlog, OpenRun, Outcome, Record, TimeRange};
 
 /// What happens to the due times that passed while the job could not run: during an outage, a pause or an earlier run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -69,6 +69,12 @@ impl Cron {
         {
             return self.open_run(record, owed, 0);
         }
+        if self.missed == Missed::All
+            && let Some(due) = take_from_backlog(record, now)
+        {
+            return self.open_run(record, due, 0);
+        }
+        record.backlog = None;
         if doubt(record, now) == Some(Doubt::Behind) {
             return self.open_run_behind_done(record, now);
         }
@@ -77,7 +83,7 @@ impl Cron {
         };
         let latest = self.calendar.latest(now).unwrap_or(next).max(next);
         let due = if self.missed == Missed::All { next } else { latest };
-        let missed = self.count_due_times(next, due);
+        let missed = due_times(&self.calendar, next).take_while(|time| *time < due).count() as u64;
         if !self.is_too_late(due, now) {
             return self.open_run(record, due, missed);
         }
@@ -110,14 +116,25 @@ impl Cron {
         {
             record.owed = Some(next);
         }
+        self.inherit_backlog(record, now);
         record.schedule = Some(self.calendar.name().to_owned());
         self.advance_without_run(record, now);
     }
 
-    /// The number of due times from `first` on that lie before `end`.
-    fn count_due_times(&self, first: u64, end: u64) -> u64 {
-        let times = std::iter::successors(Some(first), |time| self.calendar.next(*time));
-        times.take_while(|time| *time < end).take(COUNTED_MAX).count() as u64
+    /// Keeps the due times that have passed under the record's schedule, or else counts those that will get no run.
+    fn inherit_backlog(&self, record: &mut Record, now: u64) {
+        let Some(first) = record.next.filter(|next| *next <= now) else { return };
+        let Some(earlier) = record.schedule.as_deref().and_then(Calendar::named) else { return };
+        if self.missed == Missed::All && record.backlog.is_none() {
+            let times = TimeRange { after: record.done, through: now };
+            record.backlog = Some(Backlog { schedule: earlier.name().to_owned(), times });
+            return;
+        }
+        for time in due_times(&earlier, first).take_while(|time| *time <= now) {
+            if record.owed != Some(time) || self.is_too_late(time, now) {
+                record.missed += 1;
+            }
+        }
     }
 
     fn is_too_late(&self, due: u64, now: u64) -> bool {
@@ -165,6 +182,24 @@ pub(in crate::job) fn doubt(record: &Record, now: u64) -> Option<Doubt> {
     let is_overdue =
         record.next.is_some_and(|next| now > next.max(retry_at).saturating_add(LATE_MAX));
     is_overdue.then_some(Doubt::Ahead)
+}
+
+/// Removes and returns the next time of the backlog. Only a clock that was ahead can have put times after `now` there.
+fn take_from_backlog(record: &mut Record, now: u64) -> Option<u64> {
+    let mut backlog = record.backlog.take()?;
+    let calendar = Calendar::named(&backlog.schedule)?;
+    let last = backlog.times.through.min(now);
+    let due = due_times(&calendar, calendar.next(backlog.times.after)?)
+        .take_while(|time| *time <= last)
+        .find(|time| is_runnable(record, *time))?;
+    backlog.times.after = due;
+    record.backlog = Some(backlog);
+    Some(due)
+}
+
+/// The due times from `first` on, but no more than [`COUNTED_MAX`].
+fn due_times(calendar: &Calendar, first: u64) -> impl Iterator<Item = u64> {
+    std::iter::successors(Some(first), |time| calendar.next(*time)).take(COUNTED_MAX)
 }
 
 /// Adds `range` to `runnable`, unless it is empty.

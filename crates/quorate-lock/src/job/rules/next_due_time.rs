@@ -32,6 +32,12 @@ impl Calendar {
         Ok(Self { cron, zone: time_zone, name: format!("{} {zone}", fields.normalized()) })
     }
 
+    /// The calendar with this [`name`](Self::name); `None` for a job that has no cron schedule.
+    pub(super) fn named(name: &str) -> Option<Self> {
+        let (expression, zone) = name.rsplit_once(' ')?;
+        Self::new(expression, zone).ok()
+    }
+
     /// The expression and the time zone.
     pub(super) fn name(&self) -> &str {
         &self.name

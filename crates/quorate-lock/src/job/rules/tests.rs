@@ -142,6 +142,38 @@ fn after_an_outage_or_a_pause_the_chosen_runs_follow_and_the_others_are_counted(
 }
 
 #[test]
+fn a_new_schedule_runs_or_counts_the_backlog_of_the_old_one() {
+    for (missed, expected, count) in [
+        (Missed::All, &[2, 26, 50, 74, 99][..], 0),
+        (Missed::Once, &[2, 99], 3),
+        (Missed::Skip, &[99], 4),
+    ] {
+        let mut world = World::default();
+        world.live(&cron("0 2 * * *", missed), 0..1);
+        let three = cron("0 3 * * *", missed);
+        // The first holder dies after one run.
+        world.hold(&three, START + 80 * HOUR, 3);
+        world.live(&three, 80..100);
+        assert_eq!(world.hours(), expected, "{missed:?}");
+        assert_eq!(world.record.unwrap().missed, count, "{missed:?}");
+    }
+}
+
+#[test]
+fn a_second_backlog_is_counted_and_does_not_replace_the_first() {
+    let [two, three, four] =
+        ["0 2 * * *", "0 3 * * *", "0 4 * * *"].map(|it| cron(it, Missed::All));
+    let mut world = World::default();
+    world.commands.paused = true;
+    world.live(&two, 0..40);
+    world.live(&three, 40..80);
+    world.commands.paused = false;
+    world.live(&four, 80..101);
+    assert_eq!(world.hours(), [2, 26, 100]);
+    assert_eq!(world.record.unwrap().missed, 2);
+}
+
+#[test]
 fn a_death_is_a_failure_and_only_the_first_is_retried_at_once() {
     let rules = Rules { attempts: Some(4), ..cron("0 2 * * *", Missed::Once) };
     let mut world = World::default();
