@@ -128,20 +128,43 @@ pub(super) fn origins(
     };
 
     // The elements that are left, on both sides, by their identity.
-    let mut changed: BTreeMap<Vec<&str>, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
-    for at in unchanged.into_values().flatten() {
-        changed.entry(identity(before[at])).or_default().0.push(at);
+    let mut changed: BTreeMap<Vec<&str>, Unmatched> = BTreeMap::new();
+    for &at in unchanged.values().flatten() {
+        changed.entry(identity(before[at])).or_default().gone.push(at);
+    }
+    if changed.is_empty() {
+        return origins;
     }
     for at in new {
-        changed.entry(identity(after[at])).or_default().1.push(at);
+        changed.entry(identity(after[at])).or_default().new.push(at);
     }
     changed.remove(&Vec::new());
-    for (from, to) in changed.into_values() {
-        if let ([from], [to]) = (&from[..], &to[..]) {
+
+    // If several elements share an identity, equal text doesn't prove that two are the same.
+    for (at, origin) in origins.iter_mut().enumerate() {
+        let Some(from) = *origin else { continue };
+        let Some(alike) = changed.get_mut(&identity(after[at])) else { continue };
+        let has_lost_twin = !unchanged[after[at]].is_empty();
+        let may_be_changed_neighbour =
+            from != at && !alike.gone.is_empty() && !alike.new.is_empty();
+        if has_lost_twin || may_be_changed_neighbour {
+            *origin = None;
+            alike.gone.push(from);
+        }
+    }
+    for Unmatched { gone, new } in changed.into_values() {
+        if let ([from], [to]) = (&gone[..], &new[..]) {
             origins[*to] = Some(*from);
         }
     }
     origins
+}
+
+/// The indexes of the elements with one identity that have no counterpart in the other version of the array.
+#[derive(Default)]
+struct Unmatched {
+    gone: Vec<usize>,
+    new: Vec<usize>,
 }
 
 /// Finds out which fields of a changed value are the tags of enums, because JSON doesn't show that.

@@ -36,7 +36,7 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     all.value(versions, 0);
     if all.has_unmatched_element {
         tracing::warn!(
-            "an update drops the unknown fields of an array element that it has replaced, or whose first field it has changed"
+            "an update drops the unknown fields of an array element that it has replaced, or whose first field has changed or is not unique"
         );
     }
     if !unknown.is_empty() && !are_ignored::<T>(versions, &tags, |field| unknown.contains(field)) {
@@ -248,6 +248,27 @@ mod tests {
         };
         check(score_and_sort, "a3 false, g0 null, z2 true");
         assert_eq!(players(&updated::<BTreeSet<Player>>(PLAYERS, |_| {})), "a1 false, z1 true");
+    }
+
+    #[test]
+    fn elements_with_the_same_first_field_do_not_get_the_fields_of_each_other() {
+        let check = |second_goals: u32, change: fn(&mut Vec<Player>), expected: &str| {
+            let stored = format!(
+                r#"[{{"name":"a","goals":1,"admin":true}},{{"name":"a","goals":{second_goals},"admin":false}}]"#
+            );
+            assert_eq!(players(&updated(&stored, change)), expected);
+        };
+        check(1, |all| all[0].goals = 5, "a5 null, a1 null");
+        check(1, |all| *all = all.split_off(1), "a1 null");
+        let score: fn(&mut Vec<Player>) = |all| {
+            all[0].goals += 1;
+            all[1].goals += 1;
+        };
+        check(2, score, "a2 null, a3 null");
+
+        check(1, |all| all.push(Player { name: 'a', goals: 5 }), "a1 true, a1 false, a5 null");
+        check(2, |all| all[0].goals = 5, "a5 true, a2 false");
+        check(2, |all| *all = all.split_off(1), "a2 false");
     }
 
     #[test]
