@@ -7,6 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Config;
+use quorate_core::reserved_names::job_lock;
 use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered};
 use tokio::task::JoinSet;
 
@@ -128,6 +129,23 @@ impl Shared {
         Ok(Some((lease, is_held)))
     }
 
+    /// If a Lease looks abandoned by the wall clock, waits until it is renewed or expires. Otherwise a program that only
+    /// lists the jobs and exits would never notice that a holder has died.
+    async fn observe_if_overdue(&self, name: &str) -> Result<(), Unanswered> {
+        let Some((first, true)) = self.lease(name).await? else { return Ok(()) };
+        let ttl = objects::ttl(&first);
+        if !objects::looks_overdue(&first) || ttl > OBSERVED_TTL_MAX {
+            return Ok(());
+        }
+        loop {
+            tokio::time::sleep(ttl / 4).await;
+            let Some((lease, true)) = self.lease(name).await? else { return Ok(()) };
+            if lease.metadata.resource_version != first.metadata.resource_version {
+                return Ok(());
+            }
+        }
+    }
+
     /// The Lease of `name`, if `token` is its holder.
     async fn own_lease(
         &self,
@@ -217,9 +235,11 @@ impl LockService for KubernetesLocks {
 
     fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
-            let Some((lease, true)) = self.shared.lease(&object_name(name)?).await? else {
-                return Ok(None);
-            };
+            let object = object_name(name)?;
+            if name.starts_with(&job_lock("")) && !self.shared.leases.has_seen(&object) {
+                self.shared.observe_if_overdue(&object).await?;
+            }
+            let Some((lease, true)) = self.shared.lease(&object).await? else { return Ok(None) };
             Ok(holder(&lease).map(|(owner, token)| (owner.to_owned(), token)))
         })
     }
@@ -285,6 +305,9 @@ fn within<'a, T>(call: impl Future<Output = Result<T, Unanswered>> + Send + 'a) 
 
 /// A little longer than one request may take, so that the cause of its failure is reported.
 const CALL_WITHIN: Duration = Duration::from_secs(6);
+
+/// The longest TTL for which a query waits to learn whether the holder of a job is alive.
+const OBSERVED_TTL_MAX: Duration = Duration::from_secs(60);
 
 /// How long the etcd behind the API server may take to elect a leader, with its default settings.
 const ELECTION_MAX: Duration = Duration::from_secs(2);

@@ -106,6 +106,16 @@ pub(crate) fn renew(lease: &mut Lease) {
     lease.spec.get_or_insert_default().renew_time = now();
 }
 
+/// Whether the last renewal is older than the TTL. This compares the clocks of two machines, so it is only a hint.
+pub(crate) fn looks_overdue(lease: &Lease) -> bool {
+    let Some(MicroTime(renewed)) = lease.spec.as_ref().and_then(|spec| spec.renew_time.as_ref())
+    else {
+        return false;
+    };
+    let renewed = Duration::from_millis(renewed.as_millisecond().try_into().unwrap_or(0));
+    since_1970().saturating_sub(renewed) > ttl(lease)
+}
+
 fn now() -> Option<MicroTime> {
     Timestamp::from_millisecond(millis(since_1970()).try_into().ok()?).ok().map(MicroTime)
 }

@@ -76,6 +76,10 @@ impl Observed {
         expires
     }
 
+    pub(crate) fn has_seen(&self, name: &str) -> bool {
+        self.0.borrow().by_name.contains_key(name)
+    }
+
     pub(crate) fn saw_none(&self, name: &str) {
         self.0.send_if_modified(|objects| objects.by_name.remove(name).is_some());
     }

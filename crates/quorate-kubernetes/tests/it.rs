@@ -53,7 +53,8 @@ async fn the_suite_passes_with_the_shipped_permissions_and_errors_name_their_cau
     assert_refused(&stranger.changed("x", seen, PATIENCE).await, "cannot list resource");
     let nowhere = connect(&server, "admin", "missing").await;
     assert_refused(&nowhere.try_lock("x", "a", PATIENCE).await, "namespaces \"missing\" not found");
-    assert_refused(&one.compare_and_swap("large", 0, vec![0; 2 << 20]).await, "Too long");
+    let large = repeat(PATIENCE, || one.compare_and_swap("large", 0, vec![0; 2 << 20])).await;
+    assert_refused(&large, "Too long");
     assert!(one.try_lock(&"a".repeat(245), "a\0", PATIENCE).await.unwrap().is_some());
 
     // A waiter learns of an expiry, although the server reports none.
@@ -189,4 +190,26 @@ async fn an_expired_watch_is_replaced_by_a_new_list() {
     .await;
     let seen = locks.changed("key", 0, PATIENCE).await.unwrap();
     assert_ne!(locks.changed("key", seen, PATIENCE).await.unwrap(), seen);
+}
+
+/// A Lease that, by its own date, expired long ago.
+fn overdue_lease(version: usize) -> (&'static str, &'static str) {
+    let lease = format!(
+        r#"{{"apiVersion":"coordination.k8s.io/v1","kind":"Lease",
+        "metadata":{{"name":"x","resourceVersion":"{version}","annotations":{{"quorate-token":"7","quorate-ttl-ms":"2000"}}}},
+        "spec":{{"holderIdentity":"pod","renewTime":"2020-01-01T00:00:00.000000Z"}}}}"#
+    );
+    ("200 OK", lease.leak())
+}
+
+#[test]
+fn a_new_process_tells_a_dead_holder_of_a_job_from_one_with_a_slow_clock() {
+    without_stalls(async {
+        let lock = quorate_core::reserved_names::job_lock("report");
+        let (dead, _) = mock(|_, _| overdue_lease(1)).await;
+        assert_eq!(dead.holder(&lock).await, Ok(None));
+        let (renewing, _) = mock(|_, number| overdue_lease(number)).await;
+        let holder = timeout(PATIENCE, renewing.holder(&lock)).await.unwrap();
+        assert_eq!(holder.unwrap().unwrap().0, "pod");
+    });
 }
