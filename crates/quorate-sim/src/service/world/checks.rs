@@ -17,16 +17,26 @@ impl ServiceWorld<'_> {
         })
     }
 
-    /// The first condition that is violated now.
-    pub(super) fn violated(&self) -> Option<Violation> {
-        let mut checks = self.test.always.iter();
-        checks.find_map(|(text, check)| Some(Violation::new(text, check(&*self.outside).err()?)))
+    /// A panic in the outside world, or else the first condition that is violated at `time`.
+    pub(super) fn violated(&self, time: u64) -> Option<Violation> {
+        if let Some(panic) = self.machine.panic() {
+            return Some(Violation::new(
+                Violation::PANIC,
+                format!("{panic} (in the outside world)"),
+            ));
+        }
+        self.machine.evaluate(time, || {
+            let mut checks = self.test.always.iter();
+            checks
+                .find_map(|(text, check)| Some(Violation::new(text, check(&*self.outside).err()?)))
+        })
     }
 
     /// The first `at_end` check that fails or panics.
     pub(super) fn failed_at_end(&self) -> Option<Violation> {
         for (text, check) in &self.test.at_end {
-            let problem = match catch_unwind(AssertUnwindSafe(|| check(&*self.outside))) {
+            let check = || self.machine.evaluate(self.now, || check(&*self.outside));
+            let problem = match catch_unwind(AssertUnwindSafe(check)) {
                 Ok(Ok(())) => continue,
                 Ok(Err(problem)) => problem,
                 Err(panic) => panic_message(&*panic).to_owned(),
@@ -39,6 +49,6 @@ impl ServiceWorld<'_> {
     /// The first `finally` condition that does not hold.
     pub(super) fn missed(&self) -> Option<&str> {
         let mut missed = self.test.finally.iter().filter(|(_, holds)| !holds(&*self.outside));
-        missed.next().map(|(text, _)| text.as_str())
+        self.machine.evaluate(self.now, || missed.next()).map(|(text, _)| text.as_str())
     }
 }

@@ -3,6 +3,7 @@
 mod checks;
 mod observe;
 mod outside_calls;
+mod outside_machine;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::Rng;
-use quorate_sim_engine::internal::{LocalClock, STOP_LASTING, digest, random_majority};
+use quorate_sim_engine::internal::{STOP_LASTING, digest, random_majority};
 use quorate_sim_engine::{
     Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, Plan, Seat, SeatSet,
     TraceKind, Violation, World,
@@ -22,13 +23,13 @@ use super::fault_plan::{Variant, datagram_loss_begins};
 use super::host::{Machine, Surroundings};
 use super::me::Setting;
 use super::outside::{Answer, Call};
-use super::paused_runtime::PausedRuntime;
 use super::process::{End, Process};
 use super::starts::Starts;
 use super::wall_clock::WallClock;
 use super::watchdog::Watch;
-use super::{Observed, Test, panics};
+use super::{Observed, Test};
 use outside_calls::{Slow, Travelling};
+use outside_machine::OutsideMachine;
 
 /// The world of one run.
 pub(super) struct ServiceWorld<'a> {
@@ -38,8 +39,7 @@ pub(super) struct ServiceWorld<'a> {
     /// Whether this is the run without faults, which checks that the service can start at all.
     is_rehearsal: bool,
     outside: Box<dyn Observed>,
-    /// Gives the outside world its clock.
-    runtime: PausedRuntime,
+    machine: OutsideMachine,
     /// The latency without a fault, and the faults that change it.
     latency: Latency,
     slow: Vec<Slow>,
@@ -95,6 +95,7 @@ impl<'a> ServiceWorld<'a> {
         plan: &'a Plan<()>,
         is_rehearsal: bool,
     ) -> Self {
+        let mut machine = OutsideMachine::new(test.started, plan.seed);
         Self {
             plan,
             is_rehearsal,
@@ -104,9 +105,8 @@ impl<'a> ServiceWorld<'a> {
             now: 0,
             test,
             watch,
-            outside: (test.outside)(),
-            runtime: PausedRuntime::new(LocalClock::new().show(0), || {})
-                .expect("a runtime without I/O needs nothing"),
+            outside: machine.run(0, &test.outside),
+            machine,
             latency: plan.latency,
             slow: Vec::new(),
             travelling: BTreeMap::new(),
@@ -161,14 +161,9 @@ impl<'a> ServiceWorld<'a> {
             is_calm: cx.is_calm(),
             has_rare_branches: self.plan.rare && !cx.is_calm(),
         };
-        let now = LocalClock::new().show(cx.time());
-        self.runtime.run(now, || director(&mut *self.outside).tick(&stage));
+        self.machine.run(cx.time(), || director(&mut *self.outside).tick(&stage));
         self.follow_cues(cx);
-        self.found = panics::take()
-            .map(|panic| {
-                Violation::new(Violation::PANIC, format!("{panic} (in the outside world)"))
-            })
-            .or_else(|| self.violated());
+        self.found = self.violated(cx.time());
         cx.after(TICK_EVERY, TICK);
     }
 
@@ -233,8 +228,8 @@ impl World for ServiceWorld<'_> {
     }
 
     fn timer(&mut self, token: u64, cx: &mut Context<Answer>) {
+        self.now = cx.time();
         if token == SETTLED {
-            self.now = cx.time();
             self.is_settled = true;
         }
         // After a violation the outside world stays as it is.
@@ -276,10 +271,9 @@ impl World for ServiceWorld<'_> {
             ));
         }
         while self.found.is_none() && process.calls.has_told() {
-            let now = LocalClock::new().show(cx.time());
-            self.runtime.run(now, || process.calls.tell(&mut *self.outside));
+            self.machine.run(cx.time(), || process.calls.tell(&mut *self.outside));
             self.called_outside(seat, cx);
-            self.found = self.violated();
+            self.found = self.violated(cx.time());
         }
         let found = self.watch.progress().threads().or_else(|| self.found.clone());
         found.map_or(Ok(()), Err)
@@ -321,9 +315,8 @@ impl World for ServiceWorld<'_> {
         self.slow.clear();
         self.surroundings.loses_datagrams.set(false);
         cx.end_rare_branches();
-        let now = LocalClock::new().show(cx.time());
         for act in &self.test.after_faults {
-            self.runtime.run(now, || act(&mut *self.outside));
+            self.machine.run(cx.time(), || act(&mut *self.outside));
         }
         cx.after(SETTLING, SETTLED);
     }

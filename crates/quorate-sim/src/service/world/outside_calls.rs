@@ -1,6 +1,6 @@
 //! Carries calls to the outside world, and their answers back.
 
-use quorate_sim_engine::internal::{LocalClock, shorten};
+use quorate_sim_engine::internal::shorten;
 use quorate_sim_engine::{Context, Latency, OperationOutcome, Seat, SeatSet, TraceKind};
 
 use super::ServiceWorld;
@@ -79,8 +79,7 @@ impl ServiceWorld<'_> {
 
     /// A call takes effect.
     fn arrive(&mut self, operation: u64, call: Call, cx: &mut Context<Answer>) -> Answer {
-        let now = LocalClock::new().show(cx.time());
-        let answer = self.runtime.run(now, || (call.act)(&mut *self.outside));
+        let answer = self.machine.run(cx.time(), || (call.act)(&mut *self.outside));
         self.arrived += 1;
         let order = self.arrived;
         let outside = &self.outside;
@@ -89,7 +88,7 @@ impl ServiceWorld<'_> {
             order,
             object: shorten(format!("{outside:?}")),
         });
-        self.found = self.violated();
+        self.found = self.violated(cx.time());
         answer
     }
 }

@@ -4,6 +4,7 @@ use std::future::pending;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate::Config;
+use quorate_core::since_1970;
 use quorate_sim::service;
 use quorate_sim::service::{Me, Simulation};
 use tokio::time::sleep;
@@ -200,4 +201,28 @@ fn a_service_that_replaces_the_panic_hook_does_not_pass() {
         me.outside().tell(|work| *work += 1);
     });
     assert!(failure(simulation).contains("set_hook"));
+}
+
+#[test]
+fn the_outside_world_and_its_conditions_read_the_simulated_date() {
+    let hunt = service(1, since_1970, |me| async move {
+        let first = me.outside().call(|_| since_1970()).await;
+        sleep(Duration::from_secs(2)).await;
+        let second = me.outside().call(|_| since_1970()).await;
+        assert!(second >= first + Duration::from_secs(1), "the clock of the calls stands still");
+    })
+    .finally("the clock of the conditions runs", |began| {
+        since_1970() >= *began + Duration::from_secs(5)
+    })
+    .minimise_runs(0)
+    .seeds(0..3);
+    assert_eq!(hunt.found.map(|found| found.small.violation.to_string()), None);
+}
+
+#[test]
+fn a_panic_in_a_task_of_the_outside_world_fails() {
+    let text = failure(service(1, u32::default, |me| async move {
+        me.outside().call(|_| drop(tokio::spawn(async { panic!("a trigger") }))).await;
+    }));
+    assert_eq!(text, "panic: a trigger (in the outside world)");
 }
