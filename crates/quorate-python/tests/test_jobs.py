@@ -98,7 +98,15 @@ class Outcomes(JobCase):
 
     async def test_p4_a_timeout_fails_the_run_and_fences_its_function(self):
         source = """
+            import contextlib
             runs = []
+            async def write_late(run):
+                while await cluster.get(name) is None:
+                    await asyncio.sleep(0.01)
+                try:
+                    await run.state.set(name, "late")
+                except quorate.LockLost:
+                    print("fenced", len(runs))
             async def work(run):
                 runs.append(run)
                 if len(runs) > 1:
@@ -106,12 +114,12 @@ class Outcomes(JobCase):
                 try:
                     await asyncio.sleep(4)
                 finally:
-                    while await cluster.get(name) is None:
-                        await asyncio.sleep(0.01)
-                    try:
-                        await run.state.set(name, "late")
-                    except quorate.LockLost:
-                        print("fenced", len(runs))
+                    if coroutine := write_late(run):
+                        # The retry may come after the time to clean up.
+                        task = asyncio.create_task(coroutine)
+                        while not task.done():
+                            with contextlib.suppress(asyncio.CancelledError):
+                                await asyncio.shield(task)
             serve(every=3600, timeout=1, takeover=600)"""
 
         async def check(kind):

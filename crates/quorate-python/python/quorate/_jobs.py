@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeAlias
 
 from . import _bridge, _native, _runs, _sync_locks
+from ._cancellation import CLEANUP, Cancellation
 from ._locks import Run
 from ._plain_run import PlainRun, Written
 from ._signals import stop_at_signal
@@ -16,8 +17,8 @@ from ._signals import stop_at_signal
 #: An async function gets a `quorate.Run`, and a plain one a `quorate.sync.Run`.
 Work: TypeAlias = Callable[[Run], object] | Callable[[_sync_locks.Run], object]
 
-#: How long `serve` waits for an async function that has lost its lock.
-_CLEANUP = 2.0
+#: How long after `finish_within` a shutdown stops waiting for a run, as in `offer.rs`.
+_LEFT_BEHIND_AFTER = 3.0
 
 
 class Job:
@@ -91,7 +92,7 @@ class Offer:
             await asyncio.shield(self._outcome)
             raise
         if self._attempt and self._attempt.task and not self._attempt.run.is_held:
-            await asyncio.wait([self._attempt.task], timeout=_CLEANUP)
+            await asyncio.wait([self._attempt.task], timeout=CLEANUP)
 
     def _is_active(self) -> bool:
         return self.is_working or not (self._outcome.done() or self._loop.is_closed())
@@ -115,7 +116,9 @@ class _Attempt:
         self.task: asyncio.Task[BaseException | None] | None = None
         self._offer = offer
         self._loop = asyncio.get_running_loop()
+        self._cancellation: Cancellation | None = None
         self._is_cancelled = False
+        self._is_overdue = False
         context = _runs.context_of(self.run, offer.context)
         if is_async:
             context.run(self._start_task, self._call)
@@ -131,18 +134,29 @@ class _Attempt:
     def end(self, *, at_once: bool) -> None:
         if self.run._loan.is_returned():
             return
+        if at_once:
+            self._enforce_end()
+            return
         settings = self._offer.job._settings
         # A continuous function never returns by itself, unless it waits for `ends`.
-        if at_once or settings.is_continuous and not self.run._waiters:
+        if settings.is_continuous and not self.run._waiters:
             self._cancel()
         else:
             self._loop.call_later(settings.finish_within, self._cancel)
+        self._loop.call_later(settings.finish_within + _LEFT_BEHIND_AFTER, self._enforce_end)
+
+    def _enforce_end(self) -> None:
+        self._is_overdue = True
+        self._cancel()
 
     def _cancel(self) -> None:
-        # Only once, so that the function can clean up. A thread decides its own outcome.
-        if self.task and not self._is_cancelled:
-            self.task.cancel()
         self._is_cancelled = True
+        if self._cancellation is None:
+            return  # A thread decides its own outcome.
+        if self._is_overdue:
+            self._cancellation.enforce()
+        else:
+            self._cancellation.request()
 
     def _call(self) -> Any:
         self.run.check()
@@ -165,8 +179,9 @@ class _Attempt:
     def _start_task(self, begin: Callable[[], Awaitable[object]]) -> None:
         self.task = task = asyncio.create_task(_error_of(begin), name=f"quorate {self.run.name}")
         task.add_done_callback(self._ended)
+        self._cancellation = Cancellation(task)
         if self._is_cancelled:
-            self._loop.call_soon(task.cancel)
+            self._loop.call_soon(self._cancel)
 
     def _ended(self, task: asyncio.Task[BaseException | None]) -> None:
         error = asyncio.CancelledError() if task.cancelled() else task.exception()

@@ -13,6 +13,7 @@ from typing import Any, ParamSpec, TypeVar, cast
 from . import _bridge, _native, _threads
 from ._arguments import function as check_function
 from ._arguments import refuse_generator
+from ._cancellation import Cancellation
 from ._errors import Failed, LockLost
 from ._held import HeldLock, HeldRun, loss_of, released, used_request
 from ._keys import Keys
@@ -106,13 +107,12 @@ class LockRequest:
         self._name, self._call = name, call
         self._process: int | None = None
         self._lock: Lock | None = None
-        self._body: asyncio.Task[Any] | None = None
-        self._has_cancelled = False
+        self._cancellation: Cancellation | None = None
 
     async def __aenter__(self) -> Lock:
         lock = await self.acquire()
-        self._body = asyncio.current_task()
-        self._cancels_before = self._body.cancelling() if self._body else 0
+        if body := asyncio.current_task():
+            self._cancellation = Cancellation(body)
         return lock
 
     async def __aexit__(
@@ -120,8 +120,8 @@ class LockRequest:
     ) -> None:
         if self._process != os.getpid():
             return  # A forked child must not release the lock of its parent.
-        body, self._body = self._body, None
-        is_ours = self._has_cancelled and body and body.uncancel() <= self._cancels_before
+        is_ours = self._cancellation is not None and self._cancellation.withdraw()
+        self._cancellation = None
         lost = await self.release()
         if isinstance(error, asyncio.CancelledError) and is_ours:
             raise lost or loss_of(self._name) from error
@@ -163,8 +163,8 @@ class LockRequest:
     def _handle(self, kind: str, value: Any) -> None:
         if kind == "begin":
             self._lock = Lock(self._name, value)
-        if kind == "lost" and self._body:
-            self._has_cancelled = self._body.cancel()
+        if kind == "lost" and self._cancellation:
+            self._cancellation.enforce()
         if kind not in _bridge.EVENTS:
             _bridge.settle(self._ended, (kind, value))
         _bridge.settle(self._answered, None)
