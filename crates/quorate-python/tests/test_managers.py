@@ -218,6 +218,21 @@ class Managers(Case):
         _, _, errors = await (await self.start(body)).exit()
         self.assertRegex(errors, "quorate.Failed: the node has stopped: .*journal")
 
+    async def test_a_node_that_has_failed_is_unhealthy(self):
+        body = """
+            import contextlib, resource
+            await health.enable()
+            node = quorate.managers._shared.node
+            resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0))
+            with contextlib.suppress(quorate.Error):
+                await state.set_state("k", 1)
+            with contextlib.suppress(quorate.Error):
+                await node.serve()
+            overall = await health.get_overall_health()
+            print(node.health().status, overall["status"], overall["healthy"], node.info().is_healthy)"""
+        output = await self.succeeds(await self.start(body))
+        self.assertEqual(output, "unhealthy unhealthy 0 False\n")
+
     async def test_a_job_and_a_watch_raise_once_the_node_has_failed(self):
         body = """
             import contextlib, resource, threading

@@ -98,9 +98,18 @@ class Node(Client):
         return build(Info, fields | fields["cluster"], leader=leader)
 
     def health(self) -> Health:
-        """The latest results of the checks, and the state of the other nodes."""
-        status, components = json.loads(self._open_node().health())
-        return Health(status, {name: build(Component, it) for name, it in components.items()})
+        """The latest results of the checks, and the state of the other nodes.
+
+        A node that is stopping or has failed is unhealthy, and lists itself as the reason.
+        """
+        node = self._open_node()
+        status, fields = json.loads(node.health())
+        components = {name: build(Component, it) for name, it in fields.items()}
+        if node.is_stopping():
+            status = "unhealthy"
+            detail = "the node is stopping or has stopped"
+            components[self.info().node_id] = Component("node", status, detail, critical=True)
+        return Health(status, components)
 
     async def replication(self) -> Replication:
         """How far each replica is behind."""

@@ -212,7 +212,8 @@ class HealthMonitor(_Manager):
         health, info = _shared.node.health(), _shared.node.info()
         own = "healthy" if info.leader else "unhealthy"
         parts = {name: dataclasses.asdict(it) for name, it in health.components.items()}
-        parts[info.node_id] = {"type": "node", "status": own, "detail": "", "critical": False}
+        this_node = {"type": "node", "status": own, "detail": "", "critical": False}
+        parts.setdefault(info.node_id, this_node)
         for part in parts.values():
             part.update(type=ComponentType(part["type"]), status=HealthStatus(part["status"]))
         return {
