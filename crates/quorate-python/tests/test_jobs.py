@@ -1,12 +1,14 @@
 """The contract of jobs, which is the same for async functions, plain ones and the blocking client."""
 
 import asyncio
+import contextlib
+import functools
 import inspect
 import signal
 
 import quorate
 import quorate.sync
-from support import Case, address, soon, until
+from support import DEADLINE, Case, address, soon, until
 
 # Each defines `serve(**settings)`, which offers `work` until SIGTERM. `cluster` and `job` are global.
 BLOCKING = """
@@ -207,6 +209,50 @@ class Outcomes(JobCase):
             await until(lambda: any("will be retried" in line for line in logs.output))
         task.cancel()
         self.assertRegex("".join(logs.output), "(?s)'j' failed.*CancelledError")
+
+
+def decorated(function, finish=lambda result: result):
+    return functools.wraps(function)(lambda *arguments: finish(function(*arguments)))
+
+
+def numbers():
+    yield 1
+
+
+class HiddenBodies(JobCase):
+    async def test_p4_a_run_fails_if_it_only_creates_a_generator(self):
+        source = """
+            async def steps(run):
+                yield
+            async def work(run):
+                return steps(run)
+            serve(every=600)"""
+
+        async def check(kind):
+            await (await self.worker(kind, source)).logs("its body has not run")
+
+        await self.each_kind(check)
+
+    async def test_a_check_fails_if_it_only_creates_a_generator(self):
+        self.server.add_check("c", decorated(numbers), every=0.02)
+        await until(lambda: "its body has not run" in str(self.server.health()))
+
+    async def test_a_locked_function_fails_only_if_its_body_would_run_later(self):
+        async def coroutine():
+            return [1]
+
+        locked = quorate.sync.connect(self.server.info().address, timeout=DEADLINE).lock(
+            "l", timeout=DEADLINE
+        )
+        for wrong in (decorated(numbers), decorated(coroutine), contextlib.contextmanager(numbers)):
+            with self.assertRaises(TypeError):
+                await asyncio.to_thread(locked(wrong))
+        for right in (
+            decorated(numbers, list),
+            decorated(coroutine, asyncio.run),
+            lambda: (row for row in [1]),
+        ):
+            self.assertEqual(list(await asyncio.to_thread(locked(right))), [1])
 
 
 class Arguments(JobCase):

@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Callable, Sized
 from types import SimpleNamespace
 
-from . import _arguments, _bridge, _native, _runs, _threads
+from . import _arguments, _bridge, _deferred, _native, _runs, _threads
 from ._log import logger
 
 _STATUSES = ("healthy", "degraded", "unhealthy", "unknown")
@@ -90,10 +90,11 @@ async def _call(function: Callable[[], object], timeout: float) -> object:
     else:
         # A thread can't be cancelled, so wait for it; Rust notices the timeout by itself.
         result = await _threads.in_thread(function)
-    if not inspect.isawaitable(result):
-        return result
-    async with asyncio.timeout(timeout):
-        return await result
+    if inspect.isawaitable(result):
+        async with asyncio.timeout(timeout):
+            result = await result
+    _deferred.refuse("the function", function, result)
+    return result
 
 
 def _finding_of(result: object) -> tuple[str, str]:

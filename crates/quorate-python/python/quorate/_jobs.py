@@ -8,7 +8,7 @@ import threading
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeAlias
 
-from . import _bridge, _native, _runs, _sync_locks
+from . import _bridge, _deferred, _native, _runs, _sync_locks
 from ._cancellation import CLEANUP, Cancellation
 from ._locks import Run
 from ._plain_run import PlainRun, Written
@@ -171,13 +171,20 @@ class _Attempt:
             if inspect.isawaitable(result) and not isinstance(result, Written):
                 self._loop.call_soon_threadsafe(self._start_task, lambda: result)
                 return
+            self._check_result(result)
         except BaseException as error:  # noqa: BLE001 - it is the outcome of the run
             failure = error
         if os.getpid() == process:
             _runs.conclude(self.run, failure, self.run._close)
 
+    def _check_result(self, result: object) -> None:
+        _deferred.refuse("work", self._offer.job._work, result, self.run)
+
     def _start_task(self, begin: Callable[[], Awaitable[object]]) -> None:
-        self.task = task = asyncio.create_task(_error_of(begin), name=f"quorate {self.run.name}")
+        async def work() -> None:
+            self._check_result(await begin())
+
+        self.task = task = asyncio.create_task(_error_of(work), name=f"quorate {self.run.name}")
         task.add_done_callback(self._ended)
         self._cancellation = Cancellation(task)
         if self._is_cancelled:

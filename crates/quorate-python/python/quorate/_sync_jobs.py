@@ -1,7 +1,6 @@
 """The jobs of the blocking client, which run in background threads."""
 
 import contextvars
-import inspect
 import logging
 import os
 import queue
@@ -10,7 +9,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Self
 
-from . import _log, _native, _runs
+from . import _deferred, _log, _native, _runs
 from ._blocking import refuse_event_loop, wait
 from ._errors import Error, Failed
 from ._signals import stop_at_signal
@@ -201,17 +200,13 @@ class _Offer:
         failure = None
         try:
             run.check()
-            _refuse_awaitable(self.job._work(run))
+            result = self.job._work(run)
+            _deferred.refuse_coroutine("work", result)
+            _deferred.refuse("work", self.job._work, result, run)
         except BaseException as error:  # noqa: BLE001 - it is the outcome of the run
             failure = error
         if os.getpid() == process:
             _runs.conclude(run, failure, run._loan.finish)
-
-
-def _refuse_awaitable(result: object) -> None:
-    if inspect.iscoroutine(result):
-        result.close()
-        raise TypeError("work has returned a coroutine: for async functions, use quorate.connect")
 
 
 def serve(connection: Connection, jobs: Sequence[Job]) -> None:

@@ -5,7 +5,7 @@ import inspect
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
-from . import _native
+from . import _deferred, _native
 from ._arguments import refuse_generator
 from ._blocking import refuse_event_loop, wait
 from ._held import HeldLock, HeldRun, used_request
@@ -62,6 +62,9 @@ class LockRequest(_native.LockBlock):
         @functools.wraps(function)
         def locked(*args: P.args, **kwargs: P.kwargs) -> T:
             with LockRequest(self._name, self._call):
-                return function(*args, **kwargs)
+                result = function(*args, **kwargs)
+            _deferred.refuse_coroutine("a locked function", result)
+            _deferred.refuse("a locked function", function, result)
+            return result
 
         return locked
