@@ -168,7 +168,15 @@ class Outcomes(JobCase):
 
     async def test_p4_the_exit_of_a_signal_handler_is_no_success_and_ends_the_process(self):
         source = """
-            import signal
+            import functools, signal
+            def deletes(number, frame):
+                del number, frame
+                sys.exit(0)
+            class Once:
+                def __call__(self, number, frame):
+                    del frame
+                    signal.signal(number, signal.SIG_DFL)
+                    sys.exit(0)
             async def work(run):
                 print(run.due)
                 signal.raise_signal(signal.SIGTERM)
@@ -176,7 +184,12 @@ class Outcomes(JobCase):
                 signal.signal(signal.SIGTERM, eval(handler))
                 async with quorate.connect(bind, timeout=40) as cluster:
                     await cluster.job(handler, work, cron="* * * * * *").run()"""
-        for handler in ["lambda *_: sys.exit(0)", "lambda number, frame: sys.exit()"]:
+        for handler in [
+            "lambda *_: sys.exit(0)",
+            "lambda number, frame: sys.exit()",
+            "deletes",
+            "functools.partial(Once())",
+        ]:
             dues = []
             for _ in range(2):
                 worker = await self.program(source, bind=self.server.info().address, handler=handler)

@@ -85,6 +85,7 @@ class Check:
 
 async def _call(function: Callable[[], object], timeout: float) -> object:
     """Calls an async function on the loop, and a plain one in a thread."""
+    _runs.note_signal_handlers()
     if inspect.iscoroutinefunction(function):
         result: object = function()
     else:

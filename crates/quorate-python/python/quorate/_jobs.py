@@ -205,6 +205,7 @@ class _Attempt:
 
 async def _error_of(begin: Callable[[], Awaitable[object]]) -> BaseException | None:
     """A task that raises `SystemExit` would end the event loop, so this returns the exception."""
+    _runs.note_signal_handlers()
     try:
         await begin()
     except (Exception, SystemExit, asyncio.CancelledError) as error:

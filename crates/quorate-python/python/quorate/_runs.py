@@ -1,15 +1,18 @@
 """The rules for jobs that both APIs share: their settings, and how a run ends."""
 
 import contextvars
+import functools
 import inspect
 import itertools
 import logging
+import signal
+import threading
 import traceback
 import zoneinfo
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
-from types import FrameType
+from types import CodeType, FrameType
 
 from . import _arguments, _exit, _native
 from ._arguments import seconds
@@ -19,6 +22,9 @@ from ._log import logger
 
 #: The run in which the calling code executes.
 _current: contextvars.ContextVar[HeldRun] = contextvars.ContextVar("quorate run")
+
+#: The code of the signal handlers that this process is known to have had.
+_handlers: set[CodeType] = set()
 
 
 @dataclass(frozen=True)
@@ -110,19 +116,35 @@ def is_from_signal(error: BaseException) -> bool:
     """Whether `error` is the exit of a signal handler, and so not the function's own outcome.
 
     A handler runs inside whatever the main thread is doing, and gets that frame as an argument.
+    One that has deleted or overwritten the argument is recognised by its code.
     """
     if not isinstance(error, SystemExit):
         return False
+    note_signal_handlers()
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
-    return any(_has_argument(callee, caller) for caller, callee in itertools.pairwise(frames))
+    return any(_interrupts(callee, caller) for caller, callee in itertools.pairwise(frames))
 
 
-def _has_argument(frame: FrameType, value: object) -> bool:
+def _interrupts(frame: FrameType, caller: FrameType) -> bool:
     names, rest, _, variables = inspect.getargvalues(frame)
-    arguments = [variables.get(name) for name in names]
+    if any(variables.get(name) is caller for name in names):
+        return True
     if rest and isinstance(more := variables.get(rest), tuple):
-        arguments.extend(more)
-    return any(argument is value for argument in arguments)
+        # The code proves nothing here: a decorator may wrap both a handler and a job.
+        return any(argument is caller for argument in more)
+    return frame.f_code in _handlers and threading.current_thread() is threading.main_thread()
+
+
+def note_signal_handlers() -> None:
+    """Call this before a run, too, because a handler may uninstall itself before it exits."""
+    for number in signal.Signals:
+        handler: object = signal.getsignal(number)
+        while isinstance(handler, functools.partial):
+            handler = handler.func
+        if callable(handler) and not inspect.isroutine(handler):
+            handler = type(handler).__call__
+        if code := getattr(handler, "__code__", None):
+            _handlers.add(code)
 
 
 def already_running(name: str) -> Failed:
