@@ -391,6 +391,22 @@ class Shutdown(JobCase):
 
         await self.each_kind(check, ["blocking", "async"])
 
+    async def test_p7_serve_notices_a_signal_that_another_thread_receives(self):
+        source = """
+            import functools, signal
+            quorate.connect = functools.partial(quorate.connect, max_stall=None)
+            def work(run):
+                for _ in range(20):  # Meanwhile, the main thread begins to wait.
+                    run.state.set(name, "")
+                signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+                run.ends()
+            serve()"""
+
+        async def check(kind):
+            await self.succeeds(await self.worker(kind, source))
+
+        await self.each_kind(check, ["blocking", "plain"])
+
     async def test_p7_serve_leaves_a_function_behind_that_hangs(self):
         source = """
             def work(run):

@@ -1,6 +1,7 @@
 """Jobs and the primary's function, which run in one process at a time."""
 
 import asyncio
+import contextlib
 import contextvars
 import inspect
 import os
@@ -12,7 +13,7 @@ from . import _bridge, _deferred, _native, _runs, _sync_locks
 from ._cancellation import CLEANUP, Cancellation
 from ._locks import Run
 from ._plain_run import PlainRun, Written
-from ._signals import stop_at_signal
+from ._signals import SIGNAL_POLL, stop_at_signal
 
 #: An async function gets a `quorate.Run`, and a plain one a `quorate.sync.Run`.
 Work: TypeAlias = Callable[[Run], object] | Callable[[_sync_locks.Run], object]
@@ -230,7 +231,10 @@ async def serve(state: _native.State, jobs: Sequence[Job]) -> None:
         for task in (stopped, *offers):
             task.add_done_callback(lambda _: stop.set())
         try:
-            await stop.wait()
+            while not stop.is_set():
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(SIGNAL_POLL):
+                        await stop.wait()
         finally:
             stop.set()
             stopped.cancel()

@@ -1,5 +1,6 @@
 """The jobs of the blocking client, which run in background threads."""
 
+import contextlib
 import contextvars
 import logging
 import os
@@ -12,7 +13,7 @@ from typing import Self
 from . import _deferred, _log, _native, _runs
 from ._blocking import refuse_event_loop, wait
 from ._errors import Error, Failed
-from ._signals import stop_at_signal
+from ._signals import SIGNAL_POLL, stop_at_signal
 from ._sync_locks import Run
 
 #: How often a job that can't start yet notices that it was stopped.
@@ -227,7 +228,10 @@ def serve(connection: Connection, jobs: Sequence[Job]) -> None:
         try:
             for job in jobs:
                 offers.append(job._offer(stop))
-            stops.get()
+            while True:
+                with contextlib.suppress(queue.Empty):
+                    stops.get(timeout=SIGNAL_POLL)
+                    break
         finally:
             for offer in offers:
                 offer.wind_down()
