@@ -36,6 +36,19 @@ class Blocking(Case):
         )
         await self.succeeds(node, signal.SIGTERM)
 
+    async def test_p6_a_child_can_use_a_property_that_a_thread_was_in_at_the_fork(self):
+        source = """
+            def pause(frame, event, _):
+                if event == "call" and frame.f_code.co_name == "json":
+                    is_inside.set()
+                    threading.Event().wait()
+            cluster, is_inside = quorate.sync.connect(bind), threading.Event()
+            threading.Thread(target=lambda: sys.setprofile(pause) or cluster.json, daemon=True).start()
+            is_inside.wait()
+            if os.fork() == 0:
+                print(type(cluster.json).__name__)"""
+        self.assertEqual(await (await self.program(source, bind=address())).line(), "JsonKeys")
+
     async def test_p7_ctrl_c_ends_a_wait_and_gives_up_its_place(self):
         node = await self.node()
         source = """

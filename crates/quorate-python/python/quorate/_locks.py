@@ -13,6 +13,7 @@ from typing import Any, ParamSpec, TypeVar, cast
 from . import _bridge, _native, _threads
 from ._arguments import function as check_function
 from ._arguments import refuse_generator
+from ._cached import cached_property
 from ._cancellation import Cancellation
 from ._errors import Failed, LockLost
 from ._held import HeldLock, HeldRun, loss_of, released, used_request
@@ -35,7 +36,7 @@ class Lock(HeldLock):
         self._error: str | None = None
         self._returned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
-    @functools.cached_property
+    @cached_property
     def state(self) -> Keys:
         """The keys, for writes that take effect only while this lock is held."""
         return Keys(self._loan.state)

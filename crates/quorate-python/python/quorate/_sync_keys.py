@@ -1,12 +1,12 @@
 """The keys and watches of the blocking client."""
 
-import functools
 from collections.abc import Callable
 from typing import Any, Self
 
 from . import _json, _native
 from ._arguments import Data, data, optional_data
 from ._blocking import refuse_event_loop, wait
+from ._cached import cached_property
 from ._errors import Failed
 from ._watch import Change, Gap, item_of, used_watch
 
@@ -20,7 +20,7 @@ class Keys:
     def __init__(self, state: Callable[[], _native.State]) -> None:
         self._state = state
 
-    @functools.cached_property
+    @cached_property
     def json(self) -> "JsonKeys":
         # Not `self`, because a reference cycle would delay the closing of a dropped client.
         return JsonKeys(Keys(self._state))

@@ -8,6 +8,7 @@ from typing import ParamSpec, TypeVar
 from . import _deferred, _native
 from ._arguments import refuse_generator
 from ._blocking import refuse_event_loop, wait
+from ._cached import cached_property
 from ._held import HeldLock, HeldRun, used_request
 from ._sync_keys import Keys
 
@@ -18,7 +19,7 @@ T = TypeVar("T")
 class Lock(HeldLock):
     """See `quorate.Lock`. Blocking code can't be cancelled, so call `check` between its steps."""
 
-    @functools.cached_property
+    @cached_property
     def state(self) -> Keys:
         """The keys, for writes that take effect only while this lock is held."""
         return Keys(self._loan.state)
