@@ -77,6 +77,10 @@ pub(super) fn normalised(key: &Key, value: Value) -> Result<Value, ConfigError> 
             value_of(key, &value.to_string())?
         }
         (Shape::Text, value @ Value::Integer(_)) => Value::String(value.to_string()),
+        // These names are the program's own, so their case matters.
+        (Shape::List, value) if is_text(&value) && key.name == "state_machine.drop_fields" => {
+            value_of(key, &text_of(&value))?
+        }
         (Shape::List, value) if is_text(&value) && !key.name.ends_with("seeds") => {
             value_of(key, &text_of(&value).to_ascii_lowercase())?
         }
@@ -118,5 +122,19 @@ pub(super) fn text_of(value: &Value) -> String {
         Value::String(text) => text.clone(),
         Value::Array(list) => list.iter().map(text_of).collect::<Vec<_>>().join("\n"),
         other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Config;
+
+    #[test]
+    fn field_names_keep_their_case() {
+        for list in ["['oldNote', 'ID']", "'oldNote, ID'"] {
+            let text = format!("[state_machine]\ndrop_fields = {list}");
+            let config = Config::builder().file(text.as_str()).build().unwrap();
+            assert_eq!(config.state_machine.drop_fields, ["oldNote", "ID"]);
+        }
     }
 }
