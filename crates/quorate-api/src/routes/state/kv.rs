@@ -9,6 +9,7 @@ use quorate::{
     ConsistencyLevel, Expected, Found, Item, Op, Query, ReadLevel, Reply, Revision, SessionId,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::execute::{read_at, write, wrong_reply};
 use super::response_bodies::{CopiesBody, ItemBody};
@@ -278,7 +279,7 @@ pub(crate) async fn put(
         Op::Set { key, value: body }
     } else {
         let PutBody { value, encoding, session, consistency } = body::json(&app, &body)?;
-        level = consistency.or(level);
+        level = write_level(&app, level, consistency)?;
         let value = bytes_of(&app, value, encoding)?;
         match session {
             Some(session) => Op::Keep { session: SessionId(session), key, value },
@@ -305,10 +306,12 @@ pub(crate) async fn remove(
     key: Result<Path<String>, PathRejection>,
     uri: Uri,
     headers: HeaderMap,
+    body: Bytes,
 ) -> Result<Response, Problem> {
     let KeyParams { key_encoding, consistency } = params::query(&app, &uri)?;
     let key = one_key(&app, params::path(&app, key)?, key_encoding)?;
-    let ran = write(&app, &headers, Op::Delete { key }, consistency).await?;
+    let level = write_level(&app, consistency, read_delete_body(&app, &body)?)?;
+    let ran = write(&app, &headers, Op::Delete { key }, level).await?;
     let copies = CopiesBody::of(&ran);
     match ran.reply {
         Reply::Deleted { deleted, revision } => {
@@ -316,6 +319,30 @@ pub(crate) async fn remove(
         }
         _ => Err(wrong_reply(&app)),
     }
+}
+
+/// The consistency level in the body of a `DELETE`. Some clients send a body with every request, so anything else is
+/// ignored, except for a condition, which the caller would rely on.
+fn read_delete_body(app: &App, bytes: &[u8]) -> Result<Option<ConsistencyLevel>, Problem> {
+    let fields: Value = serde_json::from_slice(bytes).unwrap_or_default();
+    if fields.get("expected").is_some() || fields.get("expected_revision").is_some() {
+        let detail = "DELETE takes no condition: use POST /v1/kv/KEY/cas with a `value` of null";
+        return Err(Problem::bad_request(app, detail));
+    }
+    Option::deserialize(&fields["consistency"])
+        .map_err(|error| Problem::bad_request(app, error.to_string()))
+}
+
+fn write_level(
+    app: &App,
+    in_query: Option<ConsistencyLevel>,
+    in_body: Option<ConsistencyLevel>,
+) -> Result<Option<ConsistencyLevel>, Problem> {
+    if in_query.is_some() && in_body.is_some() && in_query != in_body {
+        let detail = "`consistency` differs between the query and the body: give it only once";
+        return Err(Problem::bad_request(app, detail));
+    }
+    Ok(in_body.or(in_query))
 }
 
 /// `POST /v1/kv/{key}/cas`
