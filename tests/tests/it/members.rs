@@ -215,6 +215,29 @@ fn an_observer_has_the_data_and_never_votes() {
     });
 }
 
+#[test]
+fn a_node_is_added_with_its_own_kind_and_priority() {
+    let (mut cluster, _) = three_nodes(&["--autopilot", "false"]);
+    for (flag, kind, priority) in
+        [("--priority=0", "learner", 0), ("--observer", "observer", 7), ("--witness", "witness", 7)]
+    {
+        let node = add(&mut cluster, &[flag.to_owned()]);
+        let client = cluster.client(0);
+        let id = cluster.id(node);
+        let mut body = json!({"node_id": id});
+        if kind != "learner" {
+            body["priority"] = json!(priority);
+        }
+        let added = cluster.until(|| {
+            // This is refused until the leader is connected to the node.
+            client.call("POST", "/v1/members", Some(&body))?;
+            member(&client, id).filter(|member| member["kind"].is_string())
+        });
+        assert_eq!(added["kind"], kind, "{added}");
+        assert_eq!(added["priority"], priority, "{added}");
+    }
+}
+
 /// Two nodes are restarted in turn while clients write, with and without `--lone-voter`. In both
 /// cases the stopping node first leaves its vote to the other one.
 #[test]

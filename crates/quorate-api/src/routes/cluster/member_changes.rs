@@ -73,8 +73,15 @@ pub(crate) async fn add(
     body: Bytes,
 ) -> Result<Response, Problem> {
     let AddBody { node_id, address, port, kind, priority } = body::json(&app, &body)?;
+    let id = id(&app, &node_id)?;
+    let status = app.node.status();
+    let peer = status.neighbours.get(&id);
     let kind = match kind.as_deref() {
-        None | Some("learner") => MemberKind::Learner,
+        None => peer
+            .map(|peer| peer.tags.kind)
+            .filter(|kind| matches!(kind, MemberKind::Observer | MemberKind::Witness))
+            .unwrap_or(MemberKind::Learner),
+        Some("learner") => MemberKind::Learner,
         Some("observer") => MemberKind::Observer,
         Some("voter") => MemberKind::Voter,
         Some("replica") => MemberKind::Replica,
@@ -84,9 +91,7 @@ pub(crate) async fn add(
             return Err(Problem::bad_request(&app, detail));
         }
     };
-    let id = id(&app, &node_id)?;
-    let status = app.node.status();
-    let known = status.neighbours.get(&id).map(|peer| peer.address.clone());
+    let known = peer.map(|peer| peer.address.clone());
     let address = match (address, port, known) {
         (Some(address), Some(port), _) => {
             let host = strip_brackets(&address);
@@ -98,7 +103,8 @@ pub(crate) async fn add(
             return Err(Problem::bad_request(&app, detail));
         }
     };
-    let priority = priority.unwrap_or(Member::PRIORITY_DEFAULT);
+    let own_priority = peer.map_or(Member::PRIORITY_DEFAULT, |peer| peer.tags.priority);
+    let priority = priority.unwrap_or(own_priority);
     let member = Member { kind, priority, address, disk: DiskId::NONE };
     change(&app, &headers, Change::Add { id, member }).await
 }
