@@ -8,8 +8,9 @@ use clap::Args;
 ///   quoratectl lock nightly --at-least 60 -- /usr/local/bin/report   # from cron on several machines
 ///   sudo quoratectl lock nightly -- /usr/local/bin/report            # not `.. -- sudo /usr/local/bin/report`
 ///
-/// The command finds the fencing token in `QUORATE_LOCK_TOKEN`. If the lock is lost, the command gets
-/// SIGTERM, and SIGKILL before another machine can have the lock. If quoratectl gets SIGTERM, SIGINT,
+/// The command finds the fencing token in `QUORATE_LOCK_TOKEN`. If no node extends the lock, the command
+/// gets SIGTERM, and SIGKILL before another machine can have the lock. If the lock turns out to be gone
+/// already, as after a forced release, the command gets SIGKILL at once. If quoratectl gets SIGTERM, SIGINT,
 /// SIGQUIT or SIGHUP, the command gets SIGTERM, and the lock is held until it has exited. Ctrl-C and
 /// Ctrl-\ in a terminal act on the command as without quoratectl; Ctrl-Z does nothing, because a stopped
 /// command would lose its lock. A command that is started with `&` cannot read the terminal. All this
