@@ -53,6 +53,41 @@ fn only_the_response_of_a_node_counts_as_success() {
 }
 
 #[test]
+fn a_read_moves_on_from_a_proxy_whose_node_is_down() {
+    let proxy = server(|_| ("502 Bad Gateway".to_owned(), String::new()));
+    let status = json!({"primary_node": "a1", "meta": {"node": "a1"}});
+    let node = server(move |_| ("200 OK".to_owned(), status.to_string()));
+    let (code, said) = ctl(&["--api", &format!("{proxy},{node}"), "failover"]);
+    assert_eq!(code, 0, "{said}");
+}
+
+#[test]
+fn a_switchover_succeeds_even_if_its_node_stops_afterwards() {
+    let api = server(|request| {
+        if request.starts_with("POST") {
+            ("200 OK".to_owned(), json!({"meta": {"node": "a1"}}).to_string())
+        } else {
+            ("503 Unavailable".to_owned(), json!({"code": "stopping"}).to_string())
+        }
+    });
+    let (code, said) = ctl(&["--api", &api, "switchover"]);
+    assert!(code == 0 && said.contains("has succeeded"), "{code}: {said}");
+}
+
+#[test]
+fn a_next_primary_without_an_action_is_a_usage_error() {
+    let api = server(|_| ("200 OK".to_owned(), String::new()));
+    let (code, said) = ctl(&["--api", &api, "failover", "--to", "a2"]);
+    assert_eq!(code, 64, "{said}");
+}
+
+#[test]
+fn a_lock_without_any_address_is_a_usage_error() {
+    let (code, said) = ctl(&["--api", ",", "lock", "l", "--", "true"]);
+    assert!(code == 64 && said.contains("names no node"), "{code}: {said}");
+}
+
+#[test]
 fn a_node_that_is_still_loading_passes_the_liveness_probe() {
     let api = server(|_| ("200 OK".to_owned(), "starting".to_owned()));
     assert_eq!(ctl(&["--api", &api, "probe"]), (0, "starting\n".to_owned()));

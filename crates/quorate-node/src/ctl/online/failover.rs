@@ -19,7 +19,7 @@ pub(crate) struct Failover {
     #[arg(value_enum)]
     action: Option<Order>,
     /// The next primary, for `switchover` and `trigger`; by default the best ready node
-    #[arg(long, value_name = "NODE")]
+    #[arg(long, value_name = "NODE", requires = "action")]
     to: Option<String>,
 }
 
@@ -95,7 +95,15 @@ impl Order {
         if api.output.print_json(&done) {
             return Ok(());
         }
-        print_primary(&api.get("/v1/failover")?);
+        match api.get("/v1/failover") {
+            Ok(status) => print_primary(&status),
+            Err(error) => {
+                let why = printable(error.text());
+                print_line(&format!(
+                    "`{name}` has succeeded, but the status is unavailable: {why}"
+                ));
+            }
+        }
         if let Some(next) = self.next(api, &done) {
             print_wrapped("Next: ", &next);
         }

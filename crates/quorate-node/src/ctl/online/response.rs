@@ -33,9 +33,18 @@ pub(super) fn accept(method: &str, mut response: Response<Body>) -> Result<Body,
         _ if method != "GET" && status.is_server_error() => Err(CommandError::Unknown(format!(
             "a proxy or another server responded with {status}. The change may have taken effect"
         ))),
-        _ if body.is_empty() => Err(CommandError::Failed(responded_with(status))),
-        // A probe responds with plain text.
-        _ => Err(CommandError::Failed(String::from_utf8_lossy(&body).into_owned())),
+        // A proxy can't reach its node, so the next address is worth a try.
+        _ if status.is_server_error() => Err(CommandError::Later(text_of(&body, status))),
+        _ => Err(CommandError::Failed(text_of(&body, status))),
+    }
+}
+
+/// A probe responds with plain text.
+fn text_of(body: &[u8], status: StatusCode) -> String {
+    if body.is_empty() {
+        responded_with(status)
+    } else {
+        String::from_utf8_lossy(body).into_owned()
     }
 }
 

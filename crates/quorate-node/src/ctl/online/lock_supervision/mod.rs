@@ -26,7 +26,7 @@ impl Lock {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         let ttl = Duration::from_secs(self.ttl);
         // Find the nodes first, so that this doesn't use up the lock's TTL.
-        let mut nodes = Nodes::of(api);
+        let mut nodes = Nodes::of(api)?;
         let mut lease = Lease::new(ttl, BootClock.now());
         let acquired =
             nodes.acquire(&path(&self.name, "acquire"), ttl, Duration::from_secs(self.wait))?;

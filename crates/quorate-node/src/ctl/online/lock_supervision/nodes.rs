@@ -19,18 +19,20 @@ pub(super) struct Nodes {
 
 impl Nodes {
     /// The nodes of `api`, and the others that they know.
-    pub(super) fn of(api: &Api) -> Self {
+    pub(super) fn of(api: &Api) -> Result<Self, CommandError> {
         let mut nodes = Self { queue: api.nodes().collect(), cluster: None };
-        // The other addresses are only usable if it is known which cluster to expect there.
-        if nodes.check_cluster(api, ANSWER_WITHIN).is_err() {
-            return nodes;
+        match nodes.check_cluster(api, ANSWER_WITHIN) {
+            Ok(()) => {}
+            Err(error) if nodes.queue.is_empty() => return Err(error),
+            // The other addresses are only usable if it is known which cluster to expect there.
+            Err(_) => return Ok(nodes),
         }
         let known = api.get("/v1/members").unwrap_or_default();
         let members = known["members"].as_array().into_iter().flatten();
         let members = members.filter(|member| member["node_id"] != known["meta"]["node"]);
         let addresses = members.filter_map(|member| member["api_address"].as_str());
         nodes.queue.extend(addresses.map(|address| api.at(address)));
-        nodes
+        Ok(nodes)
     }
 
     /// Acquires a lock within `wait`. Its TTL begins after this call.
