@@ -1,5 +1,6 @@
 //! Shuts the node down gracefully at a signal, and limits how long the process waits for it.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use quorate::{Node, StopReason};
@@ -42,7 +43,7 @@ pub(crate) async fn run_until_stopped(
 pub(crate) struct ShutdownWaits {
     /// After the first signal, when the node drains its clients and an ephemeral node leaves the cluster.
     graceful: Duration,
-    /// After a second signal, when only the last writes to the disk remain.
+    /// After the last signal, when only the last writes to the disk remain.
     pub(crate) disk: Duration,
 }
 
@@ -56,7 +57,8 @@ impl ShutdownWaits {
     }
 }
 
-/// Shuts the node down gracefully. A second signal stops it without waiting for clients.
+/// Shuts the node down gracefully. A second signal stops it without waiting for clients. An ephemeral node hands over
+/// its vote even then, because a supervisor may deliver one signal twice; a third signal ends that too.
 async fn shut_down(
     node: &Node,
     signals: &mut StopSignals,
@@ -65,15 +67,22 @@ async fn shut_down(
     tracing::info!("draining");
     systemd::stopping();
     node.stop();
+    let mut graceful = pin!(stopped_within(node, waits.graceful));
     tokio::select! {
         biased;
-        reason = stopped_within(node, waits.graceful) => reason,
-        () = signals.next() => {
-            tracing::info!("second signal: no longer waiting for clients");
-            node.stop_now();
-            stopped_within(node, waits.disk).await
+        reason = &mut graceful => return reason,
+        () = signals.next() => tracing::info!("second signal: no longer waiting for clients"),
+    }
+    node.stop_without_drain();
+    if node.config().ephemeral.enabled {
+        tracing::info!("still leaving the cluster; a third signal stops this node at once");
+        tokio::select! {
+            biased;
+            reason = graceful => return reason,
+            () = signals.next() => node.stop_now(),
         }
     }
+    stopped_within(node, waits.disk).await
 }
 
 /// Waits up to `wait` for a stopping node to finish.

@@ -130,7 +130,7 @@ impl Connection {
         if let Some(node) = &self.node
             && !self.left_behind.is_closed()
         {
-            node.stop_now();
+            node.stop_without_drain();
         }
     }
 }
@@ -157,8 +157,9 @@ pub(crate) fn stop_all() -> Option<Call> {
     connections.is_stopping.send_replace(true);
     let stopped = connections.for_each(|connection| async move {
         connection.drain().await;
-        if timeout(STOP_WITHIN, connection.stop()).await.is_err() {
-            tracing::error!("the node did not stop within {STOP_WITHIN:?}; exiting anyway");
+        let wait = STOP_WITHIN.saturating_add(connection.state.link().leave_timeout());
+        if timeout(wait, connection.stop()).await.is_err() {
+            tracing::error!("the node did not stop within {wait:?}; exiting anyway");
         }
     });
     Some(Call::new(async move {
@@ -172,5 +173,5 @@ async fn raised(flag: &watch::Sender<bool>) {
     let _ = flag.subscribe().wait_for(|is_set| *is_set).await;
 }
 
-/// How long the exit waits for a node after its jobs have ended.
+/// How long the exit waits for a node after its jobs have ended. An ephemeral node also gets the time to leave.
 const STOP_WITHIN: Duration = Duration::from_secs(15);

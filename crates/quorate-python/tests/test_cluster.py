@@ -2,9 +2,11 @@
 
 import asyncio
 import signal
+import threading
 import time
+import urllib.request
 
-from support import IS_FULL_SIZE, Case, address, soon, until
+from support import DEADLINE, IS_FULL_SIZE, Case, address, soon, until
 
 # Only a release can move the role before the deadline of a test.
 LONG_LEASE = {"failover.health_check_interval": 20}
@@ -36,6 +38,25 @@ class Cluster(Case):
         task = asyncio.create_task(job.run())
         self.addAsyncCleanup(asyncio.gather, task, return_exceptions=True)
         self.addCleanup(task.cancel)
+
+    async def test_an_ephemeral_node_hands_over_although_a_thread_does_not_stop(self):
+        options = {"cluster.ephemeral": True}
+        api = address()
+        old = await self.local(0, options, api=api, failover=False)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        response = await asyncio.to_thread(opener.open, f"http://{api}/v1/init", b"", DEADLINE)
+        response.close()
+        new = await self.local(1, options | {"cluster.leave_timeout": 1}, failover=False)
+        await new.ready(DEADLINE)
+        runs, go = [], threading.Event()
+        job = old.job("j", lambda run: runs.append(run) or go.wait(), finish_within=0)
+        task = asyncio.create_task(job.run())
+        self.addCleanup(go.set)
+        await until(lambda: runs)
+        task.cancel()
+        await soon(asyncio.wait([task]))
+        await soon(old.close())
+        await new.set("k", "v")
 
     async def test_p1_a_held_gil_does_not_stop_the_node_while_a_peer_dies(self):
         body = """

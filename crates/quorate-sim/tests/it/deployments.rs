@@ -592,3 +592,24 @@ fn a_pod_with_another_failover_store_stays_unready() {
     });
     assert_eq!(notes.all("unready").len(), 2, "{notes:?}");
 }
+
+#[test]
+fn the_only_voter_hands_over_even_if_it_skips_its_drain() {
+    let notes = play((1, 15), &[], |me| async move {
+        if me.index() == 2 {
+            return Ok(());
+        }
+        let node = install_with_seeds(&me, pod(&me, "pod", 7001)).await?;
+        if me.index() == 0 {
+            let _stuck = node.delay_stop(FOREVER);
+            node.stop_without_drain();
+            node.stopped().await;
+            note(&me, "stopped");
+        } else {
+            at(10_000).await;
+            note(&me, &read(&node).await?);
+        }
+        Ok(())
+    });
+    assert!(notes.time("stopped") < notes.time("old"));
+}

@@ -232,3 +232,28 @@ fn the_default_directory_is_private_and_a_prepared_one_is_refused() {
     assert!(refused.wait_exit(PATIENCE).is_some_and(|status| !status.success()));
     assert!(refused.log().contains("not a private directory of this user"), "{}", refused.log());
 }
+
+#[test]
+fn a_pod_hands_over_after_a_second_signal_and_gives_up_at_a_third() {
+    let signal_twice = |pod: &Pod| {
+        pod.process.signal("TERM").expect("it runs");
+        pod.until("it drains", || pod.process.log().contains("draining"));
+        pod.process.signal("TERM").expect("it runs");
+        pod.until("it hurries", || pod.process.log().contains("second signal"));
+    };
+    let mut deployment = Deployment::new();
+    deployment.leave_timeout = "10m";
+    let mut old = deployment.start();
+    old.until_advised("quoratectl init");
+    assert_eq!(old.quoratectl(&["init"]).0, Some(0));
+    old.client.put_with_retry("kept", "yes");
+    signal_twice(&old);
+
+    let new = deployment.start();
+    assert!(old.process.wait_exit(PATIENCE * 2).is_some_and(|status| status.success()));
+    assert!(old.process.log().contains("this node has left the cluster"), "{}", old.process.log());
+    assert_eq!(new.client.get_with_retry("kept").map(|item| item.value).as_deref(), Some("yes"));
+
+    signal_twice(&new);
+    assert!(new.stop().contains("without handing over its vote"));
+}

@@ -149,13 +149,28 @@ impl<S> Node<S> {
         self.inner.stop.stopping()
     }
 
+    /// Asks the node to stop without waiting for the servers, locks and the primary of this process. An ephemeral node
+    /// still hands over its vote, within `cluster.leave_timeout`.
+    #[doc(hidden)]
+    pub fn stop_without_drain(&self) {
+        if self.inner.config.ephemeral.enabled {
+            self.inner.stop.skip_drain();
+        } else {
+            self.stop_now();
+        }
+    }
+
     /// Asks the node to stop at once, without waiting for the servers, locks and the primary of this process.
-    /// It still transfers its leadership and completes its writes.
+    /// It still transfers its leadership and completes its writes. An ephemeral node keeps its vote, as in a crash.
     #[doc(hidden)]
     pub fn stop_now(&self) {
-        let lifecycle = self.inner.stop.lifecycle();
-        lifecycle.begin_stop();
-        lifecycle.end_lock_waits();
+        let Inner { config, published, me, .. } = &*self.inner;
+        if config.ephemeral.enabled && published.status().configuration.votes(me) {
+            tracing::warn!(
+                "this node stops without handing over its vote, so the cluster treats that as a crash"
+            );
+        }
+        self.inner.stop.end_waits();
         self.inner.stop.order();
     }
 }
@@ -174,6 +189,13 @@ pub(crate) async fn on_request(node: Node) {
             failover::give_up(&node),
             stop.servers_ended()
         );
+    };
+    let drained = async {
+        tokio::select! {
+            biased;
+            () = drained => {}
+            () = stop.drain_skipped() => {}
+        }
     };
     let left = async {
         let (leave_by, ()) = tokio::join!(leave::begin_leaving(&node.inner), drained);

@@ -29,6 +29,8 @@ pub(crate) struct Stop {
     is_grace_honoured: AtomicBool,
     /// A graceful stop is requested.
     request: Notify,
+    /// The stop no longer waits for the work of this process.
+    skip_drain: Notify,
     /// The node's loop ends.
     order: Notify,
     /// The node's leave message has spread by gossip.
@@ -51,6 +53,7 @@ impl Stop {
             delay_max_ms: AtomicU64::new(0),
             is_grace_honoured: AtomicBool::new(false),
             request: Notify::new(),
+            skip_drain: Notify::new(),
             order: Notify::new(),
             left: Notify::new(),
             transferred: Notify::new(),
@@ -117,6 +120,23 @@ impl Stop {
 
     pub(crate) fn request(&self) {
         self.request.notify_one();
+    }
+
+    /// Requests a stop that doesn't wait for the work of this process.
+    pub(crate) fn skip_drain(&self) {
+        self.end_waits();
+        self.request();
+        self.skip_drain.notify_one();
+    }
+
+    pub(crate) fn drain_skipped(&self) -> Notified<'_> {
+        self.skip_drain.notified()
+    }
+
+    /// Begins the stop, and ends all waits for locks.
+    pub(crate) fn end_waits(&self) {
+        self.lifecycle.begin_stop();
+        self.lifecycle.end_lock_waits();
     }
 
     pub(crate) fn request_recovery(&self) {
