@@ -54,6 +54,8 @@ pub(crate) struct Peers {
     /// The configuration last announced to gossip, and the number of that change in the log.
     announced: Configuration,
     announced_change: Option<u64>,
+    /// The leader from which an ephemeral node got its first snapshot or entry.
+    log_sender: Option<NodeId>,
     /// Whether gossip or the cluster has changed since the last update.
     changed: bool,
     /// When `view` is rebuilt at the latest: `heard_at` changes without an event.
@@ -81,6 +83,7 @@ impl Peers {
             revived: BTreeSet::new(),
             announced: Configuration::default(),
             announced_change: None,
+            log_sender: None,
             changed: true,
             publish_at: Instant::ZERO,
             view: Arc::default(),
@@ -257,6 +260,11 @@ impl Peers {
         raft.cluster().is_none() || self.changed
     }
 
+    /// `leader` has filled the empty log of this node.
+    pub(crate) fn got_log_from(&mut self, leader: NodeId) {
+        self.log_sender = Some(leader);
+    }
+
     /// The cluster that the members in the log report by gossip. Other clusters that gossip
     /// mentions do not count. Nor does the proposal that this node accepted in a bootstrap, because
     /// another one may have been chosen.
@@ -264,7 +272,11 @@ impl Peers {
         let others = self.announced.ids().filter(|id| *id != me);
         let known = others.filter_map(|id| self.membership.member(id));
         let mut clusters = known.map(|member| member.info.tags.cluster);
-        let first = clusters.find(|cluster| *cluster != ClusterId::NONE)?;
+        let Some(first) = clusters.find(|cluster| *cluster != ClusterId::NONE) else {
+            // After a rollout, a snapshot may name only nodes that are gone.
+            let sender = self.membership.member(self.log_sender.as_ref()?)?;
+            return Some(sender.info.tags.cluster).filter(|cluster| *cluster != ClusterId::NONE);
+        };
         // If they disagree, wait: a member will send the result of the bootstrap.
         clusters.all(|other| other == ClusterId::NONE || other == first).then_some(first)
     }

@@ -62,13 +62,18 @@ pub struct Response {
     pub node: NodeId,
     /// Where it responded.
     pub address: String,
-    /// Its cluster; `None` if it is empty.
+    /// Its cluster; `None` if it is empty, or has yet to learn the ID.
     pub cluster: Option<ClusterId>,
     /// `None` if it is still starting, or runs an older release.
     pub report: Option<Report>,
 }
 
 impl Response {
+    /// A new node gets its data from the leader, but the cluster's ID by gossip, so it may have only the data.
+    fn has_data(&self) -> bool {
+        self.cluster.is_some() || self.last_index() > 0
+    }
+
     fn may_have_leader(&self) -> bool {
         self.report.is_none_or(|report| report.leaderless_for.is_none())
     }
@@ -126,7 +131,7 @@ impl Survey {
             .map(|(id, _)| id.clone());
         let is_empty_voter = |response: &&Response| {
             let peer = status.neighbours.get(&response.node).filter(|peer| peer.state.is_live());
-            response.cluster.is_none()
+            !response.has_data()
                 && peer.is_some_and(|peer| {
                     peer.tags.kind == MemberKind::Voter && is_ephemeral(&peer.tags)
                 })
@@ -138,16 +143,18 @@ impl Survey {
     /// The step that the nodes need from an operator; `None` if the cluster works, or may still come back.
     #[must_use]
     pub fn remedy(&self) -> Option<Remedy> {
+        if self.node_with_data().is_none() {
+            return Some(Remedy::Init);
+        }
         let newest = self.in_a_cluster().max_by_key(|response| response.last_index());
-        let Some(cluster) = self.cluster.or_else(|| newest?.cluster) else {
-            return self.restarting.is_none().then_some(Remedy::Init);
-        };
+        let cluster = self.cluster.or_else(|| newest?.cluster);
         if self.nodes_of(cluster).any(Response::may_have_leader)
             && !mutant!("recovery-beside-a-leader")
         {
             return None;
         }
-        if self.successor_of(cluster).is_some() && !mutant!("recovery-beside-another-cluster") {
+        let successor = cluster.and_then(|cluster| self.successor_of(cluster));
+        if successor.is_some() && !mutant!("recovery-beside-another-cluster") {
             return self.cluster.is_some().then_some(Remedy::Replace);
         }
         if self.restarting.is_some() {
@@ -164,7 +171,8 @@ impl Survey {
     /// A node that has data, if there is any. No cluster may be created then.
     #[must_use]
     pub fn node_with_data(&self) -> Option<&NodeId> {
-        self.in_a_cluster().map(|response| &response.node).next().or(self.restarting.as_ref())
+        let response = self.in_a_cluster().chain(self.nodes_of(None)).next();
+        response.map(|response| &response.node).or(self.restarting.as_ref())
     }
 
     /// Of the other nodes that are creating a cluster, the one with the lowest name.
@@ -186,7 +194,7 @@ impl Survey {
     /// A node of another cluster that may have taken the place of `cluster`, because it works or has newer data.
     #[must_use]
     pub fn successor_of(&self, cluster: ClusterId) -> Option<&Response> {
-        let last_index = self.nodes_of(cluster).map(Response::last_index).max().unwrap_or(0);
+        let last_index = self.nodes_of(Some(cluster)).map(Response::last_index).max().unwrap_or(0);
         self.in_a_cluster()
             .filter(|response| response.cluster != Some(cluster))
             .find(|response| response.may_have_leader() || response.last_index() > last_index)
@@ -198,7 +206,10 @@ impl Survey {
         self.empty_voters
     }
 
-    fn nodes_of(&self, cluster: ClusterId) -> impl Iterator<Item = &Response> {
-        self.responses.iter().filter(move |response| response.cluster == Some(cluster))
+    /// The nodes with data of `cluster`. `None` selects those that don't know whose data they have.
+    fn nodes_of(&self, cluster: Option<ClusterId>) -> impl Iterator<Item = &Response> {
+        self.responses
+            .iter()
+            .filter(move |response| response.has_data() && response.cluster == cluster)
     }
 }

@@ -98,8 +98,16 @@ impl NodeMachine {
                 }
                 // Acknowledgements count only from the disk that the configuration names.
                 if counts || !message.is_answer() || mutant!("another-disk-acks") {
+                    let is_empty_pod =
+                        self.lifecycle.is_some() && self.raft.configuration().is_empty();
+                    let sender = is_empty_pod.then(|| from.clone());
                     self.raft.replicate(now, replication::Input::Received { from, message });
                     self.raft.write_pieces(out);
+                    if let Some(leader) = sender
+                        && !self.raft.configuration().is_empty()
+                    {
+                        self.peers.got_log_from(leader);
+                    }
                 }
             }
             PeerMessage::Forward { id, wait_ms, request } => {

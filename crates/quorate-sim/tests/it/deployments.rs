@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate::offline::{Backup, restore_to};
 use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource, Registry};
 use quorate::{Config, ConfigBuilder, InitError, Node, NodeBuilder, NodeId, NotReady};
 use quorate::{RecoverError, StopReason, WriteError};
@@ -612,4 +613,61 @@ fn the_only_voter_hands_over_even_if_it_skips_its_drain() {
         Ok(())
     });
     assert!(notes.time("stopped") < notes.time("old"));
+}
+
+/// A backup with the value `old`, of a cluster that has stopped.
+async fn old_backup(me: &Actor) -> anyhow::Result<Backup> {
+    let node = on_new_disk(config(me, "gone", 7003).min_nodes(1))?.start().await?;
+    write(&node, "old").await?;
+    let backup = node.state().within(FOREVER).backup().await?;
+    node.shutdown().await;
+    Ok(backup)
+}
+
+/// The disk of `pod0` after it has received a snapshot that names only a retired pod.
+async fn half_joined_disk(me: &Actor, cluster: ClusterId) -> anyhow::Result<SimDisk> {
+    let retired = SimDisk::new();
+    let backup = old_backup(me).await?;
+    restore_to(retired.attach(), NodeId::new("retired")?, &backup, 0, None)?.carry_out()?;
+    let (_, stored) = Journal::open(retired.attach(), Options::default())?;
+    let identity = stored.identity.expect("a restore writes it");
+
+    let disk = SimDisk::new();
+    let (mut journal, _) = Journal::open(disk.attach(), Options::default())?;
+    journal.write(&Record::Identity(Identity {
+        node: NodeId::new("pod0")?,
+        cluster,
+        ..identity
+    }))?;
+    journal.write(&Record::Ballot(stored.ballot))?;
+    journal.write(&Record::Snapshot(stored.snapshot.expect("a restore writes it")))?;
+    journal.sync()?;
+    Ok(disk)
+}
+
+#[test]
+fn the_last_copy_is_recovered_even_if_its_pod_never_learned_the_cluster_id() {
+    for cluster in [ClusterId(7), ClusterId::NONE] {
+        let notes = play((1, 55), &[], move |me| async move {
+            let has_data = me.index() == 0;
+            let disk =
+                if has_data { half_joined_disk(&me, cluster).await? } else { SimDisk::new() };
+            let config = pod(&me, "pod", 7001).seeds(seeds(7001)).build()?;
+            let start = || Node::builder(config.clone()).disk(disk.attach()).start();
+            let mut node = start().await?;
+            at(40_000).await;
+            let advice = advice(&node).await;
+            assert!(advice.contains("recover --live` on pod0"), "{advice}");
+            assert_eq!(node.init().await, Err(InitError::Exists(NodeId::new("pod0")?)));
+            at(46_000).await;
+            if has_data {
+                node.recover_live().await?;
+                node.stopped().await;
+                node = start().await?;
+            }
+            note(&me, &read(&node).await?);
+            Ok(())
+        });
+        assert_eq!(notes.all("old").len(), 3, "{cluster}: {notes:?}");
+    }
 }

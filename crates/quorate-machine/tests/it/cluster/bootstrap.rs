@@ -201,6 +201,28 @@ fn a_node_takes_its_cluster_from_the_members_in_its_log() {
     assert_eq!(identities, [ClusterId(3)]);
 }
 
+/// After a rollout, the beginning of the log names only nodes that are gone.
+#[test]
+fn an_ephemeral_node_takes_its_cluster_from_the_leader_that_sent_its_log() {
+    for is_gossip_first in [true, false] {
+        let mut setup = TestNode::setup_without_cluster(3, &[A, B]);
+        quorate_machine::make_ephemeral(&mut setup.tags, Duration::from_secs(5));
+        let mut node = TestNode::start(setup, &Recovered::default());
+        GossipPeer::new("_", "10.0.0.9:7946", ClusterId(9)).exchange(&mut node);
+        let mut leader = GossipPeer::new("b", B, ClusterId(3));
+        if is_gossip_first {
+            leader.exchange(&mut node);
+        }
+        assert_eq!(node.node.status().cluster, None, "it has no data yet");
+        append_members(&mut node, &["retired"]);
+        if !is_gossip_first {
+            leader.exchange(&mut node);
+        }
+        node.sync();
+        assert_eq!(joined_clusters(&node), [ClusterId(3)]);
+    }
+}
+
 /// A node with a configuration accepts no new bootstrap, even before it knows its cluster.
 #[test]
 fn a_node_with_a_log_joins_no_other_bootstrap() {
@@ -218,7 +240,11 @@ fn a_node_with_a_log_joins_no_other_bootstrap() {
 }
 
 fn append(node: &mut TestNode) {
-    let configuration = Configuration::of_voters(["a", "b", "c"].map(id));
+    append_members(node, &["a", "b", "c"]);
+}
+
+fn append_members(node: &mut TestNode, voters: &[&str]) {
+    let configuration = Configuration::of_voters(voters.iter().copied().map(id));
     let payload = Payload::Configuration(configuration);
     let entry = Entry { id: LogId::new(0, 1), time: ClusterTime::ZERO, payload };
     let message = quorate_replication::Message::Append {
