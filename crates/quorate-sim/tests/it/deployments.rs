@@ -671,3 +671,37 @@ fn the_last_copy_is_recovered_even_if_its_pod_never_learned_the_cluster_id() {
         assert_eq!(notes.all("old").len(), 3, "{cluster}: {notes:?}");
     }
 }
+
+#[test]
+fn a_restored_node_replaces_the_record_of_the_registry_only_once() {
+    let registry = registry();
+    let notes = play((1, 70), &[], move |me| {
+        let registry = registry.clone();
+        async move {
+            let disk = SimDisk::new();
+            let id = NodeId::new(&format!("n{}", me.index()))?;
+            restore_to(disk.attach(), id, &old_backup(&me).await?, 0, None)?.carry_out()?;
+            let config = config(&me, "n", 7001).build()?;
+            let builder = || Node::builder(config.clone()).disk(disk.attach());
+            // A run that never reaches the registry doesn't use up the right.
+            builder().start().await?.shutdown().await;
+
+            at(5_000 + 3_000 * me.index() as u64).await;
+            let mut node = builder().peers(registry.clone()).start().await?;
+            let ours = node.status().cluster.map(ClusterRecord::Cluster);
+            let is_last = me.index() == 2;
+            for second in 14..60 {
+                at(second * 1_000).await;
+                assert_eq!(Some(registry.recorded_cluster().await?) == ours, is_last);
+                if second == 40 && me.index() == 0 {
+                    node.shutdown().await;
+                    node = builder().peers(registry.clone()).start().await?;
+                }
+            }
+            assert_eq!(advice(&node).await.contains("the registry names the cluster"), !is_last);
+            note(&me, "steady");
+            Ok(())
+        }
+    });
+    assert_eq!(notes.all("steady").len(), 3, "{notes:?}");
+}

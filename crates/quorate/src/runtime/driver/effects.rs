@@ -23,6 +23,7 @@ use tracing::Level;
 use super::disk_lease::DiskLease;
 use super::dns_lookups::{Lookups, resolve};
 use super::known_peers::KnownPeers;
+use super::peer_discovery::mark_record_settled;
 use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
 use crate::runtime::diagnosis::SizeLog;
@@ -292,6 +293,12 @@ impl Perform<NodeMachine> for Performer {
         check_can_continue(machine)?;
         if let Some((known_peers, _)) = &mut self.known_peers {
             known_peers.update(machine.membership());
+        }
+        if let Some(cluster) = self.inner.discovery.take_settled_record() {
+            self.storage.run(move |journal| {
+                mark_record_settled(journal, cluster);
+                Ok(())
+            })?;
         }
         if machine.has_left() {
             self.inner.stop.was_removed();

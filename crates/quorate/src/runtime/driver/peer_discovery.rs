@@ -9,6 +9,8 @@ use quorate_core::{ClusterId, ClusterRecord, PeerSource, mutant};
 use quorate_machine::NodeInput;
 use quorate_machine::internal::{BOOTSTRAP_TAG, MAY_CREATE};
 use quorate_membership::{Input, Tags};
+use quorate_offline::is_recovered;
+use quorate_storage::Journal;
 use quorate_tokio::Joinable;
 use tokio::time::{sleep, timeout};
 
@@ -27,16 +29,39 @@ pub(super) fn forbid_bootstrap(config: &Config, tags: &mut Tags) {
     }
 }
 
+/// Whether an earlier run has [settled](mark_record_settled) the registry's record for `cluster`. Blocks.
+pub(super) fn is_record_settled(journal: &Journal, cluster: ClusterId) -> bool {
+    journal.has_flag(&settled_flag(cluster))
+}
+
+/// Keeps later runs from replacing another cluster's record with `cluster`. A failure is only logged. Blocks.
+pub(super) fn mark_record_settled(journal: &mut Journal, cluster: ClusterId) {
+    if let Err(error) = journal.set_flag(&settled_flag(cluster)) {
+        tracing::warn!(%error, "could not write to the data directory, so a restart may replace the registry's record again");
+    }
+}
+
+/// Each recovery yields a new cluster ID, and so a new right to replace the record.
+fn settled_flag(cluster: ClusterId) -> String {
+    format!("registered-{cluster}")
+}
+
 /// Polls the node's source until the node stops.
-pub(super) async fn run(inner: Arc<Inner>) {
+pub(super) async fn run(inner: Arc<Inner>, is_record_settled: bool) {
     let Some(source) = inner.discovery.source() else { return };
     let status = inner.published.status();
+    let takeover = if is_record_settled {
+        Takeover::Settled
+    } else if is_recovered(status.term) && status.configuration.members.len() == 1 {
+        Takeover::Allowed
+    } else {
+        Takeover::Forbidden
+    };
     let mut poller = Poller {
         inner: &inner,
         source,
         has_asked_to_create: false,
-        is_recovered: quorate_offline::is_recovered(status.term)
-            && status.configuration.members.len() == 1,
+        takeover,
         new_cluster: new_cluster_id(),
     };
     tokio::select! {
@@ -51,11 +76,30 @@ struct Poller<'a> {
     source: &'a dyn PeerSource,
     /// Whether the source has said if this node's disk may create a cluster.
     has_asked_to_create: bool,
-    /// Whether an operator has just recovered the cluster on this node, and the registry doesn't name it yet.
-    is_recovered: bool,
+    takeover: Takeover,
     /// The ID of a cluster that this node creates. It stays the same, so that the node recognises a record whose
     /// write had an unknown outcome.
     new_cluster: ClusterId,
+}
+
+/// Whether this node may replace the record of another cluster. A recovery allows that once; otherwise two recovered
+/// clusters would take turns, and neither would report the other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Takeover {
+    /// This node is not the only member of a recovered cluster, although it may be at a later start.
+    Forbidden,
+    /// An operator has recovered the cluster on this node.
+    Allowed,
+    /// The node has tried to replace this record. It may have succeeded, so it must not replace another one.
+    Tried(ClusterRecord),
+    /// Forbidden in later runs too.
+    Settled,
+}
+
+impl Takeover {
+    fn allows(self, record: ClusterRecord) -> bool {
+        self == Self::Allowed || self == Self::Tried(record)
+    }
 }
 
 impl<'a> Poller<'a> {
@@ -151,16 +195,35 @@ impl<'a> Poller<'a> {
             // This uses up the right to create a cluster, which a later empty node would get otherwise.
             ClusterRecord::NotKept => self.may_create().await.map(drop),
             ClusterRecord::Cluster(recorded) if recorded == ours => {
-                self.is_recovered = false;
+                self.settle_record(ours);
                 self.forget_retired().await
             }
-            ClusterRecord::Cluster(recorded) if !self.is_recovered => Err(format!(
-                "the registry names the cluster {recorded}, so no new node will join this node's cluster {ours}. \
-                 If this cluster is the right one, roll it out with `cluster.seeds` that lead to its nodes, and with \
-                 no registry or a new one. Keep `cluster.name`"
-            )),
-            // After a lost race, the next poll sees the winner's record.
-            _ => ask_source(self.source.record_cluster(record, ours)).await.map(drop),
+            ClusterRecord::Cluster(recorded) if !self.takeover.allows(record) => {
+                self.settle_record(ours);
+                Err(format!(
+                    "the registry names the cluster {recorded}, so no new node will join this node's cluster {ours}. \
+                     If this cluster is the right one, roll it out with `cluster.seeds` that lead to its nodes, and with \
+                     no registry or a new one. Keep `cluster.name`. Otherwise stop this node"
+                ))
+            }
+            _ => {
+                if self.takeover == Takeover::Allowed {
+                    self.takeover = Takeover::Tried(record);
+                }
+                // After a lost race, the next poll sees the winner's record.
+                if ask_source(self.source.record_cluster(record, ours)).await? {
+                    self.settle_record(ours);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Gives up the right to a takeover. Every node of a recovered cluster does, because any may become its only member.
+    fn settle_record(&mut self, ours: ClusterId) {
+        if self.takeover != Takeover::Settled && is_recovered(self.inner.published.status().term) {
+            self.takeover = Takeover::Settled;
+            self.inner.discovery.settle_record(ours);
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
-use quorate_core::{DiskId, PeerSource};
+use quorate_core::{ClusterId, DiskId, PeerSource};
 use quorate_machine::internal::Survey;
 use quorate_tokio::Resolver;
 
@@ -25,6 +25,8 @@ pub(crate) struct Discovery {
     survey: Mutex<Option<Arc<Survey>>>,
     /// Why a new registry doesn't let this node create a cluster yet.
     obstacle: Mutex<Option<String>>,
+    /// A cluster that must no longer replace the registry's record, until the node's loop passes that on to the disk.
+    settled_record: Mutex<Option<ClusterId>>,
     creating: tokio::sync::Mutex<()>,
     /// The number of [`CreationIntent`]s that have not been withdrawn.
     intents: AtomicUsize,
@@ -63,6 +65,7 @@ impl Discovery {
             has_polled: AtomicBool::new(false),
             survey: Mutex::default(),
             obstacle: Mutex::default(),
+            settled_record: Mutex::default(),
             creating: tokio::sync::Mutex::default(),
             intents: AtomicUsize::new(0),
         }
@@ -115,6 +118,14 @@ impl Discovery {
 
     pub(crate) fn set_obstacle(&self, obstacle: Option<String>) {
         *self.obstacle.lock() = obstacle;
+    }
+
+    pub(crate) fn settle_record(&self, cluster: ClusterId) {
+        *self.settled_record.lock() = Some(cluster);
+    }
+
+    pub(crate) fn take_settled_record(&self) -> Option<ClusterId> {
+        self.settled_record.lock().take()
     }
 
     /// Lets one caller at a time create a cluster. Otherwise the registry could name one cluster while this node

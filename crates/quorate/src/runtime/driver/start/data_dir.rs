@@ -16,7 +16,7 @@ use crate::runtime::driver::known_peers::{Addresses, KnownPeers, Writer};
 use crate::runtime::driver::load_progress::LoadProgress;
 use crate::runtime::driver::power_loss::{PowerMark, handle_power_loss};
 use crate::runtime::driver::start_error::StartError;
-use crate::runtime::driver::state_machine;
+use crate::runtime::driver::{peer_discovery, state_machine};
 
 /// The open data directory besides its journal. If the start fails, the fields are dropped in this order.
 pub(super) struct DataDir {
@@ -26,6 +26,8 @@ pub(super) struct DataDir {
     /// `None` if the program has plugged in a disk of its own.
     pub(super) path: Option<PathBuf>,
     pub(super) identity: Identity,
+    /// See [`peer_discovery::is_record_settled`].
+    pub(super) is_record_settled: bool,
 }
 
 /// What earlier runs have left in the data directory.
@@ -64,6 +66,7 @@ impl DataDir {
 
         let record = Record::Identity(identity.clone());
         let is_new = recovered.snapshot.is_none() && recovered.identity.is_none();
+        let cluster = identity.cluster;
         let write_identity = move || {
             // A new disk is checked strictly from the start.
             if has_state_machine && is_new {
@@ -73,16 +76,17 @@ impl DataDir {
                 has_state_machine && (is_new || state_machine::is_marked_checked(&journal));
             journal.write(&record)?;
             journal.sync()?;
-            Ok::<_, StartError>((journal, is_checked))
+            let is_record_settled = peer_discovery::is_record_settled(&journal, cluster);
+            Ok::<_, StartError>((journal, is_checked, is_record_settled))
         };
-        let (journal, is_checked) = run_blocking(write_identity).await??;
+        let (journal, is_checked, is_record_settled) = run_blocking(write_identity).await??;
         let was_used = recovered.identity.replace(identity.clone()).is_some();
         if let Some(mark) = &mut mark {
             let unwritten = |source| quorate_storage::WriteError::Disk { source };
             mark.write(durability).map_err(unwritten)?;
         }
         let stored = Stored { journal, recovered, was_used, is_checked, known_peers: addresses };
-        Ok((Self { mark, known_peers, path, identity }, stored))
+        Ok((Self { mark, known_peers, path, identity, is_record_settled }, stored))
     }
 }
 

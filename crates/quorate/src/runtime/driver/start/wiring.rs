@@ -57,6 +57,7 @@ pub(super) struct WiredNode {
     mark: Option<PowerMark>,
     known_peers: Option<(KnownPeers, Writer)>,
     directory: Option<PathBuf>,
+    is_record_settled: bool,
 }
 
 impl WiredNode {
@@ -120,6 +121,7 @@ impl WiredNode {
             mark: data_dir.mark,
             known_peers: data_dir.known_peers,
             directory: data_dir.path,
+            is_record_settled: data_dir.is_record_settled,
         })
     }
 
@@ -150,7 +152,7 @@ impl WiredNode {
         let inputs = inner.calls.inputs().clone();
         let listening = listen(self.events, inputs, inner.clone(), self.stop_sender.clone());
         inner.tasks.spawn_essential(&node_runtime, listening);
-        spawn_pollers(&node, master);
+        spawn_pollers(&node, master, self.is_record_settled);
 
         let known_peers =
             self.known_peers.map(|(peers, writer)| (peers, tokio::spawn(writer.run())));
@@ -210,13 +212,15 @@ fn start_storage(
 }
 
 /// Spawns the tasks that poll the named master, the peer source and the other ephemeral nodes, where these exist.
-fn spawn_pollers(node: &Node, master: Option<Part<dyn MasterSource>>) {
+fn spawn_pollers(node: &Node, master: Option<Part<dyn MasterSource>>, is_record_settled: bool) {
     let inner = &node.inner;
     if let Some(Part(source)) = master {
         inner.tasks.spawn("following the named master", named_master::follow(source, node.clone()));
     }
     if inner.discovery.source().is_some() {
-        inner.tasks.spawn("discovering peers", peer_discovery::run(inner.clone()));
+        inner
+            .tasks
+            .spawn("discovering peers", peer_discovery::run(inner.clone(), is_record_settled));
     }
     if inner.config.ephemeral.enabled {
         inner.tasks.spawn("surveying the other nodes", ephemeral::keep_surveying(inner.clone()));
