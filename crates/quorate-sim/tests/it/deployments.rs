@@ -705,3 +705,28 @@ fn a_restored_node_replaces_the_record_of_the_registry_only_once() {
     });
     assert_eq!(notes.all("steady").len(), 3, "{notes:?}");
 }
+
+#[test]
+fn a_removed_node_with_an_empty_disk_is_told_how_to_return() {
+    let notes = play((1, 30), &[], |me| async move {
+        let node = on_new_disk(config(&me, "n", 7001).seeds(seeds(7001)))?.start().await?;
+        at(8_000).await;
+        if me.index() == 0 {
+            at(12_000).await;
+            let removal =
+                quorate_core::Change::Remove { id: NodeId::new("n2")?, may_return: false };
+            node.cluster().change(removal, FOREVER).await?;
+        } else if me.index() == 2 {
+            node.shutdown().await;
+            at(16_000).await;
+            let node =
+                on_new_disk(config(&me, "n", 7001).seeds([address(0, 7001)]))?.start().await?;
+            at(25_000).await;
+            let advice = advice(&node).await;
+            assert!(advice.contains("add n2`"), "{advice}");
+            note(&me, "advised");
+        }
+        Ok(())
+    });
+    assert_eq!(notes.all("advised").len(), 1, "{notes:?}");
+}

@@ -70,11 +70,16 @@ fn without_cluster(node: &Node, status: &NodeStatus) -> Vec<String> {
             let seeds = cluster.seeds.join(", ");
             format!("{why}. Start a node at one of its seeds ({seeds}), or correct `cluster.seeds`")
         }
-        why @ BootstrapStatus::Joining(_) if !cluster.autopilot => {
+        why @ BootstrapStatus::Joining(_) => {
             let mut others = status.neighbours.keys().filter(|id| *id != me);
             let api = others.find_map(|id| api_address(status, id));
             let api = api.as_deref().unwrap_or("HOST:PORT");
-            format!("{why}, because `cluster.autopilot` is off: `quoratectl --api {api} add {me}`")
+            let add = format!("`quoratectl --api {api} add {me}`");
+            if cluster.autopilot {
+                format!("not a member of a cluster yet: {why}. If this node was removed, run {add}")
+            } else {
+                format!("{why}, because `cluster.autopilot` is off: {add}")
+            }
         }
         why => format!("not a member of a cluster yet: {why}"),
     };
