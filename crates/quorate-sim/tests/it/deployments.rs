@@ -410,6 +410,7 @@ fn init_is_refused_in_a_rollout_that_changes_the_cluster_name() {
             let advice = advice(&new).await;
             if matches!(new.init().await, Err(InitError::InDoubt(_))) {
                 assert!(advice.contains("undo") && !advice.contains("init"), "{advice}");
+                assert!(!advice.contains("reset"), "{advice}");
                 note(&me, "refused");
             }
             Ok(())

@@ -160,7 +160,10 @@ impl Performer {
     fn note_foreign_seeds(&self, machine: &NodeMachine, status: &NodeStatus) {
         if status.gossip.counters.foreign_name + status.gossip.counters.foreign_cluster > 0 {
             let problem = machine.membership().foreign_seeds().next().map(|seed| {
-                format!("the seed {seed} belongs to another cluster: correct `cluster.seeds`, or reset that node")
+                format!(
+                    "the seed {seed} belongs to another cluster: correct `cluster.seeds` or `cluster.name`. Before you \
+                     empty either node, check which one has your data"
+                )
             });
             self.inner.symptoms.set_outside_problem("seeds", problem);
         }
