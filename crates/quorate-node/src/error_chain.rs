@@ -7,7 +7,7 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
     while let Some(cause) = source {
         let why = cause.to_string();
         // Many errors include the text of their cause.
-        if !text.ends_with(&why) {
+        if !text.contains(&why) {
             text.push_str(": ");
             text.push_str(&why);
         }

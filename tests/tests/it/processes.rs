@@ -261,7 +261,8 @@ fn a_used_port_and_a_locked_or_foreign_data_directory_are_refused() {
     let data = directory.path().join("data").display().to_string();
     let api = format!("127.0.0.1:{}", free_port());
     let bind = format!("127.0.0.1:{}", free_port());
-    assert_refused(&["--data-dir", &data, "--bind", &taken, "--api-bind", &api], &[], 69, "in use");
+    let (code, text) = refused(&["--data-dir", &data, "--bind", &taken, "--api-bind", &api], &[]);
+    assert!(code == 69 && text.matches("in use").count() == 1, "exit code {code}: {text}");
 
     let mut cluster = prepared(ClusterOptions::of(1));
     cluster.start_node(0).expect("the process starts");
