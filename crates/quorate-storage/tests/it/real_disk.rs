@@ -71,3 +71,16 @@ fn only_the_owner_can_read_the_data() {
         assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600, "{:?}", file.path());
     }
 }
+
+#[test]
+fn removing_a_file_leaves_its_hard_links_intact() {
+    let directory = tempfile::tempdir().unwrap();
+    let data = directory.path().join("data");
+    let backup = directory.path().join("backup");
+    let mut disk = FileDisk::open(&data).unwrap();
+    std::fs::write(data.join("snapshot"), "state").unwrap();
+    std::fs::hard_link(data.join("snapshot"), &backup).unwrap();
+    disk.remove("snapshot").unwrap();
+    disk.await_room();
+    assert_eq!(std::fs::read_to_string(backup).unwrap(), "state");
+}

@@ -16,11 +16,13 @@ pub(crate) fn file_id(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())
 }
 
-/// Removes a file, and returns it still open, so that its space can be freed in steps.
+/// Removes a file, and returns it still open, so that its space can be freed in steps. Returns `None` if it has
+/// another name, such as a hard link in a backup, which must keep its contents.
 pub(crate) fn remove_file(path: &Path) -> io::Result<Option<File>> {
     let file = OpenOptions::new().write(true).open(path)?;
     fs::remove_file(path)?;
-    Ok(Some(file))
+    let is_unlinked = file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
+    Ok(is_unlinked.then_some(file))
 }
 
 /// Options for files that only their owner can read, because they hold the data of the users.
