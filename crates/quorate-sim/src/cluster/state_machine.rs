@@ -1,16 +1,20 @@
 //! Replicates a program's typed state machine in the simulator.
 
+use std::cell::Cell;
 use std::hash::{DefaultHasher, Hasher as _};
+use std::rc::Rc;
 
 use quorate_core::{Applied, ClusterTime, LogId, RawStateMachine as _};
+use quorate_raft::internal::encode_command;
 use quorate_raft::{EncodedStateMachine, StateMachine, finalization};
+use quorate_sim_engine::Violation;
 use quorate_sim_engine::machine::MachineWorld;
 
 use super::Replica;
 use super::replicas::compared_by;
 
 /// Like [`replicas`](super::replicas()), but for a [`quorate_raft::StateMachine`]. `first` is its initial state,
-/// which is upgraded to its `VERSION` as in a new cluster.
+/// which is upgraded to its `VERSION` as in a new cluster. A command that real nodes would always refuse fails the run.
 ///
 /// # Example
 ///
@@ -43,11 +47,27 @@ pub fn state_machine<S: StateMachine>(
     let mut first = EncodedStateMachine::new(first);
     let start = Applied { id: LogId::ZERO, time: ClusterTime::ZERO };
     first.apply(start, &finalization(S::VERSION));
-    compared_by(
-        digest,
-        move || first.clone(),
-        move |number| EncodedStateMachine::<S>::command(&command(number)),
-    )
+    let refusal = Rc::new(Cell::new(None));
+    let noted = Rc::clone(&refusal);
+    let encoded = move |number| {
+        let command = command(number);
+        if let Err(why) = check_command::<S>(&command) {
+            noted.set(Some(Violation::new("nodes accept the commands", why)));
+        }
+        EncodedStateMachine::<S>::command(&command)
+    };
+    compared_by(digest, move || first.clone(), encoded)
+        .check(move |_| refusal.take().map_or(Ok(()), Err))
+}
+
+/// Fails if real nodes refuse `command` even when they all run `S` at its highest version.
+pub(super) fn check_command<S: StateMachine>(command: &S::Command) -> Result<(), String> {
+    let required = S::required_version(command);
+    if required > S::VERSION.max(1) {
+        return Err(format!("a command needs version {required}, but `VERSION` is {}", S::VERSION));
+    }
+    let encoded = encode_command::<S>(command, &[]);
+    encoded.map(drop).map_err(|error| format!("a command cannot be encoded: {}", error.0))
 }
 
 /// Hashes the encoded state, so that the simulator finds every difference between replicas. This also flags a

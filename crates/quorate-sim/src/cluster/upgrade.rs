@@ -12,6 +12,7 @@ use quorate::{Applied, Config, Node, StartError, StateMachine, StopReason};
 use quorate_raft::{decode, encode};
 use serde::{Deserialize, Serialize};
 
+use super::state_machine::check_command;
 use crate::service::{Me, Simulation, service};
 
 /// Tests the upgrade from the state machine `Old` to `New` on three real nodes, under faults.
@@ -20,8 +21,9 @@ use crate::service::{Me, Simulation, service};
 /// while, every process sends commands of its own build: `old_command` and `new_command` turn a number into one. `first`
 /// is the initial state.
 ///
-/// A run fails if two replicas differ in a reply or in their state (decoded as `New`), if a build cannot start or stops,
-/// or if the upgrade never completes. Commands that a mixed cluster refuses are fine.
+/// A run fails if two replicas differ in a reply, their digest or their state (decoded as `New`), if a build cannot start
+/// or stops, or if the upgrade never completes. Commands that a mixed cluster refuses are fine, but not those that their
+/// own build would always refuse.
 ///
 /// # Example
 ///
@@ -190,8 +192,10 @@ async fn work<S: StateMachine>(
     let mut numbers = quorate_core::Rng::seeded(me.seed());
     loop {
         for _ in 0..COMMANDS {
+            let command = command(numbers.below(1_000) as u32);
+            AUDIT.with_borrow_mut(|audit| audit.note(check_command::<S>(&command)));
             // The audit sees every command that takes effect.
-            let _ = machine.apply(command(numbers.below(1_000) as u32)).await;
+            let _ = machine.apply(command).await;
             tokio::time::sleep(COMMAND_EVERY).await;
         }
         if machine.read(|_| ()).await.is_err() {
@@ -231,7 +235,12 @@ impl<S: StateMachine, New: StateMachine> StateMachine for Checked<S, New> {
         let reply = self.0.apply(at, command);
         let state = as_new::<New>(&self.0).map(|state| encode(&state).unwrap_or_default());
         AUDIT.with_borrow_mut(|audit| {
-            audit.applied(at.id.index.0, encode(&reply).unwrap_or_default(), state);
+            audit.applied(
+                at.id.index.0,
+                encode(&reply).unwrap_or_default(),
+                state,
+                self.0.digest(),
+            );
         });
         reply
     }
@@ -251,26 +260,32 @@ thread_local! {
     static AUDIT: RefCell<Audit> = RefCell::default();
 }
 
-/// The reply and the state after each log index, from the first replica that reached it.
+/// The reply, the state and its digest after each log index, from the first replica that reached it.
 #[derive(Default)]
 struct Audit {
-    known: BTreeMap<u64, (Bytes, Bytes)>,
+    known: BTreeMap<u64, (Bytes, Bytes, u64)>,
     problem: Option<String>,
 }
 
 impl Audit {
-    fn applied(&mut self, index: u64, reply: Bytes, state: Result<Bytes, String>) {
+    fn applied(&mut self, index: u64, reply: Bytes, state: Result<Bytes, String>, digest: u64) {
         let compared = state.and_then(|state| {
-            let known = self.known.entry(index).or_insert_with(|| (reply.clone(), state.clone()));
+            let known = self.known.entry(index).or_insert_with(|| (reply.clone(), state.clone(), digest));
             let what = match (known.0 == reply, known.1 == state) {
-                (true, true) => return Ok(()),
+                (true, true) if known.2 == digest => return Ok(()),
+                (true, true) => "compute different digests",
                 (_, false) => "reach different states",
                 (false, true) => "give different replies",
             };
             Err(format!("the builds {what} at log index {index}: raise `VERSION`, and make the change in `upgrade`"))
         });
+        self.note(compared);
+    }
+
+    /// Keeps the first problem.
+    fn note(&mut self, checked: Result<(), String>) {
         if self.problem.is_none() {
-            self.problem = compared.err();
+            self.problem = checked.err();
         }
     }
 }

@@ -143,3 +143,28 @@ fn a_typed_state_machine_is_tested_with_the_rules_of_its_version() {
     };
     assert!(hunt(machine::plans(&Swarm::default(), 0..3), |_| world()).found.is_some());
 }
+
+#[test]
+fn a_command_that_real_nodes_refuse_is_reported() {
+    #[derive(Clone, serde::Serialize, serde::Deserialize)]
+    struct Counter(u32);
+
+    impl quorate::StateMachine for Counter {
+        type Command = (u32, Option<()>);
+        type Reply = ();
+
+        fn required_version(command: &Self::Command) -> u32 {
+            command.0
+        }
+
+        fn apply(&mut self, _: Applied, _: Self::Command) {
+            self.0 += 1;
+        }
+    }
+
+    for (command, why) in [((2, None), "needs version 2"), ((1, Some(())), "decoded as `None`")] {
+        let world = || quorate_sim::cluster::state_machine(Counter(0), move |_| command);
+        let hunt = hunt(machine::plans(&Swarm::default(), 0..3), |_| world());
+        assert!(hunt.to_string().contains(why), "{hunt}");
+    }
+}

@@ -29,6 +29,8 @@ const GATED_RULE: u8 = 0;
 const UNGATED_RULE: u8 = 1;
 const OTHER_REPLY: u8 = 2;
 const USED_FIELD: u8 = 3;
+const UNGATED_DIGEST: u8 = 4;
+const UNREACHABLE_VERSION: u8 = 5;
 
 /// Every variant has new fields, which only [`USED_FIELD`] fills before the upgrade is finalized.
 #[derive(Clone, Serialize, Deserialize)]
@@ -55,12 +57,18 @@ impl<const CHANGE: u8> StateMachine for New<CHANGE> {
         self.fee = 1;
     }
     fn required_version(pay: &PayAndTip) -> u32 {
+        if CHANGE == UNREACHABLE_VERSION {
+            return 3;
+        }
         if pay.tip > 0 && CHANGE != USED_FIELD { 2 } else { 1 }
     }
     fn apply(&mut self, _: Applied, PayAndTip { amount, tip }: PayAndTip) -> u32 {
         self.sum += amount.saturating_sub(self.fee + u32::from(CHANGE == UNGATED_RULE));
         self.tips += tip;
         amount + u32::from(CHANGE == OTHER_REPLY)
+    }
+    fn digest(&self) -> u64 {
+        if self.fee > 0 || CHANGE == UNGATED_DIGEST { self.sum.into() } else { 0 }
     }
 }
 
@@ -86,4 +94,16 @@ fn an_ungated_rule_a_changed_reply_and_a_field_that_blocks_the_rollback_are_repo
     ] {
         assert!(found.as_ref().is_some_and(|found| found.contains(expected)), "{found:?}");
     }
+}
+
+#[test]
+fn a_digest_that_changes_before_the_upgrade_is_reported() {
+    let found = violation::<UNGATED_DIGEST>(0..3).unwrap();
+    assert!(found.contains("the builds compute different digests"), "{found}");
+}
+
+#[test]
+fn a_command_that_no_upgrade_allows_is_reported() {
+    let found = violation::<UNREACHABLE_VERSION>(0..3).unwrap();
+    assert!(found.contains("needs version 3"), "{found}");
 }
