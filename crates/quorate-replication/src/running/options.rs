@@ -49,8 +49,8 @@ impl Options {
     }
 
     /// Creates the cluster with these first members, this node included, and their addresses as
-    /// `host:port`. Give the same members to all of them. Used only as long as the data directory
-    /// holds no log.
+    /// `host:port`. Give the same members to all of them. Once the data directory holds a log, the
+    /// members come from there, and these addresses are tried when those in the log don't work.
     ///
     /// A member that lost its data directory must not start under its name with an empty directory
     /// or an older copy: it would promise and confirm the same terms and indexes twice. Remove the

@@ -1,21 +1,18 @@
 //! [`PeerAddresses`]: chooses the address at which each peer is dialled.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_core::{Configuration, Instant, NodeId};
 use quorate_tokio::Transport;
 
 /// A node responds only over connections that it has dialled. Its log may lack the leader, or have an old address for
-/// it, and can't be corrected before a response arrives. So while a peer reaches this node but not the other way round,
-/// this node alternates between the peer's address in the log and the one that the peer advertises.
+/// it, and its options may be outdated too. So while it can't reach a peer, it takes turns with the peer's address in the
+/// log, the one that the peer advertises, and the one in the options.
 #[derive(Debug)]
 pub(super) struct PeerAddresses {
     me: NodeId,
-    /// From the log, or else from the options.
-    configured: BTreeMap<NodeId, String>,
-    /// The peers that are being dialled at their advertised address.
-    at_advertised: BTreeSet<NodeId>,
+    peers: BTreeMap<NodeId, Candidates>,
     alternate_at: Instant,
 }
 
@@ -23,39 +20,36 @@ impl PeerAddresses {
     /// Begins to dial the `members` of the options.
     pub(super) fn new(
         me: NodeId,
-        members: BTreeMap<NodeId, String>,
+        mut members: BTreeMap<NodeId, String>,
         transport: &Transport,
     ) -> Self {
-        let mut addresses = Self {
-            me,
-            configured: BTreeMap::new(),
-            at_advertised: BTreeSet::new(),
-            alternate_at: Instant::ZERO,
-        };
+        members.remove(&me);
+        let mut peers = BTreeMap::new();
         for (id, address) in members {
-            addresses.configure(id, address, transport);
+            let mut peer =
+                Candidates { in_options: Some(address.clone()), ..Candidates::default() };
+            peer.dial(&id, address, transport);
+            peers.insert(id, peer);
         }
-        addresses
+        Self { me, peers, alternate_at: Instant::ZERO }
     }
 
     /// Dials every member. A removed member keeps its connection, over which it learns of its removal.
     pub(super) fn follow(&mut self, configuration: &Configuration, transport: &Transport) {
         for (id, member) in &configuration.members {
-            if !member.address.is_empty() {
-                self.configure(id.clone(), member.address.clone(), transport);
+            if *id == self.me || member.address.is_empty() {
+                continue;
+            }
+            let peer = self.peers.entry(id.clone()).or_default();
+            if peer.in_log.as_ref() != Some(&member.address) {
+                peer.in_log = Some(member.address.clone());
+                peer.was_unreachable = false;
+                peer.dial(id, member.address.clone(), transport);
             }
         }
     }
 
-    fn configure(&mut self, id: NodeId, address: String, transport: &Transport) {
-        if id != self.me && self.configured.get(&id) != Some(&address) {
-            self.at_advertised.remove(&id);
-            self.configured.insert(id.clone(), address.clone());
-            transport.set_peer(id, address);
-        }
-    }
-
-    /// Tries the other address of each peer that has no working one.
+    /// Tries the next address of each peer that has no working one.
     pub(super) fn alternate(
         &mut self,
         now: Instant,
@@ -66,20 +60,50 @@ impl PeerAddresses {
             return;
         }
         self.alternate_at = now + ALTERNATE_EVERY;
-        let tried = self.at_advertised.clone();
-        for id in tried.iter().filter(|id| !is_connected(id)) {
-            if let Some(address) = self.configured.get(id) {
-                self.at_advertised.remove(id);
-                transport.set_peer(id.clone(), address.clone());
+        let callers: BTreeMap<NodeId, String> = transport.callers().into_iter().collect();
+        for id in callers.keys() {
+            self.peers.entry(id.clone()).or_default();
+        }
+        for (id, peer) in &mut self.peers {
+            let is_unreachable = !is_connected(id);
+            let advertised = callers.get(id);
+            if is_unreachable && let Some(address) = peer.next_address(advertised) {
+                peer.dial(id, address, transport);
+            }
+            peer.was_unreachable = is_unreachable;
+        }
+    }
+}
+
+/// The addresses at which one peer may be.
+#[derive(Debug, Default)]
+struct Candidates {
+    in_log: Option<String>,
+    in_options: Option<String>,
+    dialled: String,
+    /// Whether the previous check found no connection either, so that the dialled address has had its chance.
+    was_unreachable: bool,
+}
+
+impl Candidates {
+    fn dial(&mut self, id: &NodeId, address: String, transport: &Transport) {
+        self.dialled.clone_from(&address);
+        transport.set_peer(id.clone(), address);
+    }
+
+    /// `None` if there is no reason yet to dial again.
+    fn next_address(&self, advertised: Option<&String>) -> Option<String> {
+        if !self.was_unreachable {
+            return advertised.cloned();
+        }
+        let mut distinct = Vec::new();
+        for address in self.in_log.iter().chain(advertised).chain(&self.in_options) {
+            if !distinct.contains(&address) {
+                distinct.push(address);
             }
         }
-        for (id, advertised) in transport.callers() {
-            let has_just_failed = tried.contains(&id) && self.configured.contains_key(&id);
-            if !is_connected(&id) && !has_just_failed {
-                self.at_advertised.insert(id.clone());
-                transport.set_peer(id, advertised);
-            }
-        }
+        let current = distinct.iter().position(|address| **address == self.dialled);
+        distinct.into_iter().cycle().nth(current.map_or(0, |at| at + 1)).cloned()
     }
 }
 

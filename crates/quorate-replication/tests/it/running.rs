@@ -354,3 +354,17 @@ async fn a_panic_in_the_state_machine_ends_the_node() {
     assert_eq!(patiently(node.propose("x", PATIENCE)).await, Err(ProposeError::Ended));
     assert_eq!((patiently(node.ended()).await, node.leader()), (End::Panicked, None));
 }
+
+#[test]
+fn members_that_have_both_moved_find_each_other_through_their_options() {
+    without_stalls(async {
+        let folder = tempfile::tempdir().unwrap();
+        for members in [addresses(&["a", "b"]), addresses(&["a", "b"])] {
+            let nodes =
+                start(&members, folder.path(), || Box::new(FixedMaster::new(id("a")))).await;
+            assert!(patiently(nodes[0].wait_for_leader(&id("a"))).await);
+            add(&nodes[0], 1).await.unwrap();
+            stop(nodes).await;
+        }
+    });
+}
