@@ -76,6 +76,8 @@ pub trait StateMachine: Clone + Serialize + DeserializeOwned + Send + Sync + 'st
     ///
     /// The default compares no state. The digest runs in the loop of the node, so update the
     /// digest of a large state with each change instead of computing it here.
+    ///
+    /// During a rolling upgrade, both builds must compute the same digest until [`upgrade`](Self::upgrade) has run.
     fn digest(&self) -> u64 {
         0
     }

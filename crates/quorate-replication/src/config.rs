@@ -69,6 +69,9 @@ pub struct Config {
     /// comparison costs two entries and a small message from each replica. Zero, the default, turns
     /// it off. With any other value the owner must answer with
     /// [`Input::Digested`](crate::Input::Digested).
+    ///
+    /// Without commands, they compare once after a leader change and for as long as they differ, but
+    /// no more often than [`COMPARE_EVERY`](Self::COMPARE_EVERY).
     pub compare_every: Duration,
     /// How long a leader may serve reads without a quorum after it appended the newest committed
     /// marker of its term, on its own clock. Zero, the default, turns lease reads off. Must be the

@@ -91,7 +91,7 @@
 //! - **X14** A learner becomes a voter only when it holds nearly all committed entries, including some from the
 //!   leader's term. Otherwise, commits would have to wait for it.
 //! - **X20** If a replica's state differs from the state that a quorum computed from the same log, the replica detects
-//!   this from the log and reports it.
+//!   this from the log and reports it. A result from before its start only leads to a new comparison.
 //! - **X21** After a resumed transfer, even one resumed from another leader, a snapshot is byte-for-byte identical to
 //!   the snapshot of a single leader.
 //! - **S8** A configuration takes effect when it is appended. Voters change through a joint configuration, one change

@@ -24,14 +24,17 @@ fn diverged() -> TestNode {
         time: ClusterTime(1),
         payload: Payload::Compare(agreed),
     });
-    let append = Log::Append {
-        term: Term(1),
-        prev: LogId::new(0, 1),
-        commit: LogIndex(3),
-        attempt: 1,
-        entries: entries.collect(),
-    };
-    node.receive("b", PeerMessage::Replication(append));
+    // The comparison counts only if it is committed after the node has first heard from a leader.
+    for (commit, entries) in [(1, Vec::new()), (3, entries.collect())] {
+        let append = Log::Append {
+            term: Term(1),
+            prev: LogId::new(0, 1),
+            commit: LogIndex(commit),
+            attempt: 1,
+            entries,
+        };
+        node.receive("b", PeerMessage::Replication(append));
+    }
     node.sync();
     assert!(node.node.has_diverged());
     let stays = |effect: &Effect| {

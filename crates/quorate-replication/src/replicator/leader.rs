@@ -156,7 +156,7 @@ impl Replicator {
             lease_ended: LogIndex::ZERO,
             markers: [(LogIndex::ZERO, self.now); 2],
             next_attempt: 0,
-            digest_round: DigestRound::new(),
+            digest_round: DigestRound::new(tip, &self.config),
             compare_at: self.now + self.config.compare_every,
             sync_monitor: SyncMonitor::default(),
         });

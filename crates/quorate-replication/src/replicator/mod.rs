@@ -85,6 +85,7 @@ impl Replicator {
     pub fn new(me: NodeId, config: Config, recovered: &Recovered, now: Instant) -> Self {
         let log = Log::recover(recovered);
         let marked = log.commit();
+        let own_state = OwnState::new(log.tip());
         Self {
             me,
             config,
@@ -100,7 +101,7 @@ impl Replicator {
             marked,
             mark_at: None,
             snapshot_asked: false,
-            own_state: OwnState::default(),
+            own_state,
             lost_connections: BTreeMap::new(),
             leader_commit: None,
         }
@@ -364,9 +365,7 @@ impl Replicator {
         }
         match message {
             Message::Append { term, prev, commit, attempt, entries } => {
-                if self.own_state.leader.as_ref() != Some(from) {
-                    self.own_state.leader = Some(from.clone());
-                }
+                self.note_leader(from, term, commit, out);
                 self.receive_append(from, (term, attempt), prev, commit, entries, out);
             }
             Message::Probe { term, seq } => {

@@ -106,7 +106,8 @@ impl Checks {
         let is_logged =
             states.logged_digests.range(..=applied).any(|(_, logged)| logged.index > since);
         match (is_logged, program.machine.has_diverged()) {
-            (true, false) => {
+            // A digest from before the node's start only puts its state in doubt.
+            (true, false) if !program.machine.replicator().doubts_state() => {
                 let message =
                     format!("{seat} did not detect its diverged state: {}", violation.message);
                 Err(Violation::new("X20", message))
@@ -115,7 +116,7 @@ impl Checks {
                 mark("a diverged state was detected");
                 Ok(())
             }
-            (false, false) => Ok(()),
+            (_, false) => Ok(()),
         }
     }
 }

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_core::{
-    Configuration, CurrentTerm, Instant, LogId, LogIndex, LogView, NodeId, Outbox, Payload, Record,
-    Recovered, StateDigest, Term, VoteCertificate, VoteCount,
+    Configuration, CurrentTerm, Entry, Instant, LogId, LogIndex, LogView, NodeId, Outbox, Payload,
+    Record, Recovered, StateDigest, Term, VoteCertificate, VoteCount,
 };
 use quorate_replication::{Config, Input, Message, Output, ProposalId, Replicator};
 
@@ -59,6 +59,25 @@ impl Trio {
             mute: None,
             snapshot_bytes: 0,
             snapshot_records: 0,
+        }
+    }
+
+    /// What the node `at` has on its disk, if it has never taken a snapshot.
+    pub(crate) fn disk(&self, at: usize) -> Recovered {
+        let log = self.nodes[at].log.log();
+        let entries = log.entries(LogIndex(1)..=log.tip().index).cloned().collect();
+        Recovered { entries, commit: log.commit(), ..Recovered::default() }
+    }
+
+    /// Restarts the node `at`. It replays its log, and reaches a state with this `digest`.
+    pub(crate) fn restart(&mut self, at: usize, config: &Config, digest: u64) {
+        let disk = self.disk(at);
+        self.nodes[at].log = Replicator::new(id(NAMES[at]), config.clone(), &disk, self.now);
+        self.nodes[at].digest = digest;
+        for Entry { id, payload, .. } in disk.entries {
+            if id.index <= disk.commit && matches!(payload, Payload::Compare(_)) {
+                self.tell(at, Input::Digested(StateDigest { index: id.index, digest }));
+            }
         }
     }
 
