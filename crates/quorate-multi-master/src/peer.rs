@@ -18,6 +18,8 @@ pub(crate) struct Peer {
     pub(crate) is_connected: bool,
     /// The writes on its disk; `None` until it has reported them in the current lane.
     pub(crate) had: Option<VersionVector>,
+    /// The writes in the first report of its latest lane. Unlike `had`, this outlasts the connection.
+    pub(crate) offered: Option<VersionVector>,
     /// The deletions that it has forgotten.
     pub(crate) forgotten: VersionVector,
     /// Its writes in the current lane that could not be applied yet.
@@ -40,6 +42,7 @@ impl Peer {
             lane: Lane::new(me),
             is_connected: false,
             had: None,
+            offered: None,
             forgotten: VersionVector::default(),
             early: EarlyWrites::default(),
             told_seen: VersionVector::default(),
@@ -110,6 +113,11 @@ impl Peer {
     /// Whether it has a write that this master lacks.
     pub(crate) fn has_more(&self, store: &Store) -> bool {
         self.had.as_ref().is_some_and(|had| !store.seen().includes(had))
+    }
+
+    /// How many of the writes that it had when it connected this master still lacks.
+    pub(crate) fn left_to_copy(&self, store: &Store) -> u64 {
+        self.offered.as_ref().map_or(0, |offered| offered.count_missing_in(store.seen()))
     }
 
     /// Whether this master holds an old copy, since it lacks a deletion that the peer has forgotten.

@@ -51,6 +51,8 @@ pub struct MultiMaster {
     /// Whether this master accepts writes. With an empty data directory it first needs an exchange: otherwise its
     /// stamps could be lower than those of writes that it has lost.
     is_ready: bool,
+    /// When an empty master that has met only empty peers stops waiting for the silent ones.
+    ready_at: Option<Instant>,
     is_removed: bool,
     /// The other masters of the current list. Until the first list arrives, all that were ever known.
     peers: BTreeMap<NodeId, Peer>,
@@ -84,6 +86,7 @@ impl MultiMaster {
             me,
             actor,
             is_ready: !store.seen().is_empty(),
+            ready_at: None,
             is_removed: false,
             part_bytes: PART_BYTES,
             count: 0,
@@ -116,6 +119,36 @@ impl MultiMaster {
         self.is_ready && !self.is_removed
     }
 
+    /// How many writes this master has yet to copy, of those that a peer had when it connected. `None` if it has caught
+    /// up, and zero if it is empty and doesn't know yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn left_to_copy(&self) -> Option<u64> {
+        // A master with data doesn't wait for a peer that is gone.
+        let sources =
+            self.peers.values().filter(|peer| !self.is_ready || peer.is_usable(&self.store));
+        let writes = sources.map(|peer| peer.left_to_copy(&self.store)).max().unwrap_or(0);
+        (writes > 0 || !self.is_ready).then_some(writes)
+    }
+
+    /// Makes an empty master ready if there is nothing to copy. Otherwise the end of its pull does that.
+    fn check_ready(&mut self, now: Instant) {
+        let ready_at = self.ready_at.take().unwrap_or(now + SILENT_PEERS_WAIT);
+        let store = &self.store;
+        let has_data = |peer: &Peer| {
+            peer.left_to_copy(store) > 0 || peer.has_more(store) || peer.shows_old_copy(store)
+        };
+        if self.is_ready || self.peers.values().any(has_data) {
+            return;
+        }
+        let reports = self.peers.values().filter(|peer| peer.offered.is_some()).count();
+        if reports == self.peers.len() || ready_at <= now {
+            self.is_ready = true;
+        } else if reports > 0 {
+            self.ready_at = Some(ready_at);
+        }
+    }
+
     /// All other masters that this data directory ever knew, and how far they are behind.
     #[must_use]
     pub fn status(&self) -> Vec<MasterStatus> {
@@ -143,7 +176,7 @@ impl MultiMaster {
                 }
             }
         }
-        self.is_ready |= list.is_empty();
+        self.check_ready(now);
         list.insert(self.me.clone());
         self.remember_masters(list, out);
     }
@@ -344,7 +377,14 @@ impl MultiMaster {
         peer.had.get_or_insert_default().join(seen);
         peer.forgotten.join(forgotten);
         peer.open_at = None;
-        self.is_ready |= !peer.has_more(&self.store) && !peer.shows_old_copy(&self.store);
+        if peer.offered.is_none() && self.store.seen().is_empty() && !seen.is_empty() {
+            // This master may have taken the cluster for a new one.
+            self.is_ready = false;
+        }
+        if is_first {
+            peer.offered = Some(seen.clone());
+        }
+        self.check_ready(now);
         if seen.get(self.actor) > 0 {
             self.pending.settle(&self.acked(), out);
         }
@@ -374,7 +414,8 @@ impl MultiMaster {
             return;
         }
         if !self.is_ready {
-            return peer.early.push(key, cell);
+            peer.early.push(key, cell);
+            return self.look_for_missing(now + MISSING_AFTER);
         }
         let next = self.store.seen().get(id.actor) + 1;
         if id.number != next && !mutant!("merged-gap-raises-seen") {
@@ -454,6 +495,9 @@ impl Machine for MultiMaster {
                 self.start_pull(out);
             }
         }
+        if self.ready_at.is_some_and(|at| at <= now) {
+            self.check_ready(now);
+        }
         self.pending.expire(now, &self.acked(), out);
         if self.forget_at.is_some_and(|at| at <= now) {
             let every = if self.forget_deletions() { FORGET_NEXT } else { FORGET_EVERY };
@@ -471,7 +515,7 @@ impl Machine for MultiMaster {
         });
         let adopt = self.adopt.as_ref().map(|(at, _)| *at);
         let missing = self.missing.as_ref().map(|(at, _)| *at);
-        let others = [adopt, missing, self.pending.deadline(), self.forget_at];
+        let others = [adopt, missing, self.pending.deadline(), self.forget_at, self.ready_at];
         peers.chain(others).flatten().min()
     }
 }
@@ -484,6 +528,9 @@ fn send(out: &mut Outbox<Output>, to: &NodeId, message: Option<Message>) {
 
 /// The time until a new lane is requested again.
 const OPEN_EVERY: Duration = Duration::from_secs(1);
+
+/// How long empty masters wait for the report of another one, which may have data: three attempts to open its lane.
+const SILENT_PEERS_WAIT: Duration = Duration::from_secs(3);
 
 /// How often a master without changes reports its writes to its peers.
 const TELL_EVERY: Duration = Duration::from_secs(10);

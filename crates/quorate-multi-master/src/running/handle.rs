@@ -176,11 +176,18 @@ impl Merged {
         self.shared.outlet.conflicts.subscribe()
     }
 
-    /// Whether this master accepts writes at level `eventual`. With an empty data directory it must first reach another
-    /// master. A removed or stopped master accepts none.
+    /// Whether this master accepts writes at level `eventual`. With an empty data directory it must first copy the data
+    /// of another master. A removed or stopped master accepts none.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         !self.shared.ended.is_set() && self.shared.master.read().is_ready()
+    }
+
+    /// For the crate `quorate`: see [`MultiMaster::left_to_copy`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn left_to_copy(&self) -> Option<u64> {
+        self.shared.master.read().left_to_copy()
     }
 
     /// The number of the oldest change that a response or a message waits for. It stays the same while the disk

@@ -238,3 +238,66 @@ fn an_empty_master_takes_writes_only_after_its_first_exchange() {
     let mut alone = Cluster::new(1, 1, Faults::default());
     assert_eq!(write(&mut alone, 0, set("k", "v"), EVENTUAL), Some(Ok(())));
 }
+
+fn is_ready(cluster: &Cluster, node: usize) -> bool {
+    cluster.nodes[node].machine.as_ref().unwrap().is_ready()
+}
+
+/// Only master 0 has the data, which takes many parts. The two empty ones have just met each other, but not master 0.
+fn two_empty_masters() -> Cluster {
+    let mut cluster = cluster(3);
+    cluster.wipe(1);
+    cluster.wipe(2);
+    for n in 0..20 {
+        write(&mut cluster, 0, set(&format!("k{n}"), &"v".repeat(900)), EVENTUAL);
+    }
+    cluster.start(1);
+    cluster.start(2);
+    cluster.cut(&[0]);
+    cluster.flush();
+    cluster
+}
+
+fn begin_copying(cluster: &mut Cluster) {
+    cluster.heal();
+    while (1..3).any(|node| store(cluster, node).cells().len() == 0) {
+        cluster.tick(100_000_000);
+    }
+}
+
+#[test]
+fn empty_masters_do_not_make_each_other_ready_while_another_has_data() {
+    let mut cluster = two_empty_masters();
+    assert!(!is_ready(&cluster, 1));
+    begin_copying(&mut cluster);
+    cluster.cut(&[0]);
+    for _ in 0..60 {
+        cluster.tick(1_000_000_000);
+        assert!(!is_ready(&cluster, 1));
+    }
+    let rest = cluster.nodes[1..].iter().map(|node| node.id.clone()).collect();
+    cluster.input(1, Input::Masters(rest));
+    assert!(is_ready(&cluster, 1), "a removed master is not awaited");
+}
+
+#[test]
+fn empty_masters_begin_without_a_silent_one_until_it_turns_out_to_have_data() {
+    let mut cluster = two_empty_masters();
+    cluster.tick(3_000_000_000);
+    assert!(is_ready(&cluster, 1));
+    begin_copying(&mut cluster);
+    assert!(!is_ready(&cluster, 1));
+    cluster.settle();
+    assert!(is_ready(&cluster, 1));
+}
+
+#[test]
+fn a_master_knows_how_much_it_has_left_to_copy() {
+    let left = |cluster: &Cluster| cluster.nodes[1].machine.as_ref().unwrap().left_to_copy();
+    let mut cluster = two_empty_masters();
+    assert_eq!(left(&cluster), Some(0));
+    begin_copying(&mut cluster);
+    assert_eq!(left(&cluster), Some(20));
+    cluster.settle();
+    assert_eq!(left(&cluster), None);
+}
