@@ -65,3 +65,13 @@ impl OwnTags {
         tags
     }
 }
+
+/// The tag of a node that has yet to copy multi-master data. Its value is the number of writes, or 0 if the node is
+/// empty and doesn't know yet whether there are any.
+pub const COPYING: &str = "copying";
+
+/// The value of the tag [`COPYING`].
+#[must_use]
+pub fn left_to_copy(tags: &Tags) -> Option<u64> {
+    tags.extra.get(COPYING)?.parse().ok()
+}

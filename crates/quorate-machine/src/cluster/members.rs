@@ -10,6 +10,7 @@ use quorate_core::{
 };
 use quorate_membership::{Info, MemberView, Membership, State};
 
+use crate::cluster::gossip_tags::left_to_copy;
 use crate::cluster::peers::{Peers, name_of, version_of};
 use crate::cluster::state_machine_compatibility::Requirement;
 use crate::ephemeral;
@@ -45,9 +46,17 @@ impl<'a> Members<'a> {
         self.raft.connected()
     }
 
-    /// Whether the learner `id` is about as far as the leader.
+    /// Whether the learner `id` is about as far as the leader, and has the multi-master data.
     pub(crate) fn has_caught_up(self, id: &NodeId) -> bool {
-        self.raft.replicator().has_caught_up(id).is_ok()
+        // A replica has only lent its vote, and gets it back in any case.
+        let is_copying = self.configuration().kind(id) == Some(MemberKind::Learner)
+            && self.left_to_copy(id).is_some();
+        !is_copying && self.raft.replicator().has_caught_up(id).is_ok()
+    }
+
+    /// How many multi-master writes `id` says that it has yet to copy.
+    fn left_to_copy(self, id: &NodeId) -> Option<u64> {
+        left_to_copy(&self.gossiped(id)?.info.tags)
     }
 
     /// `id` as gossip knows it.
@@ -218,6 +227,30 @@ impl<'a> Members<'a> {
             *disk = there;
         }
         Ok(change)
+    }
+
+    /// Checks that `change` doesn't remove the last running member with the multi-master data. An unreachable member may
+    /// be permanently lost, so it can always be removed.
+    ///
+    /// # Errors
+    ///
+    /// [`ChangeRefused::NotCaughtUp`] with one of the members that are still copying.
+    pub(crate) fn keeps_multi_master_data(self, change: &Change) -> Result<(), ChangeRefused> {
+        let (Change::Remove { id: old, .. } | Change::Replace { old, .. }) = change else {
+            return Ok(());
+        };
+        let configuration = self.configuration();
+        let is_master = |id: &NodeId| {
+            self.reaches(id)
+                && configuration.kind(id).is_some_and(|kind| kind != MemberKind::Witness)
+        };
+        let others = || configuration.ids().filter(|id| *id != old && is_master(id));
+        if !is_master(old) || others().any(|id| self.left_to_copy(id).is_none()) {
+            return Ok(());
+        }
+        let Some(id) = others().next() else { return Ok(()) };
+        let behind = self.left_to_copy(id).unwrap_or(0).max(1);
+        Err(ChangeRefused::NotCaughtUp { id: id.clone(), behind })
     }
 
     /// Checks that this leader reaches a quorum of the configuration after `change`.

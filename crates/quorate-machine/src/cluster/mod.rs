@@ -8,7 +8,7 @@ mod apply_lag_comparison;
 pub(crate) mod autopilot;
 pub(crate) mod bootstrapping;
 pub(crate) mod format_activation;
-mod gossip_tags;
+pub(crate) mod gossip_tags;
 pub(crate) mod leadership_transfer;
 pub(crate) mod members;
 pub(crate) mod peers;

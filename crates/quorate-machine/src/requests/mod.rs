@@ -201,8 +201,11 @@ impl Requests {
             Request::Change(change) => {
                 let members = ctx.members();
                 let named = members.naming_disk(change);
-                let checked =
-                    named.and_then(|change| members.keeps_quorum(&change).map(|()| change));
+                let checked = named.and_then(|change| {
+                    members.keeps_quorum(&change)?;
+                    members.keeps_multi_master_data(&change)?;
+                    Ok(change)
+                });
                 let change = match checked {
                     Ok(change) => change,
                     Err(why) => return ctx.reply(origin, Answer::Failed(Failure::Change(why))),

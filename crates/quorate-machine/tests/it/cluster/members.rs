@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate_core::{
-    BootEpoch, Change, ClusterId, Configuration, DiskId, Instant, LogView as _, Machine as _,
-    MemberKind, Outbox, Recovered, Rng,
+    BootEpoch, Change, ChangeRefused, ClusterId, Configuration, DiskId, Instant, LogView as _,
+    Machine as _, MemberKind, Outbox, Recovered, Rng,
 };
 use quorate_dist_state::{Answer, Failure, Op, Request};
 use quorate_election::{Message as Vote, Role};
@@ -29,6 +29,8 @@ pub(crate) struct Scene {
     pub(crate) older: (&'static str, u32),
     /// The name of the state machine of the nodes that start from now on; empty if they have none.
     pub(crate) state_machine: &'static str,
+    /// Whether the nodes that start from now on report that they lack multi-master data.
+    is_copying: bool,
 }
 
 struct Other {
@@ -73,6 +75,7 @@ impl Scene {
             events: Vec::new(),
             older: ("", 2),
             state_machine: "",
+            is_copying: false,
         }
     }
 
@@ -83,6 +86,9 @@ impl Scene {
         let mut tags = Tags { kind, cluster: ClusterId(7), ..Tags::default() };
         if !self.state_machine.is_empty() {
             tags.extra.insert("state_machine".to_owned(), self.state_machine.to_owned());
+        }
+        if self.is_copying {
+            tags.extra.insert("copying".to_owned(), "400".to_owned());
         }
         self.boots += 1;
         let boot = BootEpoch(self.boots);
@@ -371,4 +377,37 @@ fn the_voters_do_not_grow_while_one_is_away() {
     scene.start("c", FIRST, MemberKind::Voter);
     scene.run(2);
     scene.has(&["a", "b", "c", "d", "e"].map(|name| (name, MemberKind::Voter)));
+}
+
+#[test]
+fn a_learner_gets_its_vote_only_after_it_has_copied_the_multi_master_data() {
+    let mut scene = Scene::new(&[("a", MemberKind::Voter)], AutopilotConfig::default());
+    for (is_copying, kind) in [(true, MemberKind::Learner), (false, MemberKind::Voter)] {
+        scene.is_copying = is_copying;
+        for name in ["b", "c"] {
+            scene.kill(name);
+            scene.start(name, FIRST, MemberKind::Voter);
+        }
+        scene.run(20);
+        scene.has(&[("a", MemberKind::Voter), ("b", kind), ("c", kind)]);
+    }
+}
+
+#[test]
+fn the_last_member_with_the_multi_master_data_is_not_removed() {
+    let voters = ["a", "b", "c"].map(|name| (name, MemberKind::Voter));
+    let mut scene = Scene::new(&voters, AutopilotConfig::default());
+    scene.is_copying = true;
+    for name in ["b", "c"] {
+        scene.start(name, FIRST, MemberKind::Voter);
+    }
+    scene.run(5);
+    for name in ["a", "c"] {
+        let change = Change::Remove { id: id(name), may_return: false };
+        scene.node.ask(1, LATE, Request::Change(change));
+        scene.run(1);
+    }
+    let refused = ChangeRefused::NotCaughtUp { id: id("b"), behind: 400 };
+    assert_eq!(scene.replies[0], (1, Answer::Failed(Failure::Change(refused))));
+    scene.has(&voters[..2]);
 }
