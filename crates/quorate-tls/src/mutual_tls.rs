@@ -49,6 +49,13 @@ impl PeerTls {
         self.0.follow().await;
     }
 
+    /// Whether the latest reload has failed, so that older files are still in use.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_unusable_files(&self) -> bool {
+        self.0.has_unusable_files()
+    }
+
     /// The validity period of the certificate in use.
     #[must_use]
     pub fn validity(&self) -> Option<Validity> {

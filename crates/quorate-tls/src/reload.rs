@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::{self, Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::RwLock;
@@ -19,6 +20,7 @@ pub(crate) type Build<T> = fn(&[Pem]) -> Result<T, TlsError>;
 pub(crate) struct FromFiles<T> {
     build: Build<T>,
     current: RwLock<Loaded<T>>,
+    has_unusable_files: AtomicBool,
 }
 
 /// A value, and the files that it was built from.
@@ -33,7 +35,8 @@ impl<T: Clone> FromFiles<T> {
         let read = |file: &&Path| Pem::read(path::absolute(file).as_deref().unwrap_or(file));
         let read: Vec<Pem> = files.iter().map(read).collect::<Result<_, _>>()?;
         let value = build(&read)?;
-        Ok(Self { build, current: RwLock::new(Loaded { files: read, value }) })
+        let current = RwLock::new(Loaded { files: read, value });
+        Ok(Self { build, current, has_unusable_files: AtomicBool::new(false) })
     }
 
     /// Builds the values that replace the first one with `build`, which may be stricter.
@@ -43,6 +46,11 @@ impl<T: Clone> FromFiles<T> {
 
     pub(crate) fn get(&self) -> T {
         self.current.read().value.clone()
+    }
+
+    /// Whether the latest reload of [`follow`](Self::follow) has failed.
+    pub(crate) fn has_unusable_files(&self) -> bool {
+        self.has_unusable_files.load(Ordering::Relaxed)
     }
 
     /// The validity period of the certificate in the file with this index.
@@ -81,6 +89,7 @@ impl<T: Clone + Send + Sync + 'static> FromFiles<T> {
             let Ok(reloaded) = tokio::task::spawn_blocking(move || this.reload()).await else {
                 return;
             };
+            self.has_unusable_files.store(reloaded.is_err(), Ordering::Relaxed);
             match reloaded {
                 Ok(true) => tracing::info!("new certificates are in use for new connections"),
                 Ok(false) => {}

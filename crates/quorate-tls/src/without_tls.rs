@@ -30,6 +30,13 @@ impl PeerTls {
     }
 
     /// Never called.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn has_unusable_files(&self) -> bool {
+        match self.0 {}
+    }
+
+    /// Never called.
     #[must_use]
     pub const fn validity(&self) -> Option<Validity> {
         match self.0 {}
@@ -58,6 +65,13 @@ impl ServerTls {
 
     /// Never called.
     pub async fn follow_files(self) {
+        match self.0 {}
+    }
+
+    /// Never called.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn has_unusable_files(&self) -> bool {
         match self.0 {}
     }
 
