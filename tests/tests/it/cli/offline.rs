@@ -57,8 +57,10 @@ fn a_recovered_node_keeps_all_committed_writes_and_others_can_join() {
     let (code, message) = recover(&cluster, "wrong-name");
     assert_eq!(code, 3, "{message}");
     assert_eq!(inspect(&cluster, left), before, "nothing changes without confirmation");
+    fs::create_dir(cluster.data_dir(left).join("merged")).expect("it is writable");
     let (code, message) = recover(&cluster, &name);
     assert_eq!(code, 0, "{message}");
+    assert!(message.contains("but keep `merged`"), "{message}");
     for other in others {
         assert!(message.contains(cluster.id(other)), "{message}");
     }

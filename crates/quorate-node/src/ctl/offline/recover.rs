@@ -18,7 +18,8 @@ use crate::output::print_line;
 ///
 /// The node becomes a cluster of one, with all the data in its directory. Revisions and terms
 /// continue far above the old ones, so that fencing tokens never decrease. The new cluster refuses
-/// all other old nodes: empty their data directories and start them with `--join`.
+/// all other old nodes: empty their data directories, except for the multi-master data in the
+/// subdirectory `merged`, and start them with `--join`.
 ///
 ///   systemctl stop quorated
 ///   cp -a /var/lib/quorate/data /var/lib/quorate/data.before
@@ -60,10 +61,15 @@ impl Recover {
         print_line(STOP_HOLDERS);
         print_line(&format!("2. Start {node} as usual, and wait until /readyz answers with 200."));
         if !cut_off.is_empty() {
-            print_line(&format!(
-                "3. Empty the data directories of {}. Start",
-                join_names(&cut_off)
-            ));
+            let others = join_names(&cut_off);
+            if data_dir.join("merged").is_dir() {
+                print_line(&format!(
+                    "3. Empty the data directories of {others}, but keep `merged`"
+                ));
+                print_line("   in each: it may hold the only copy of multi-master writes. Start");
+            } else {
+                print_line(&format!("3. Empty the data directories of {others}. Start"));
+            }
             print_line("   these nodes with --join in place of --min-nodes.");
             print_line(PROMOTE_SECOND);
         }
