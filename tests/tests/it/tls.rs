@@ -53,8 +53,16 @@ fn a_cluster_with_tls_survives_its_leader_and_new_certificates() {
     fs::write(&files.cert, "none").expect("the file is writable");
     wait_logged(&cluster, &[0, 1, 2], "cannot use the new certificates", 1);
     cluster.client(other).put_with_retry("k", "third");
+    let get = |path: &str| Some(cluster.client(other).call("GET", path, None)?.1);
+    let is_reported = |nodes: usize| {
+        let steps = get("/v1/cluster")?["summary"]["next"].to_string();
+        (steps.matches("`cluster.tls_*`").count() == nodes).then_some(())
+    };
+    cluster.until(|| is_reported(3));
+    assert!(!cluster.until(|| get("/v1/can-stop/n1")?["can_stop"].as_bool()));
     Authority::create().issue(directory.path());
     wait_logged(&cluster, &[0, 1, 2], "new certificates are in use", 1);
+    cluster.until(|| is_reported(0));
     // Only a connection with the new certificates can be opened from now on.
     cluster.kill(other);
     cluster.start_node(other).expect("the node restarts");

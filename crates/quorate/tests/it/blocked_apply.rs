@@ -66,8 +66,11 @@ async fn the_cluster_reports_a_stuck_node_and_works_without_it() {
     for node in &nodes {
         node.state().within(PATIENCE).set("k", "v").await.unwrap();
     }
+    let working = nodes.iter().find(|node| node.id() != stuck.id()).unwrap();
+    let guards = stuck.cluster().stop_guards(working.id(), PATIENCE).await;
 
     GATE.open();
+    assert_ne!(guards, Ok(Vec::new()), "a stuck node does not count for the quorum");
     stuck.machine().within(PATIENCE).read(|_| ()).await.unwrap();
 }
 

@@ -1,6 +1,6 @@
 //! Multi-master data of running nodes.
 
-use crate::common::{PATIENCE, member, started, until};
+use crate::common::{PATIENCE, member, started, until, until_advised};
 
 /// The cluster has grown from one node, so its log begins with a configuration that has only `a`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -55,4 +55,20 @@ async fn a_node_that_was_removed_while_it_was_down_refuses_writes() {
         }
     };
     tokio::time::timeout(PATIENCE, refused).await.expect("it learns of its removal");
+}
+
+/// `b` waits for the data until `a` has opened its own.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_others_know_that_a_new_node_lacks_the_data() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = |id, seed| member(directory.path(), id, seed);
+    let master = |id, seed| config(id, seed).flag("replication.mode", "multi_master");
+    let a = started(config("a", None)).await;
+    let _b = started(master("b", Some(a.address()))).await;
+    until_advised(&a, "until b has copied").await;
+
+    a.reconfigure(master("a", None).build().unwrap()).await.unwrap();
+    let is_copying =
+        || a.status().neighbours.values().any(|peer| peer.tags.extra.contains_key("copying"));
+    until("it has the data", || !is_copying()).await;
 }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, Configuration, MemberKind, NodeId};
+use quorate_core::{BootClock, Clock as _, Configuration, MemberKind, NodeId, since_1970};
 use quorate_dist_state::Failure;
 use quorate_machine::NodeState;
 
+use super::impairments::is_impaired;
 use crate::runtime::error::ReadError;
 use crate::runtime::handles::{Cluster, NodeLag};
 
@@ -22,7 +23,8 @@ pub enum StopGuard {
     /// Without the node the others have no quorum.
     #[error("without it the others have no quorum{}", listed(.unwell))]
     Quorum {
-        /// Voters that are stopping, were silent for more than 1 s, or lack writes older than that.
+        /// Voters that are stopping, were silent for more than 1 s, or lack writes older than that. Also those with a
+        /// stuck state machine, a hanging disk or an unusable certificate, and those that still copy multi-master data.
         unwell: Vec<NodeId>,
     },
     /// Without the node the others cannot elect a leader.
@@ -40,7 +42,10 @@ fn names(nodes: &[NodeId]) -> Vec<&str> {
 fn listed(unwell: &[NodeId]) -> String {
     match unwell {
         [] => String::new(),
-        _ => format!(": {} cannot be reached, is behind or is stopping", names(unwell).join(", ")),
+        _ => format!(
+            ": {} cannot be reached, is behind, is stopping, or has a problem that the health summary names",
+            names(unwell).join(", ")
+        ),
     }
 }
 
@@ -71,11 +76,9 @@ impl Cluster {
                 let is_heard = replica.silent_for.is_some_and(|silent| silent <= silent_max);
                 is_heard && replica.durable.lag.age <= LAG_MAX
             });
-            let is_stopping = status
-                .neighbours
-                .get(id)
-                .is_some_and(|peer| peer.tags.extra.contains_key(super::warning_tags::STOPPING));
-            is_there && keeps_up && !is_stopping
+            let has_problem =
+                status.neighbours.get(id).is_some_and(|peer| is_impaired(&peer.tags, since_1970()));
+            is_there && keeps_up && !has_problem
         };
         let moves_votes = self.node.inner.config.cluster.autopilot;
         let cut = status.cut_links(BootClock.now());

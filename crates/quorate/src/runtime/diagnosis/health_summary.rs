@@ -91,7 +91,7 @@ impl Situation {
         for node in &self.lagging {
             problems.push(Problem::warning(node.title(), vec![node.step()]));
         }
-        for (title, step) in &self.limits {
+        for (title, step) in self.impairments.iter().chain(&self.limits) {
             problems.push(Problem::warning(title.clone(), vec![step.clone()]));
         }
         if self.has_single_copy {
@@ -257,7 +257,7 @@ impl Situation {
             );
             let names = join(lost.iter(), "and");
             let start = format!(
-                "If no node has a leader, start {names}: only they may have the newest writes."
+                "If no node has a leader, start {names}: the others may lack the newest writes."
             );
             return if lost.is_empty() { vec![wait] } else { vec![wait, start] };
         }
@@ -427,7 +427,9 @@ mod tests {
         let wait = "Wait: an election takes a few seconds at most. If it takes longer, query another node: \
                     `quoratectl --api n2:8080 status`";
         check(situation(None, &["n2"]), Level::Bad, title, Some(wait));
-        assert!(situation(None, &["n2"]).without_leader()[1].contains("start n2"));
+        assert!(
+            situation(None, &["n2"]).without_leader()[1].contains("start n2: the others may lack")
+        );
 
         let open = vec!["`n3` is running, but n1 cannot connect to it".to_owned()];
         let runs = || vec![Away { runs: true, ..silent("n3") }];

@@ -4,8 +4,11 @@ mod advice;
 mod apply_lag;
 mod can_stop_rules;
 mod certificate_expiry;
+#[cfg(feature = "multi-master")]
+pub(super) mod copy_progress;
 pub(super) mod ephemeral;
 mod health_summary;
+mod impairments;
 pub(super) mod service_work;
 mod situation;
 mod size_advice;

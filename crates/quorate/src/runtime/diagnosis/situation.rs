@@ -9,6 +9,7 @@ use quorate_machine::{LimitUsage, NodeState};
 use super::advice::{api_address, disk_of, problems};
 use super::apply_lag::{Lagging, lagging};
 use super::certificate_expiry::renewals;
+use super::impairments::impairments;
 use super::service_work::{is_primary_failing, job_advice, primary_advice};
 use super::warning_tags::HANGS;
 use crate::runtime::handles::Node;
@@ -57,6 +58,8 @@ pub(super) struct Situation {
     pub(super) hanging_voters: usize,
     /// The running nodes whose state machine is behind.
     pub(super) lagging: Vec<Lagging>,
+    /// The title and the next step for each member with unusable certificates or without the multi-master data.
+    pub(super) impairments: Vec<(String, String)>,
     /// `None` while failover is off.
     pub(super) failover: Option<Failover>,
     /// Acknowledged writes may be on one disk only.
@@ -174,6 +177,7 @@ impl Situation {
             hanging: names(members.ids().filter(hangs)),
             hanging_voters: members.voters().filter(hangs).count(),
             lagging: lagging(&status),
+            impairments: impairments(&status),
             failover,
             has_single_copy: info.is_single_copy,
             is_behind: status.is_behind && members.has_witness(),

@@ -18,6 +18,10 @@ pub(super) const DATA_DIR: &str = "node.data_dir";
 pub(super) const FULL: &str = "full";
 pub(super) const HANGS: &str = "hangs";
 
+/// The tag of a node that cannot reload its certificates. Its value is the section of their options: [`CLUSTER`] or `api`.
+pub(super) const BAD_TLS: &str = "bad_tls";
+pub(super) const CLUSTER: &str = "cluster";
+
 /// The tag of a member that has known no leader for some seconds.
 pub(super) const NO_LEADER: &str = "no_leader";
 
@@ -76,6 +80,11 @@ impl SelfChecks {
             {
                 warnings.insert(option, validity.until.as_secs().to_string());
             }
+        }
+        if inner.network.has_unusable_cluster_tls() {
+            warnings.insert(BAD_TLS, CLUSTER.to_owned());
+        } else if inner.network.has_unusable_api_tls() {
+            warnings.insert(BAD_TLS, "api".to_owned());
         }
         if self.disk_hangs(inner) {
             warnings.insert(DATA_DIR, HANGS.to_owned());

@@ -66,6 +66,14 @@ impl Network {
         cluster.chain(self.api_tls.get().map(|tls| ("api.tls_cert", tls.validity())))
     }
 
+    pub(crate) fn has_unusable_cluster_tls(&self) -> bool {
+        self.cluster_tls.as_ref().is_some_and(PeerTls::has_unusable_files)
+    }
+
+    pub(crate) fn has_unusable_api_tls(&self) -> bool {
+        self.api_tls.get().is_some_and(ServerTls::has_unusable_files)
+    }
+
     pub(crate) fn set_api_certificate(&self, tls: ServerTls) {
         self.api_tls.get_or_init(|| tls);
     }

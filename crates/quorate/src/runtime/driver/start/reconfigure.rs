@@ -52,6 +52,7 @@ impl Node {
             data.stop_node_on_failure(inner.tasks.stop_sender());
             data.members(&self.status());
             inner.merged.insert(data);
+            crate::runtime::diagnosis::copy_progress::spawn(inner);
         }
         Ok(())
     }
