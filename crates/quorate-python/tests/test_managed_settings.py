@@ -156,17 +156,6 @@ class Presets(ManagedCase):
         await node("failover.enable()")
         self.assertNotIn("restarting", node.log())
 
-    async def test_the_arguments_of_enable_override_long_variables(self):
-        node = await self.member(
-            QUORATE__REPLICATION__CONSISTENCY="eventual",
-            QUORATE__FAILOVER__AUTO_FAILOVER_ENABLED="false",
-        )
-        await node("replication.enable(consistency='strong')")
-        status = await node("replication.get_replication_status()")
-        self.assertEqual(status["consistency"], "strong")
-        await node("failover.enable(policy=FailoverPolicy(auto_failover_enabled=True))")
-        await node.until("failover.is_primary")
-
     async def test_a_new_secret_takes_effect(self):
         token = "QUORATE__CLUSTER__CLIENT_TOKEN"
         node = await self.member(**{token: "the old token of this test"})

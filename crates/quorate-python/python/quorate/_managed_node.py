@@ -103,8 +103,7 @@ class ManagedNode:
         async with self._changing.take():
             self._enter_loop()
             config = self.user_config()
-            is_named = "CLUSTER_NODE_ID" in config or config.get("QUORATE__NODE__ID")
-            if default_id and self._running is None and not is_named:
+            if default_id and self._running is None and "CLUSTER_NODE_ID" not in config:
                 settings["CLUSTER_NODE_ID"] = default_id
             await self._apply(_build(config, self._enabled | settings))
             self._enabled |= settings
@@ -226,7 +225,7 @@ class ManagedNode:
 
 def _build(given: dict[str, Any], enabled: dict[str, Any]) -> Node:
     """A node that has not started. It doesn't warn of settings that a later call will use."""
-    config = _settings.with_data_dir(_settings.overridden(_presets.without_implied(given), enabled))
+    config = _settings.with_data_dir(_presets.without_implied(given) | enabled)
     # As an option, so that an argument of `enable` never counts as implied by the preset.
     preset = {"ha.preset": config.pop("HA_PRESET", None)}
     options = Node(config=config, options=preset, failover=False).options

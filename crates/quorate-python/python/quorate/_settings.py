@@ -54,15 +54,6 @@ def from_environment() -> dict[str, Any]:
     return config
 
 
-def overridden(config: Mapping[str, Any], settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Adds short `settings`, and removes their long names, which the node would prefer."""
-    options = dict(_native.variables()) | {"FAILOVER_MODE": "failover.auto_failover_enabled"}
-    replaced = {
-        _LONG + option.upper().replace(".", "__") for key in settings if (option := options[key])
-    }
-    return {key: it for key, it in config.items() if key.upper() not in replaced} | dict(settings)
-
-
 def with_data_dir(config: Mapping[str, Any]) -> dict[str, Any]:
     """Adds the default directory, which differs by port."""
     if config.get("CLUSTER_EPHEMERAL"):
