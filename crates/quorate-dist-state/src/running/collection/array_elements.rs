@@ -140,20 +140,19 @@ pub(super) fn origins(
     }
     changed.remove(&Vec::new());
 
-    // If several elements share an identity, equal text doesn't prove that two are the same.
+    // If several elements share an identity, nothing shows which of two equal ones is gone. And if one has moved, the
+    // leftovers are more likely a removed and an added element than a changed one.
     for (at, origin) in origins.iter_mut().enumerate() {
         let Some(from) = *origin else { continue };
         let Some(alike) = changed.get_mut(&identity(after[at])) else { continue };
         let has_lost_twin = !unchanged[after[at]].is_empty();
-        let may_be_changed_neighbour =
-            from != at && !alike.gone.is_empty() && !alike.new.is_empty();
-        if has_lost_twin || may_be_changed_neighbour {
+        alike.is_ambiguous |= has_lost_twin || from != at;
+        if has_lost_twin {
             *origin = None;
-            alike.gone.push(from);
         }
     }
-    for Unmatched { gone, new } in changed.into_values() {
-        if let ([from], [to]) = (&gone[..], &new[..]) {
+    for Unmatched { gone, new, is_ambiguous } in changed.into_values() {
+        if !is_ambiguous && let ([from], [to]) = (&gone[..], &new[..]) {
             origins[*to] = Some(*from);
         }
     }
@@ -165,6 +164,7 @@ pub(super) fn origins(
 struct Unmatched {
     gone: Vec<usize>,
     new: Vec<usize>,
+    is_ambiguous: bool,
 }
 
 /// Finds out which fields of a changed value are the tags of enums, because JSON doesn't show that.

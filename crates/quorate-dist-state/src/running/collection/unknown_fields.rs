@@ -260,11 +260,11 @@ mod tests {
         };
         check(1, |all| all[0].goals = 5, "a5 null, a1 null");
         check(1, |all| *all = all.split_off(1), "a1 null");
-        let score: fn(&mut Vec<Player>) = |all| {
-            all[0].goals += 1;
-            all[1].goals += 1;
+        let replace_oldest: fn(&mut Vec<Player>) = |all| {
+            all.remove(0);
+            all.push(Player { name: 'a', goals: 7 });
         };
-        check(2, score, "a2 null, a3 null");
+        check(2, replace_oldest, "a2 false, a7 null");
 
         check(1, |all| all.push(Player { name: 'a', goals: 5 }), "a1 true, a1 false, a5 null");
         check(2, |all| all[0].goals = 5, "a5 true, a2 false");
