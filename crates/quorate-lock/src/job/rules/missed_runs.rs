@@ -69,12 +69,9 @@ impl Cron {
         {
             return self.open_run(record, owed, 0);
         }
-        if self.missed == Missed::All
-            && let Some(due) = take_from_backlog(record, now)
-        {
+        if let Some(due) = self.take_from_backlog(record, now) {
             return self.open_run(record, due, 0);
         }
-        record.backlog = None;
         if doubt(record, now) == Some(Doubt::Behind) {
             return self.open_run_behind_done(record, now);
         }
@@ -137,6 +134,25 @@ impl Cron {
         }
     }
 
+    /// Removes and returns the next time of the backlog. If this holder won't run it, the whole backlog counts as missed.
+    fn take_from_backlog(&self, record: &mut Record, now: u64) -> Option<u64> {
+        let Backlog { schedule, times } = record.backlog.take()?;
+        let calendar = Calendar::named(&schedule)?;
+        let mut left = due_times(&calendar, calendar.next(times.after)?)
+            .take_while(|time| times.contains(*time))
+            .filter(|time| is_runnable(record, *time));
+        let due = left.next()?;
+        // Waiting for a time that a fast clock has put there would keep the earlier schedule alive.
+        if self.missed != Missed::All || due > now {
+            let missed = 1 + left.count() as u64;
+            record.missed += missed;
+            return None;
+        }
+        drop(left);
+        record.backlog = Some(Backlog { schedule, times: TimeRange { after: due, ..times } });
+        Some(due)
+    }
+
     fn is_too_late(&self, due: u64, now: u64) -> bool {
         self.missed == Missed::Skip && now - due > LATE_MAX
     }
@@ -182,19 +198,6 @@ pub(in crate::job) fn doubt(record: &Record, now: u64) -> Option<Doubt> {
     let is_overdue =
         record.next.is_some_and(|next| now > next.max(retry_at).saturating_add(LATE_MAX));
     is_overdue.then_some(Doubt::Ahead)
-}
-
-/// Removes and returns the next time of the backlog. Only a clock that was ahead can have put times after `now` there.
-fn take_from_backlog(record: &mut Record, now: u64) -> Option<u64> {
-    let mut backlog = record.backlog.take()?;
-    let calendar = Calendar::named(&backlog.schedule)?;
-    let last = backlog.times.through.min(now);
-    let due = due_times(&calendar, calendar.next(backlog.times.after)?)
-        .take_while(|time| *time <= last)
-        .find(|time| is_runnable(record, *time))?;
-    backlog.times.after = due;
-    record.backlog = Some(backlog);
-    Some(due)
 }
 
 /// The due times from `first` on, but no more than [`COUNTED_MAX`].

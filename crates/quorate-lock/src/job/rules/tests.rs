@@ -160,6 +160,20 @@ fn a_new_schedule_runs_or_counts_the_backlog_of_the_old_one() {
 }
 
 #[test]
+fn a_backlog_that_the_next_holder_does_not_run_is_counted() {
+    for (missed, hour, expected, count) in
+        [(Missed::Once, 80, &[2][..], 3), (Missed::All, 50, &[2, 26, 50], 1)]
+    {
+        let mut world = World::default();
+        world.live(&cron("0 2 * * *", Missed::All), 0..1);
+        world.hold(&cron("0 3 * * *", Missed::All), START + 80 * HOUR, 3);
+        world.hold(&cron("0 3 * * *", missed), START + hour * HOUR, u32::MAX);
+        assert_eq!(world.hours(), expected, "{missed:?}");
+        assert_eq!(world.record.unwrap().missed, count, "{missed:?}");
+    }
+}
+
+#[test]
 fn a_second_backlog_is_counted_and_does_not_replace_the_first() {
     let [two, three, four] =
         ["0 2 * * *", "0 3 * * *", "0 4 * * *"].map(|it| cron(it, Missed::All));
