@@ -54,7 +54,7 @@ fn invalid_requests_get_a_problem_and_keep_the_connection() {
         ("PUT", "/v1/kv/k?consistency=strong", "", r#"{"value":"v","consistency":"eventual"}"#),
         ("DELETE", "/v1/kv/k", "", r#"{"expected":"old"}"#),
         ("DELETE", "/v1/kv/k", "", r#"{"expected_revision":1}"#),
-        ("DELETE", "/v1/kv/k?consistency=quorum", "", r#"{"consistency":"strong"}"#),
+        ("DELETE", "/v1/kv/k?consistency=strong", "", r#"{"consistency":"quorum"}"#),
         ("POST", "/v1/sessions", "", "[60000]"),
         ("POST", "/v1/sessions", "", r#"{"ttl_ms":-1}"#),
         ("POST", "/v1/kv/k/cas", "", r#"{"value":"v"}"#),

@@ -338,8 +338,8 @@ fn write_level(
     in_query: Option<ConsistencyLevel>,
     in_body: Option<ConsistencyLevel>,
 ) -> Result<Option<ConsistencyLevel>, Problem> {
-    if in_query.is_some() && in_body.is_some() && in_query != in_body {
-        let detail = "`consistency` differs between the query and the body: give it only once";
+    if in_body.is_some() && in_body < in_query {
+        let detail = "`consistency` is weaker in the body than in the query: give it only once";
         return Err(Problem::bad_request(app, detail));
     }
     Ok(in_body.or(in_query))
