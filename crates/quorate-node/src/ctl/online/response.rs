@@ -33,8 +33,10 @@ pub(super) fn accept(method: &str, mut response: Response<Body>) -> Result<Body,
         _ if method != "GET" && status.is_server_error() => Err(CommandError::Unknown(format!(
             "a proxy or another server responded with {status}. The change may have taken effect"
         ))),
-        // A proxy can't reach its node, so the next address is worth a try.
-        _ if status.is_server_error() => Err(CommandError::Later(text_of(&body, status))),
+        // A proxy can't reach its node, so the next address is worth a try. A 503 may be the result of a probe.
+        _ if [StatusCode::BAD_GATEWAY, StatusCode::GATEWAY_TIMEOUT].contains(&status) => {
+            Err(CommandError::Later(text_of(&body, status)))
+        }
         _ => Err(CommandError::Failed(text_of(&body, status))),
     }
 }
