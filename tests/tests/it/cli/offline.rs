@@ -61,6 +61,7 @@ fn a_recovered_node_keeps_all_committed_writes_and_others_can_join() {
     let (code, message) = recover(&cluster, &name);
     assert_eq!(code, 0, "{message}");
     assert!(message.contains("but keep `merged`"), "{message}");
+    assert!(message.contains("its old --node-id"), "{message}");
     for other in others {
         assert!(message.contains(cluster.id(other)), "{message}");
     }

@@ -66,7 +66,8 @@ impl Recover {
                 print_line(&format!(
                     "3. Empty the data directories of {others}, but keep `merged`"
                 ));
-                print_line("   in each: it may hold the only copy of multi-master writes. Start");
+                print_line("   in each: it may hold the only copy of multi-master writes. It");
+                print_line("   belongs to its node, so give each its old --node-id. Start");
             } else {
                 print_line(&format!("3. Empty the data directories of {others}. Start"));
             }

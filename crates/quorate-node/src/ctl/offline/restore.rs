@@ -56,7 +56,8 @@ impl Restore {
         print_line(super::STOP_HOLDERS);
         print_line(&format!("2. Start {node} as usual, and wait until /readyz answers with 200."));
         print_line("3. Empty the data directories of the other nodes, and start them with --join");
-        print_line("   in place of --min-nodes.");
+        print_line("   in place of --min-nodes. Backups lack multi-master data: if a node has a");
+        print_line("   subdirectory `merged`, keep it, and give the node its old --node-id.");
         print_line(super::PROMOTE_SECOND);
         if statement.number > 0 {
             print_line("If you restore or recover this cluster again from older data, add");
