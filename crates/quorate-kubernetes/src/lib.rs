@@ -46,7 +46,7 @@
 //!
 //! The API server doesn't expire Leases. A process takes over a lock once it has seen the Lease unchanged for a whole TTL
 //! on its own clock, so wall clocks don't matter. A process that has just started therefore always waits for one TTL.
-//! So does its first query for a job whose holder has crashed. If the TTL is above a minute, that query names the dead
+//! So does its first query for a job whose Lease is overdue. If the TTL is above a minute, that query names the last
 //! holder instead.
 //!
 //! Fencing tokens come from a counter in the Lease `quorate.tokens`. They never fall below the Unix time in microseconds,
