@@ -156,7 +156,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
             let command = Command { tag: Some(number.tag), op: op.clone() };
             let reply = match self.state.write_idempotent(command, end).await {
                 Err(WriteError::Failed(Failure::Rejected(Rejection::SessionExpired))) => {
-                    self.calls().expired(number.tag.session);
+                    number.expired();
                     continue;
                 }
                 ran => ran?.reply,

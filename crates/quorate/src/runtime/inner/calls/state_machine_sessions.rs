@@ -35,20 +35,15 @@ impl StateMachineCalls {
 
     /// An unused number. The first sessions are preferred, so that the others expire after a burst.
     pub(crate) fn next_number(&self) -> Option<Number<'_>> {
-        let tag = self.sessions.lock().iter_mut().find_map(OwnSession::next_tag)?;
-        Some(Number { calls: self, tag })
+        let mut sessions = self.sessions.lock();
+        let newest = sessions.last()?.id;
+        let tag = sessions.iter_mut().find_map(OwnSession::next_tag)?;
+        drop(sessions);
+        Some(Number { calls: self, tag, newest })
     }
 
     pub(crate) fn opened(&self, id: SessionId) {
         self.sessions.lock().push(OwnSession { id, last: 0, open: BTreeSet::new() });
-    }
-
-    /// The session `id` has expired, and probably all others that the node had then.
-    pub(crate) fn expired(&self, id: SessionId) {
-        let mut sessions = self.sessions.lock();
-        if sessions.iter().any(|session| session.id == id) {
-            sessions.clear();
-        }
     }
 }
 
@@ -78,6 +73,15 @@ impl OwnSession {
 pub(crate) struct Number<'a> {
     calls: &'a StateMachineCalls,
     pub(crate) tag: Tag,
+    /// The node's newest session when this number was drawn.
+    newest: SessionId,
+}
+
+impl Number<'_> {
+    /// Its session has expired, and probably all others that the node had then. Those opened since stay in use.
+    pub(crate) fn expired(self) {
+        self.calls.sessions.lock().retain(|session| session.id > self.newest);
+    }
 }
 
 impl Drop for Number<'_> {
@@ -112,10 +116,12 @@ mod tests {
         let calls = StateMachineCalls::new("stock");
         calls.opened(SessionId(1));
         calls.opened(SessionId(2));
-        calls.expired(SessionId(2));
-        assert!(calls.next_number().is_none());
+        let first = calls.next_number().unwrap();
+        let second = calls.next_number().unwrap();
         calls.opened(SessionId(3));
-        calls.expired(SessionId(1));
-        assert!(calls.next_number().is_some());
+        for number in [first, second] {
+            number.expired();
+            assert_eq!(calls.next_number().unwrap().tag.session, SessionId(3));
+        }
     }
 }
