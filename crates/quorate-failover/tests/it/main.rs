@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod mutants;
+#[cfg(feature = "tokio")]
 mod panicking_store;
 mod rules;
 #[cfg(feature = "tokio")]

@@ -476,6 +476,100 @@ fn a_manual_run_gets_the_next_odd_time_that_no_run_has_used() {
     }
 }
 
+#[test]
+fn only_a_continuous_job_loses_its_open_run_when_its_kind_changes() {
+    for (old, new, stays_open) in
+        [(&CONTINUOUS_JOB, &HOURLY_JOB, false), (&HOURLY_JOB, &CONTINUOUS_JOB, true)]
+    {
+        let mut record = take_over(old, Record::default(), Commands::default(), START);
+        record.run = Some(OpenRun::default());
+        record.gave_up = 3;
+        let record = take_over(new, record, Commands::default(), START);
+        assert_eq!((record.run.is_some(), record.gave_up), (stays_open, 0));
+    }
+}
+
+#[test]
+fn a_period_counts_from_a_failed_run_that_its_separate_key_lacks() {
+    for (done, next) in [(START, Some(START + HOUR)), (0, None)] {
+        let mut record = Record { done, ..Record::default() };
+        record.remember(&OpenRun::default(), Outcome::GaveUp, START);
+        let inherited =
+            Inherited { record: Some(record), last_run_began: None, commands: Commands::default() };
+        assert_eq!(HOURLY_JOB.take_over(inherited, 1, START + MINUTE).next, next);
+    }
+}
+
+#[test]
+fn an_open_run_is_the_extra_one_only_if_it_is_continuous_or_was_opened_for_that() {
+    let commands = Commands { run: Some(7), extra: true, ..Commands::default() };
+    for (rules, request, accepted) in [
+        (&CONTINUOUS_JOB, None, Some(7)),
+        (&HOURLY_JOB, Some(7), Some(7)),
+        (&HOURLY_JOB, None, None),
+    ] {
+        let mut record =
+            Record { run: Some(OpenRun { request, ..OpenRun::default() }), ..Record::default() };
+        assert_eq!(rules.accept_request(&mut record, commands, START), accepted);
+    }
+}
+
+#[test]
+fn a_periodic_run_is_due_when_it_is_opened() {
+    let mut world = World::default();
+    world.hold(&HOURLY_JOB, START + 1, u32::MAX);
+    assert_eq!(world.runs[0].due, START + 1);
+}
+
+#[test]
+fn the_open_run_and_the_backlog_of_an_older_release_each_run_once() {
+    let run = Some(OpenRun { due: START + HOUR, ..OpenRun::default() });
+    let record = Record { done: START, next: Some(START + HOUR), run, ..Record::default() };
+    let mut world = World { record: Some(record), ..World::default() };
+    world.hold(&cron("0 * * * *", Missed::All), START + 3 * HOUR, u32::MAX);
+    assert_eq!(world.hours(), [1, 2, 3]);
+}
+
+#[test]
+fn a_run_may_be_one_minute_late_and_the_history_shows_what_was_missed() {
+    let hourly = cron("0 * * * *", Missed::Skip);
+    let due = START + 3 * HOUR;
+    for (now, outcome) in [(due + MINUTE, Outcome::Succeeded), (due + MINUTE + 1, Outcome::Skipped)]
+    {
+        let mut world = World::default();
+        world.hold(&hourly, START, u32::MAX);
+        world.hold(&hourly, now, u32::MAX);
+        let past = &world.record.unwrap().history[0];
+        assert_eq!((past.outcome, past.due_ms, past.began_ms, past.missed), (outcome, due, now, 2));
+    }
+}
+
+#[test]
+fn a_clock_is_trusted_within_one_minute_of_the_record() {
+    let record = Record { done: START, next: Some(START + HOUR), ..Record::default() };
+    let earliest = START - MINUTE;
+    let latest = START + HOUR + MINUTE;
+    let doubts =
+        [earliest - 1, earliest, latest, latest + 1].map(|now| missed_runs::doubt(&record, now));
+    assert_eq!(doubts, [Some(Doubt::Behind), None, None, Some(Doubt::Ahead)]);
+}
+
+#[test]
+fn of_two_replaced_schedules_the_earlier_due_time_gets_its_run() {
+    let mut world = World::default();
+    world.live(&cron("0 9 * * *", Missed::Once), 0..1);
+    world.live(&cron("0 2 * * *", Missed::Once), 1..2);
+    world.live(&cron("0 20 * * *", Missed::Once), 3..4);
+    assert_eq!(world.hours(), [2]);
+}
+
+#[test]
+fn punctual_runs_do_not_fill_the_runnable_ranges() {
+    let mut world = World::default();
+    world.live(&cron("0 * * * *", Missed::Once), 0..5);
+    assert_eq!(world.record.unwrap().runnable.len(), 1, "only the time before the job's creation");
+}
+
 /// One holder: its clock error and schedule, the time before it, whether a run is requested, and for each of its minutes
 /// the number of writes that it survives.
 fn holders() -> impl Strategy<Value = Vec<(i64, usize, u64, bool, Vec<u32>)>> {
