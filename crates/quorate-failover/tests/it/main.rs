@@ -8,8 +8,10 @@ mod panicking_store;
 mod rules;
 #[cfg(feature = "tokio")]
 mod running;
+mod script;
 mod service;
 mod simulation;
+mod timing;
 mod world;
 
 #[cfg(feature = "tokio")]

@@ -3,115 +3,14 @@
 use std::time::Duration;
 
 use proptest::prelude::*;
-use quorate_core::{FencingToken, Instant, Machine as _, NodeId, Outbox, check_contract};
+use quorate_core::{FencingToken, Instant, check_contract};
 use quorate_failover::{
-    Agent, AgentConfig, ChangeKind, FailoverMode, FailoverPolicy, FailoverRole, FailoverState,
-    Holder, Input, Lock, Output, PolicyError, Record, View,
+    Agent, ChangeKind, FailoverMode, FailoverPolicy, FailoverRole, FailoverState, Holder, Input,
+    Lock, PolicyError, Record, View,
 };
 use serde_json::json;
 
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).unwrap()
-}
-
-fn config(role: FailoverRole) -> AgentConfig {
-    let policy = FailoverPolicy::default();
-    AgentConfig { node: node("a"), life: "1".to_owned(), role, priority: 100, policy }
-}
-
-/// An agent, and a service that answers at once.
-struct Script {
-    agent: Agent,
-    now: Instant,
-    view: View,
-    /// The outputs that are no calls, as text.
-    told: Vec<String>,
-}
-
-impl Script {
-    fn new(role: FailoverRole, view: View) -> Self {
-        let agent = Agent::new(config(role), Instant::ZERO);
-        let mut script = Self { agent, now: Instant::ZERO, view, told: Vec::new() };
-        script.tell(Input::Wanted(true));
-        script
-    }
-
-    fn tell(&mut self, input: Input) {
-        let mut inputs = vec![input];
-        while let Some(input) = inputs.pop() {
-            let mut out = Outbox::new();
-            self.agent.handle(self.now, input, &mut out);
-            inputs.extend(out.drain().filter_map(|output| self.answer(output)));
-        }
-    }
-
-    fn answer(&mut self, output: Output) -> Option<Input> {
-        match output {
-            Output::TryLock { lock, owner, sent } => {
-                let ticket = FencingToken(self.view.version + 10);
-                if lock == Lock::Primary {
-                    self.view.holder = Some(Holder { owner, ticket });
-                } else {
-                    self.view.ready.insert(node("a"));
-                }
-                Some(Input::Locked { lock, sent, reply: Some(Some(ticket)) })
-            }
-            Output::Extend { lock, ticket, sent } => {
-                Some(Input::Extended { lock, ticket, sent, reply: Some(true) })
-            }
-            Output::Release { lock: Lock::Primary, .. } => {
-                self.view.holder = None;
-                self.told.push("release".to_owned());
-                None
-            }
-            Output::Release { lock: Lock::Ready, .. } => {
-                self.view.ready.remove(&node("a"));
-                None
-            }
-            Output::Write { version, record } => {
-                let is_written = version == self.view.version;
-                let epoch = record.epoch();
-                if is_written {
-                    self.view.record = *record;
-                    self.view.version = version + 1;
-                }
-                Some(Input::Written { epoch, reply: Some(is_written) })
-            }
-            // The test passes each view by itself.
-            Output::Look { .. } | Output::Extended { .. } => None,
-            Output::Begin { .. } => self.tell_program("begin"),
-            Output::End => self.tell_program("end"),
-            Output::Lost => self.tell_program("lost"),
-        }
-    }
-
-    fn tell_program(&mut self, text: &str) -> Option<Input> {
-        self.told.push(text.to_owned());
-        None
-    }
-
-    /// Passes the current view every 100 ms, for `time`.
-    fn run(&mut self, time: Duration) {
-        let end = self.now + time;
-        while self.now < end {
-            self.now += Duration::from_millis(100);
-            self.tell(Input::Seen(Some(Box::new(self.view.clone()))));
-        }
-    }
-
-    fn told(&mut self) -> String {
-        std::mem::take(&mut self.told).join(" ")
-    }
-}
-
-/// Changes the record as an operator does.
-fn edit(script: &mut Script, change: impl FnOnce(&mut Record, u64)) {
-    change(&mut script.view.record, script.view.version);
-    script.view.version += 1;
-}
-
-const SHORT: Duration = Duration::from_millis(300);
-const LEASE: Duration = Duration::from_millis(1_500);
+use crate::script::{LEASE, SHORT, Script, config, edit, node};
 
 #[test]
 fn the_home_begins_at_once_and_others_one_lease_later() {
@@ -246,6 +145,36 @@ fn a_status_names_a_primary_only_once_the_record_has_its_epoch() {
     let status = script.agent.status(script.now);
     assert_eq!((status.primary_node, status.epoch), (Some(node("a")), holder.ticket));
     assert!(!status.reason.contains("hands over"), "{}", status.reason);
+}
+
+#[test]
+fn only_a_ready_node_evicts_a_candidate_and_only_one_that_is_gone() {
+    let mut script = Script::new(FailoverRole::Secondary, View::default());
+    script.run(SHORT);
+    let candidate = script.view.record.candidates.remove(&node("a")).unwrap();
+    for number in 10..42 {
+        script.view.record.candidates.insert(node(&format!("n{number}")), candidate.clone());
+    }
+    script.view.holder = Some(Holder { owner: "n10/1/1".to_owned(), ticket: FencingToken(7) });
+    script.view.ready.insert(node("n11"));
+    let listed = |script: &Script| {
+        ["a", "n10", "n11", "n12"]
+            .map(|name| script.view.record.candidates.contains_key(&node(name)))
+    };
+    script.tell(Input::Healthy(false));
+    script.run(SHORT);
+    assert_eq!(listed(&script), [false, true, true, true]);
+    script.tell(Input::Healthy(true));
+    assert_eq!(listed(&script), [true, true, true, false]);
+}
+
+#[test]
+fn a_known_candidate_that_returns_with_the_primary_role_becomes_the_home() {
+    let mut first = Script::new(FailoverRole::Secondary, View::default());
+    first.run(SHORT);
+    let mut second = Script::new(FailoverRole::Primary, first.view);
+    second.run(SHORT);
+    assert_eq!(second.view.record.home, Some(node("a")));
 }
 
 #[test]
