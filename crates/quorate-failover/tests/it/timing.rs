@@ -171,3 +171,34 @@ fn a_program_that_does_not_finish_loses_its_role_and_the_status_says_so() {
     script.tell(Input::Finished);
     assert!(!is_overdue(&script));
 }
+
+#[test]
+fn only_an_extension_of_an_acting_primary_reaches_the_program() {
+    let mut script = beside_primary("b");
+    script.view.holder = None;
+    script.outputs(script.seen());
+    let lock = Lock::Primary;
+    let ticket = FencingToken(9);
+    let sent = script.now;
+    let outputs = script.outputs(Input::Locked { lock, sent, reply: Some(Some(ticket)) });
+    let [Output::Write { record, .. }] = &outputs[..] else { panic!("{outputs:?}") };
+    let extended = Input::Extended { lock, ticket, sent, reply: Some(true) };
+    assert_eq!(script.outputs(extended.clone()), []);
+
+    // The response to the write is lost, but the next view shows its effect.
+    script.view.record.clone_from(record);
+    script.tell(script.seen());
+    assert_eq!(script.told(), "begin");
+    let until = sent + Duration::from_millis(700);
+    let release = Output::Release { lock: Lock::Ready, ticket: FencingToken(10) };
+    assert_eq!(script.outputs(extended), [Output::Extended { until }, release]);
+}
+
+#[test]
+fn a_candidate_competes_only_once_it_shows_as_ready() {
+    let mut script = beside_primary("b");
+    script.tell(Input::Healthy(false));
+    assert!(attempt(script.outputs(Input::Healthy(true)), Lock::Ready).is_some());
+    script.view.holder = None;
+    assert_eq!(attempt(script.outputs(script.seen()), Lock::Primary), None);
+}

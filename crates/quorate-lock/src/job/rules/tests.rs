@@ -174,6 +174,14 @@ fn a_backlog_that_the_next_holder_does_not_run_is_counted() {
 }
 
 #[test]
+fn a_backlog_may_be_longer_than_one_search_in_the_calendar() {
+    let mut world = World::default();
+    world.hold(&cron("* * * * *", Missed::All), START, u32::MAX);
+    world.hold(&cron("0 * * * *", Missed::All), START + 7 * DAY, u32::MAX);
+    assert_eq!(world.runs.len(), 7 * 24 * 60);
+}
+
+#[test]
 fn a_second_backlog_is_counted_and_does_not_replace_the_first() {
     let [two, three, four] =
         ["0 2 * * *", "0 3 * * *", "0 4 * * *"].map(|it| cron(it, Missed::All));
