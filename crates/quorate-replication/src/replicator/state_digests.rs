@@ -92,7 +92,8 @@ impl DigestRound {
 
     /// The result for the next entry, if a replica may need it.
     fn result(&self) -> Option<StateDigest> {
-        self.agreed.filter(|_| self.has_new_commands || !self.differing.is_empty())
+        let is_needed = self.has_new_commands || !self.differing.is_empty();
+        if is_needed { self.agreed } else { None }
     }
 }
 
