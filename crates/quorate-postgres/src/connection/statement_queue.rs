@@ -1,6 +1,6 @@
 //! [`StatementQueue`]: sends the statements of a connection one at a time, and notices when it has died.
 //!
-//! Statements are never pipelined. PgBouncer before 1.21 gives the server connection to another client when a response
+//! Statements are never pipelined. PgBouncer 1.18 gives the server connection to another client when a response
 //! ends, even if it has forwarded half of the next statement. That client's bytes then become our parameters.
 //!
 //! A connection is given up only if it breaks, leads to a standby, or returns nothing at all for a while. A statement is

@@ -181,7 +181,7 @@ fn a_large_write_may_take_long_on_a_slow_network() {
     });
 }
 
-/// PgBouncer before 1.21 mixes up the bytes of its clients if one of them sends a statement before the last response.
+/// PgBouncer 1.18 mixes up the bytes of its clients if one of them sends a statement before the last response.
 #[test]
 fn concurrent_large_records_stay_intact_behind_a_pooler() {
     without_stalls(async {
