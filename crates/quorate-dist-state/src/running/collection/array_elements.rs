@@ -210,7 +210,7 @@ impl<'a> Tags<'a> {
 }
 
 /// The fields of an object in their order, or the elements of a tuple with empty names.
-fn members(json: &str) -> Vec<(String, &str)> {
+pub(super) fn members(json: &str) -> Vec<(String, &str)> {
     let Some(fields) = fields(json) else {
         return elements(json).into_iter().flatten().map(|value| (String::new(), value)).collect();
     };

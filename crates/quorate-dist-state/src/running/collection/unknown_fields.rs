@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::array_elements::{Tags, elements, fields, origins, stored_elements};
+use super::array_elements::{Tags, elements, fields, members, origins, stored_elements};
 
 /// The three versions of a value, or of a part of it, as JSON.
 #[derive(Clone, Copy)]
@@ -135,7 +135,9 @@ impl<'a, F: FnMut(&Field) -> usize> Merge<'a, F> {
             }
         }
         let mut merged = Vec::new();
-        for (name, &after) in &after {
+        // The order matters to ordered maps, and to enums whose tag must precede the content.
+        for (name, after) in &members(versions.after) {
+            let after = *after;
             match (stored.get(name), before.get(name)) {
                 (Some(stored), Some(before)) => {
                     let value = self.value(Versions { stored, before, after }, depth + 1);
@@ -303,6 +305,19 @@ mod tests {
     }
 
     #[test]
+    fn a_tag_stays_in_front_of_content_that_serde_cannot_buffer() {
+        #[derive(Serialize, Deserialize)]
+        #[serde(tag = "type", content = "data")]
+        enum Cart {
+            Open { visits: u32, counts: BTreeMap<u32, u32> },
+        }
+        let stored = r#"{"type":"Open","data":{"visits":1,"counts":{"7":2},"coupon":"x"}}"#;
+        let visit: fn(&mut Cart) = |Cart::Open { visits, .. }| *visits = 5;
+        let expected = r#"{"type":"Open","data":{"visits":5,"counts":{"7":2},"coupon":"x"}}"#;
+        assert_eq!(updated(stored, visit), expected);
+    }
+
+    #[test]
     fn a_field_that_holds_an_enum_can_identify_an_element() {
         #[derive(Serialize, Deserialize)]
         enum Currency {
@@ -326,7 +341,7 @@ mod tests {
             address: std::net::Ipv6Addr,
         }
         let stored = r#"[{"id":1,"address":"0::1","rack":7},{"id":2,"address":"0::2","rack":8}]"#;
-        let expected = r#"[{"address":"::1","id":1,"rack":7},{"address":"::2","id":2,"rack":8}]"#;
+        let expected = r#"[{"id":1,"address":"::1","rack":7},{"id":2,"address":"::2","rack":8}]"#;
         assert_eq!(updated::<Vec<Host>>(stored, |_| {}), expected);
     }
 
@@ -439,6 +454,6 @@ mod tests {
         }
         let change: fn(&mut Shape) = |Shape::Line { item }| item.n = 2;
         let stored = r#"{"type":"Line","n":1,"colour":"red"}"#;
-        assert_eq!(updated(stored, change), r#"{"n":2,"type":"Line","colour":"red"}"#);
+        assert_eq!(updated(stored, change), r#"{"type":"Line","n":2,"colour":"red"}"#);
     }
 }
