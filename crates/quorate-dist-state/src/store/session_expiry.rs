@@ -33,6 +33,10 @@ impl Store {
     /// Like [`sessions_to_end`](Self::sessions_to_end), for a leader that knows about earlier terms.
     /// `available_since` tells for how long the cluster has had a leader since a given time. Only that time counts
     /// towards the TTL of a session.
+    ///
+    /// A leader doesn't know about the time before its process started, so abandoned sessions pile up while nodes are
+    /// replaced faster than the TTL. Once less than a quarter of the limit is free, those without keys therefore expire
+    /// at their deadline.
     #[must_use]
     pub fn idle_sessions(
         &self,
@@ -45,9 +49,13 @@ impl Store {
             Duration::from_millis(ttl_ms) <= available_since(used_at)
                 || mutant!("sessions-end-after-outage")
         };
+        let limit = self.limits().sessions_max;
+        let is_nearly_full = limit.saturating_sub(self.sessions_len() as u64) < limit / 4;
+        let makes_room =
+            |id: &SessionId| is_nearly_full && self.session_keys.of(*id).next().is_none();
         let mut ending = Vec::new();
         let mut keys = 0;
-        for id in self.sessions.due(now).filter(had_time) {
+        for id in self.sessions.due(now).filter(|id| had_time(id) || makes_room(id)) {
             keys += self.session_keys.of(id).count();
             if ending.len() == EXPIRE_MAX || keys > SESSION_KEYS_MAX {
                 return (ending, true);
