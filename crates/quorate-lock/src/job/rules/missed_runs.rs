@@ -108,6 +108,14 @@ impl Cron {
     /// Without that, a rollout from 02:00 to 03:00 would skip a day if the new version held the job at 02:00 and the
     /// old one at 03:00.
     fn change_schedule(&self, record: &mut Record, now: u64) {
+        // A time that has passed under another schedule is owed only if its own schedule returns.
+        if let Some(owed) = record.owed
+            && owed <= now
+            && !is_runnable(record, owed)
+            && self.calendar.latest(owed) != Some(owed)
+        {
+            record.owed = None;
+        }
         if let Some(next) = record.next
             && record.owed.is_none_or(|owed| next < owed)
         {
@@ -210,10 +218,13 @@ fn keep_runnable(record: &mut Record, range: TimeRange) {
     if range.length() == 0 {
         return;
     }
+    let backlog_end = record.backlog.as_ref().map(|backlog| backlog.times.through);
     let ranges = &mut record.runnable;
-    // Evict the shortest range. The oldest one may be the year that a fast clock has passed.
+    // Evict the shortest range, unless the backlog needs it. The oldest one may be the year that a fast clock has passed.
+    let evictable = (0..ranges.len())
+        .filter(|index| !backlog_end.is_some_and(|end| ranges[*index].contains(end)));
     if ranges.len() >= RUNNABLE_RANGES_MAX
-        && let Some(shortest) = (0..ranges.len()).min_by_key(|index| ranges[*index].length())
+        && let Some(shortest) = evictable.min_by_key(|index| ranges[*index].length())
     {
         ranges.remove(shortest);
     }

@@ -196,6 +196,29 @@ fn a_second_backlog_is_counted_and_does_not_replace_the_first() {
 }
 
 #[test]
+fn a_backlog_survives_many_changes_of_the_schedule() {
+    let schedules = ["0 3 * * *", "0 4 * * *"].map(|it| cron(it, Missed::All));
+    let mut world = World::default();
+    world.commands.paused = true;
+    world.live(&cron("0 2 * * *", Missed::All), 0..40);
+    for (change, rules) in (1..=20).zip(schedules.iter().cycle()) {
+        world.hold(rules, START + (change * 48 - 8) * HOUR, u32::MAX);
+    }
+    world.commands.paused = false;
+    world.live(&schedules[1], 953..954);
+    assert_eq!(world.hours(), [2, 26]);
+}
+
+#[test]
+fn a_third_schedule_does_not_revive_a_due_time_of_the_first() {
+    let mut world = World::default();
+    world.live(&cron("0 2 * * *", Missed::Once), 0..1);
+    world.live(&cron("0 20 * * *", Missed::Once), 1..10);
+    world.live(&cron("0 21 * * *", Missed::Once), 10..24);
+    assert_eq!(world.hours(), [21]);
+}
+
+#[test]
 fn a_death_is_a_failure_and_only_the_first_is_retried_at_once() {
     let rules = Rules { attempts: Some(4), ..cron("0 2 * * *", Missed::Once) };
     let mut world = World::default();
