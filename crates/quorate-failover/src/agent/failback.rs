@@ -3,11 +3,19 @@
 
 use quorate_core::{Instant, mutant};
 
-use crate::agent::Agent;
+use crate::agent::{Agent, Ready};
 use crate::record::{ChangeKind, LaterFields, Order};
 use crate::view::View;
 
 impl Agent {
+    /// The wait for a failback starts over unless this node is ready. A paused or partitioned node gets no responses, so
+    /// only its lease can tell.
+    pub(super) fn interrupt_failback_wait(&mut self, now: Instant) {
+        if !matches!(self.ready, Ready::Yes(held) if now < held.lease.until()) {
+            self.away_since = None;
+        }
+    }
+
     /// The order that this agent issues automatically (rules R3 and R4).
     pub(super) fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
         let policy = &self.config.policy;

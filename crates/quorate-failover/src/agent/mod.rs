@@ -227,7 +227,7 @@ impl Agent {
         }
         let is_home = view.record.home.as_ref() == Some(self.me());
         let is_away = is_home && !is_own && view.holder.is_some();
-        if !is_away || self.is_degraded || !matches!(self.ready, Ready::Yes(_)) {
+        if !is_away || self.is_degraded {
             self.away_since = None;
         } else {
             self.away_since.get_or_insert(now);
@@ -280,6 +280,7 @@ impl Agent {
     /// Applies all rules that are due.
     fn step(&mut self, now: Instant, out: &mut Outbox<Output>) {
         self.show_ready(now, out);
+        self.interrupt_failback_wait(now);
         self.release_forgotten(out);
         self.take(now, out);
         self.confirm(now, out);

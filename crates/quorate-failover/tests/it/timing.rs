@@ -54,6 +54,16 @@ fn only_a_home_that_was_ready_for_the_whole_wait_orders_a_failback() {
 }
 
 #[test]
+fn the_failback_wait_starts_over_after_the_home_was_paused() {
+    let mut script = beside_primary("a");
+    script.now += Duration::from_secs(60);
+    script.run(Duration::from_secs(10));
+    assert_eq!(script.view.record.order, None);
+    script.run(Duration::from_secs(51));
+    assert_eq!(script.view.record.order.map(|order| order.to), Some(node("a")));
+}
+
+#[test]
 fn an_order_that_nobody_follows_ends_after_the_handover_and_two_leases() {
     let mut script = beside_primary("b");
     order(&mut script, "c");
