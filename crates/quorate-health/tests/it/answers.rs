@@ -63,6 +63,7 @@ async fn postgres_answers() {
     let full = b"E\0\0\0BSFATAL\0C08P01\0Mno more connections allowed (max_client_conn)\0\0";
     expect(check, full, Degraded, "no more connections allowed").await;
     expect(check, postgres_error("08P01"), Unhealthy, "the message (08P01)").await;
+    expect(check, b"E\0\0\0\x21SFATAL\0C08P01\0MSSL required\0\0", Healthy, "").await;
     expect(check, postgres_error("28000"), Healthy, "").await;
     expect(check, postgres_error("3D000"), Healthy, "").await;
     expect(check, postgres_error("58030"), Unhealthy, "the message (58030)").await;
