@@ -47,8 +47,8 @@ impl Options {
     /// holds no log.
     ///
     /// A member that lost its data directory must not start under its name with an empty directory
-    /// or an older copy: it would vote and acknowledge twice. Remove the member first. Then start it with
-    /// [`join`](Self::join) and add it again.
+    /// or an older copy: it would vote and acknowledge twice. Remove the member first. Then start it under a
+    /// new name with [`join`](Self::join), and add it.
     pub fn bootstrap<A: Into<String>>(
         self,
         members: impl IntoIterator<Item = (NodeId, A)>,

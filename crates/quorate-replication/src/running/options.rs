@@ -54,7 +54,7 @@ impl Options {
     ///
     /// A member that lost its data directory must not start under its name with an empty directory
     /// or an older copy: it would promise and confirm the same terms and indexes twice. Remove the
-    /// member first. Then start it with [`join`](Self::join) and add it again.
+    /// member first. Then start it under a new name with [`join`](Self::join), and add it.
     pub fn bootstrap<A: Into<String>>(
         self,
         members: impl IntoIterator<Item = (NodeId, A)>,
