@@ -10,6 +10,7 @@ use std::sync::{Arc, Once};
 use bytes::Bytes;
 use quorate_core::{Applied, RestoreError};
 
+use crate::deep_stack::with_enough_stack;
 use crate::dropped_fields::{has_same_hash, lost_field};
 use crate::state_machine::{DecodedCommand, StateMachine, decode, decode_command, encode};
 use crate::supervision::Supervision;
@@ -104,7 +105,8 @@ impl<S: StateMachine> EncodedStateMachine<S> {
         if state == recoded || has_same_hash(&state, &recoded) {
             return Ok(state);
         }
-        let Skipped { on_purpose, misspelled } = skipped_fields::<S>(split_version(&state).1)?;
+        let Skipped { on_purpose, misspelled } =
+            with_enough_stack(split_version(&state).1, skipped_fields::<S>)?;
         if let Some(field) = misspelled.or_else(|| lost_field(&state, &recoded, &on_purpose)) {
             return Err(RestoreError(format!(
                 "it loses the field `{field}` when it is decoded again; if that is intended, use `#[serde(skip)]`"
@@ -119,7 +121,7 @@ impl<S: StateMachine> EncodedStateMachine<S> {
     pub fn decode_state(bytes: &[u8]) -> Result<Self, RestoreError> {
         let (version, state) = split_version(bytes);
         let version = Self::supported(version.unwrap_or(1))?;
-        Ok(Self { state: decode(state)?, version, supervision: None })
+        Ok(Self { state: with_enough_stack(state, decode)?, version, supervision: None })
     }
 
     fn supported(version: u32) -> Result<u32, RestoreError> {

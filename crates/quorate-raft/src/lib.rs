@@ -61,6 +61,7 @@
 //! trait, and [`Consensus`](quorate_replication::Consensus) connects the two. A full node and the simulator use the
 //! same combination.
 
+mod deep_stack;
 mod dropped_fields;
 mod election_adapter;
 mod encoded_state_machine;
@@ -87,6 +88,7 @@ pub use quorate_replication::{End, ProposeError, ReadError, StartError};
 /// Internals used by `quorate-machine`. Not covered by semantic versioning.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::deep_stack::with_enough_stack;
     pub use crate::dropped_fields::{is_same_data, lost_field};
     pub use crate::state_machine::{
         DecodedCommand, decode_command, encode_and_read_back, encode_command,

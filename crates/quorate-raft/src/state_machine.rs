@@ -5,6 +5,7 @@ use quorate_core::{Applied, RestoreError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::deep_stack::with_enough_stack;
 use crate::dropped_fields::lost_field;
 use crate::watched_decoding::decode_watched;
 use crate::watched_encoding::{DEPTH_MAX, encode_watched};
@@ -16,6 +17,10 @@ use crate::watched_encoding::{DEPTH_MAX, encode_watched};
 /// [`apply`](Self::apply) may use only its arguments: no clock, no random numbers, and no iteration over
 /// a `HashMap` (use a `BTreeMap`). It must not panic, because it would do so on every node; return errors
 /// as a part of the reply.
+///
+/// A snapshot is encoded from a clone while later commands run, so a clone must be independent. Change the contents of an
+/// `Arc` with `Arc::make_mut`, never through a `Mutex`, an `RwLock` or an atomic: the snapshot would include those
+/// commands, and a restart would apply them twice.
 ///
 /// State, commands and replies are stored as `MessagePack`, with the names of their fields and variants. As in JSON,
 /// `Some(())` and `Some(None)` can't be told from `None`, so avoid them. A later version
@@ -129,10 +134,10 @@ pub struct DecodedCommand<C> {
 }
 
 /// Decodes a command. Fails if `bytes` is not a `C`.
-pub fn decode_command<C: Serialize + DeserializeOwned>(
+pub fn decode_command<C: Serialize + DeserializeOwned + Send>(
     bytes: &[u8],
 ) -> Result<DecodedCommand<C>, RestoreError> {
-    let decoded = decode_watched(bytes)?;
+    let decoded = with_enough_stack(bytes, decode_watched::<C>)?;
     let recoded = decoded.may_lack_fields.then(|| encode(&decoded.value)).transpose()?;
     Ok(DecodedCommand { command: decoded.value, recoded })
 }

@@ -18,6 +18,7 @@ mod options;
 
 pub use options::Options;
 
+use crate::deep_stack::with_enough_stack;
 use crate::election_adapter::Elected;
 use crate::encoded_state_machine::{EncodedStateMachine, finalization};
 use crate::state_machine::{StateMachine, decode, encode_command};
@@ -144,7 +145,7 @@ impl<S: StateMachine> Raft<S> {
             }
         }
         let reply = self.running.propose(command, self.within).await?;
-        decode(&reply).map_err(ApplyError::UnreadableReply)
+        with_enough_stack(&reply, decode).map_err(ApplyError::UnreadableReply)
     }
 
     /// Activates [`StateMachine::VERSION`], and returns the active version. Call it on the leader, and only when all nodes

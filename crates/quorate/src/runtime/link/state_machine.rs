@@ -13,7 +13,7 @@ use quorate_dist_state::{
     Command, Failure, Op, Ran, Rejection, Reply, StateMachineOp, UnknownOutcome,
 };
 use quorate_machine::NodeMachine;
-use quorate_raft::internal::encode_and_read_back;
+use quorate_raft::internal::{encode_and_read_back, with_enough_stack};
 use quorate_raft::{StateMachine, decode, finalization};
 
 use super::embedded::Embedded;
@@ -118,7 +118,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
         }
         let agreed = upgrades::agree_on(inner, encoded, required, end).await;
         let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
-        decode(&reply).map_err(|error| ApplyError::UnreadableReply(error.0))
+        with_enough_stack(&reply, decode).map_err(|error| ApplyError::UnreadableReply(error.0))
     }
 
     /// Activates [`StateMachine::VERSION`] of this program, and returns the active version. From then on, programs with a
