@@ -81,9 +81,13 @@ impl<S: RawStateMachine> RawStateMachine for Audited<S> {
 pub(super) struct Audit<S> {
     state: S,
     digest: fn(&S) -> u64,
+    check_reply: CheckReply,
     known: BTreeMap<LogIndex, KnownCommand>,
     pub(super) wrong: Option<Violation>,
 }
+
+/// Fails if a caller could not decode this reply.
+pub(super) type CheckReply = fn(&[u8]) -> Result<(), String>;
 
 #[derive(Debug)]
 struct KnownCommand {
@@ -95,8 +99,8 @@ struct KnownCommand {
 }
 
 impl<S: RawStateMachine> Audit<S> {
-    pub(super) const fn new(state: S, digest: fn(&S) -> u64) -> Self {
-        Self { state, digest, known: BTreeMap::new(), wrong: None }
+    pub(super) const fn new(state: S, digest: fn(&S) -> u64, check_reply: CheckReply) -> Self {
+        Self { state, digest, check_reply, known: BTreeMap::new(), wrong: None }
     }
 
     fn applied(&mut self, at: Applied, number: u64, command: &[u8], answer: &Bytes, state: &S) {
@@ -106,6 +110,9 @@ impl<S: RawStateMachine> Audit<S> {
         // The first replica that applies a command has applied, or restored, all commands before it.
         if id.index > newest {
             let answer = self.state.apply(at, command);
+            if let Err(why) = (self.check_reply)(&answer) {
+                self.report("callers can read the replies", why);
+            }
             let number = self.known.len() as u64 + 1;
             let known = KnownCommand { id, number, answer, digest: (self.digest)(&self.state) };
             self.known.insert(id.index, known);

@@ -8,7 +8,7 @@ use quorate_replication::ProposalId;
 use quorate_sim_engine::machine::{Actions, MachineEvent, MachineWorld, Start};
 use quorate_sim_engine::{Observation, Seat};
 
-use super::reference_copy::{Audit, Audited, lock};
+use super::reference_copy::{Audit, Audited, CheckReply, lock};
 use super::replica::{Replica, ReplicaInput, ReplicaMessage, ReplicaOutput, id_of};
 
 /// A world that replicates the state machine from `make` with the production voter, log, journal and
@@ -58,16 +58,17 @@ pub fn replicas<S: RawStateMachine + 'static>(
     make: impl Fn() -> S + 'static,
     command: impl Fn(u32) -> Vec<u8> + 'static,
 ) -> MachineWorld<Replica<S>> {
-    compared_by(S::digest, make, command)
+    compared_by(S::digest, |_| Ok(()), make, command)
 }
 
-/// As [`replicas`], with another digest for the comparison of the states.
+/// As [`replicas`], with another digest for the comparison of the states, and a check of each reply.
 pub(super) fn compared_by<S: RawStateMachine + 'static>(
     digest: fn(&S) -> u64,
+    check_reply: CheckReply,
     make: impl Fn() -> S + 'static,
     command: impl Fn(u32) -> Vec<u8> + 'static,
 ) -> MachineWorld<Replica<S>> {
-    let audit = Arc::new(Mutex::new(Audit::new(make(), digest)));
+    let audit = Arc::new(Mutex::new(Audit::new(make(), digest, check_reply)));
     let shared = Arc::clone(&audit);
     let start =
         move |start: &Start| Replica::new(start, || Audited::new(make(), Arc::clone(&shared)));

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use quorate_core::{Applied, ClusterTime, LogId, RawStateMachine as _};
 use quorate_raft::internal::encode_command;
-use quorate_raft::{EncodedStateMachine, StateMachine, finalization};
+use quorate_raft::{EncodedStateMachine, StateMachine, decode, finalization};
 use quorate_sim_engine::Violation;
 use quorate_sim_engine::machine::MachineWorld;
 
@@ -14,7 +14,8 @@ use super::Replica;
 use super::replicas::compared_by;
 
 /// Like [`replicas`](super::replicas()), but for a [`quorate_raft::StateMachine`]. `first` is its initial state,
-/// which is upgraded to its `VERSION` as in a new cluster. A command that real nodes would always refuse fails the run.
+/// which is upgraded to its `VERSION` as in a new cluster. A command that real nodes would always refuse fails the run,
+/// and so does a reply that can't be decoded.
 ///
 /// # Example
 ///
@@ -56,7 +57,7 @@ pub fn state_machine<S: StateMachine>(
         }
         EncodedStateMachine::<S>::command(&command)
     };
-    compared_by(digest, move || first.clone(), encoded)
+    compared_by(digest, check_reply::<S>, move || first.clone(), encoded)
         .check(move |_| refusal.take().map_or(Ok(()), Err))
 }
 
@@ -68,6 +69,12 @@ pub(super) fn check_command<S: StateMachine>(command: &S::Command) -> Result<(),
     }
     let encoded = encode_command::<S>(command, &[]);
     encoded.map(drop).map_err(|error| format!("a command cannot be encoded: {}", error.0))
+}
+
+/// Fails if the caller of a real node would get `UnreadableReply`.
+pub(super) fn check_reply<S: StateMachine>(reply: &[u8]) -> Result<(), String> {
+    let decoded = decode::<S::Reply>(reply);
+    decoded.map(drop).map_err(|error| format!("a reply cannot be decoded: {}", error.0))
 }
 
 /// Hashes the encoded state, so that the simulator finds every difference between replicas. This also flags a

@@ -12,7 +12,7 @@ use quorate::{Applied, Config, Node, StartError, StateMachine, StopReason};
 use quorate_raft::{decode, encode};
 use serde::{Deserialize, Serialize};
 
-use super::state_machine::check_command;
+use super::state_machine::{check_command, check_reply};
 use crate::service::{Me, Simulation, service};
 
 /// Tests the upgrade from the state machine `Old` to `New` on three real nodes, under faults.
@@ -235,12 +235,9 @@ impl<S: StateMachine, New: StateMachine> StateMachine for Checked<S, New> {
         let reply = self.0.apply(at, command);
         let state = as_new::<New>(&self.0).map(|state| encode(&state).unwrap_or_default());
         AUDIT.with_borrow_mut(|audit| {
-            audit.applied(
-                at.id.index.0,
-                encode(&reply).unwrap_or_default(),
-                state,
-                self.0.digest(),
-            );
+            let encoded = encode(&reply).unwrap_or_default();
+            audit.note(check_reply::<S>(&encoded));
+            audit.applied(at.id.index.0, encoded, state, self.0.digest());
         });
         reply
     }

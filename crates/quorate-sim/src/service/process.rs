@@ -109,6 +109,10 @@ impl Process {
             self.machine.host.end_process();
             let service = self.service.take();
             self.machine.run(now, || drop(service));
+            // The destructors of the remaining tasks can panic, too.
+            if self.panic.is_none() {
+                self.panic = panics::take();
+            }
             self.deadline = Instant::FAR;
         } else if self.calls.is_waiting() || self.machine.host.has_sockets() {
             self.deadline = now + TICK;

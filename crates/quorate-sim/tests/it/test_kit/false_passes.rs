@@ -33,6 +33,27 @@ fn a_panic_in_a_spawned_task_fails_unless_it_is_allowed() {
 }
 
 #[test]
+fn a_panic_in_a_destructor_fails_when_the_service_returns() {
+    struct Guard;
+
+    impl Drop for Guard {
+        fn drop(&mut self) {
+            panic!("a destructor");
+        }
+    }
+
+    let text = failure(service(1, u32::default, |me| async move {
+        me.outside().call(|calls| *calls += 1).await;
+        let guard = Guard;
+        tokio::spawn(async move {
+            let _guard = guard;
+            pending::<()>().await;
+        });
+    }));
+    assert!(text.starts_with("panic: a destructor"), "{text}");
+}
+
+#[test]
 fn a_service_that_fails_at_every_start_does_not_pass() {
     let text = failure(service(2, u32::default, |me| async move {
         me.outside().call(|calls| *calls += 1).await;

@@ -168,3 +168,28 @@ fn a_command_that_real_nodes_refuse_is_reported() {
         assert!(hunt.to_string().contains(why), "{hunt}");
     }
 }
+
+#[test]
+fn a_reply_that_cannot_be_decoded_is_reported() {
+    #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+    struct Receipt {
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        items: Vec<u32>,
+    }
+
+    #[derive(Clone, serde::Serialize, serde::Deserialize)]
+    struct Shop;
+
+    impl quorate::StateMachine for Shop {
+        type Command = u32;
+        type Reply = Receipt;
+
+        fn apply(&mut self, _: Applied, _: u32) -> Receipt {
+            Receipt::default()
+        }
+    }
+
+    let world = || quorate_sim::cluster::state_machine(Shop, |number| number);
+    let hunt = hunt(machine::plans(&Swarm::default(), 0..3), |_| world());
+    assert!(hunt.to_string().contains("cannot be decoded: missing field `items`"), "{hunt}");
+}
