@@ -21,8 +21,8 @@ use crate::protocol::item::{Item, Revision};
 use crate::protocol::limits::{Limits, SEQ_WINDOW};
 use crate::protocol::state_machine::StateMachineRecord;
 
-/// The complete state of a store at one time. It shares its memory with the store, and later
-/// commands do not change it.
+/// The keys and sessions of a store at one time. It shares its memory with the store, and later
+/// commands do not change it. A store with locks or in format 4 needs [`Store::restore_parts`], which takes the rest too.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Image {
     pub(crate) limits: Limits,
@@ -125,7 +125,7 @@ pub enum RestoreError {
     /// The content does not match the digest. Fetch the image again, from another replica.
     #[error(
         "the image is damaged: the digest of its content is {found:016x}, not {expected:016x}; \
-         fetch it from another replica"
+         fetch it from another replica, and restore it with all of its parts"
     )]
     Damaged {
         /// The digest in the image.
