@@ -1,9 +1,10 @@
-"""Functions and blocks that miss a cancellation."""
+"""Functions and blocks that miss a cancellation, or get several."""
 
 import asyncio
 import contextlib
 
 import quorate
+from quorate._cancellation import Cancellation
 from support import DEADLINE, Case, soon, until
 
 
@@ -77,3 +78,99 @@ class MissedCancellations(Case):
         task = await self.start_jobs(takeover=600, finish_within=0)
         task.cancel()
         await until(lambda: not self.working)
+
+
+async def handle_failed_child():
+    """Before Python 3.13, this leaves the task's `cancelling()` one too high."""
+
+    async def fail():
+        raise OSError
+
+    with contextlib.suppress(ExceptionGroup):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(fail())
+
+
+async def forever():
+    await asyncio.Event().wait()
+
+
+class OtherCancellations(Case):
+    async def test_p2_a_block_that_has_handled_a_failed_child_raises_lock_lost(self):
+        node, client = await self.links()
+        ready = []
+
+        async def waits():
+            ready.append(True)
+            await forever()
+
+        async def gathers():
+            await asyncio.gather(waits(), forever())
+
+        async def misses_the_first():
+            with contextlib.suppress(asyncio.CancelledError):
+                await waits()
+            await handle_failed_child()
+            await forever()
+
+        async def handles_a_timeout():
+            try:
+                await asyncio.wait_for(forever(), 0.01)
+            except TimeoutError:
+                await waits()
+
+        async def nests():
+            await hold(waits, "inner")
+
+        async def hold(work, name):
+            async with client.lock(name, ttl=4, timeout=DEADLINE):
+                await handle_failed_child()
+                await work()
+
+        works = (waits, gathers, misses_the_first, handles_a_timeout, nests)
+        holders = asyncio.gather(*(hold(it, it.__name__) for it in works), return_exceptions=True)
+        await until(lambda: len(ready) == len(works))
+        await node.close()
+        self.assertEqual([type(it) for it in await soon(holders)], [quorate.LockLost] * len(works))
+
+    async def test_a_cancellation_from_outside_is_not_taken_for_the_loss_of_a_lock(self):
+        async def spins():
+            while True:
+                await asyncio.sleep(0)
+
+        async def gathers():
+            await asyncio.gather(spins())
+
+        async def cleans_up():
+            try:
+                await forever()
+            finally:
+                await turns(20)
+
+        async def has_a_child():
+            async with asyncio.TaskGroup() as group:
+                group.create_task(cleans_up())
+
+        async def turns(count):
+            for _ in range(count):
+                await asyncio.sleep(0)
+
+        async def is_ours(work, started):
+            cancellation = Cancellation(asyncio.current_task())
+            await handle_failed_child()
+            started.set_result(cancellation)
+            try:
+                await work()
+            except asyncio.CancelledError as error:
+                return cancellation.withdraw(error)
+
+        for work, gap in ((forever, 0), (spins, 0), (gathers, 0), (cleans_up, 5), (has_a_child, 5)):
+            for order in (["ours"], ["ours", "outside"], ["outside", "ours"]):
+                with self.subTest(work=work.__name__, order=order):
+                    task = asyncio.create_task(is_ours(work, started := asyncio.Future()))
+                    cancel = {"ours": (await started).request, "outside": task.cancel}
+                    await turns(5)
+                    for source in order:
+                        cancel[source]()
+                        await turns(gap)
+                    self.assertEqual(await soon(task), "outside" not in order)

@@ -33,6 +33,20 @@ class Locks(Case):
                 await asyncio.Event().wait()
         self.assertEqual(asyncio.current_task().cancelling(), 0)
 
+    async def test_p2_a_loss_is_raised_while_the_exit_waits_for_a_thread(self):
+        node, client = await self.links()
+
+        async def close_after_the_body(lock):
+            await lock.ends()
+            await node.close()
+
+        with self.assertRaises(quorate.LockLost):
+            async with client.lock("l", ttl=4) as lock:
+                thread = lock.in_thread(block_while, lambda: lock.is_held)
+                tasks = asyncio.gather(thread, close_after_the_body(lock))
+                await asyncio.sleep(0)
+        await soon(tasks)
+
     async def test_p2_p5_a_blocked_body_loses_its_lock_and_its_writes_are_refused(self):
         node = await self.node()
         client = await self.client(node, max_stall=1)

@@ -34,7 +34,8 @@ class Lock(HeldLock):
         self._users = 1
         self._counting = threading.Lock()
         self._error: str | None = None
-        self._returned: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        # Whether the lock was still held when the loan was returned.
+        self._returned: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
     @cached_property
     def state(self) -> Keys:
@@ -84,8 +85,9 @@ class Lock(HeldLock):
             self._users -= 1
             if self._users:
                 return
+        was_held = self.is_held
         self._loan.finish(self._error)
-        _threads.settle_from_any_thread(self._returned, None)
+        _threads.settle_from_any_thread(self._returned, was_held)
 
 
 class Run(Lock, HeldRun):
@@ -121,10 +123,10 @@ class LockRequest:
     ) -> None:
         if self._process != os.getpid():
             return  # A forked child must not release the lock of its parent.
-        is_ours = self._cancellation is not None and self._cancellation.withdraw()
+        is_ours = self._cancellation is not None and self._cancellation.withdraw(error)
         self._cancellation = None
         lost = await self.release()
-        if isinstance(error, asyncio.CancelledError) and is_ours:
+        if is_ours:
             raise lost or loss_of(self._name) from error
         if lost and isinstance(error, Exception | None) and not isinstance(error, LockLost):
             raise lost from error
@@ -152,9 +154,8 @@ class LockRequest:
     async def release(self) -> LockLost | None:
         """Returns the exception to raise if the lock was lost. Cancelling it changes nothing."""
         assert self._lock
-        was_held = self._lock.is_held
         self._lock._close()
-        await asyncio.shield(self._lock._returned)
+        was_held = await asyncio.shield(self._lock._returned)
         kind, reason = await asyncio.shield(self._ended)
         if was_held:
             return None
