@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_tests::{Client, Cluster, ClusterOptions, PATIENCE, SetOnDrop, wait_until};
 use serde_json::{Value, json};
 
-use crate::common::{sigterm, three_nodes};
+use crate::common::{sigterm, single_node, three_nodes};
 
 /// How many nodes are killed. Set `QUORATE_KILLS` to kill more.
 fn kills() -> usize {
@@ -241,4 +241,26 @@ fn a_misspelt_transaction_changes_nothing_and_names_the_fields() {
     }
     let (_, page) = client.call("GET", "/v1/locks?prefix=b&after=a", None).expect("it answers");
     assert_eq!(page["locks"].as_array().map(Vec::len), Some(2), "{page}");
+}
+
+#[test]
+fn an_extension_that_is_retried_in_a_session_reports_a_lost_lock() {
+    let cluster = single_node();
+    let post = |client: &Client, path, body| client.call_with_retry("POST", path, Some(body)).1;
+    let client = cluster.client(0);
+    let ttl = json!({"ttl_ms": 600_000});
+    let session = &post(&client, "/v1/sessions", &ttl)["session"];
+    let numbered = |seq: u64| {
+        cluster.client(0).with_header("quorate-session", session).with_header("quorate-seq", seq)
+    };
+    let request = json!({"ttl_ms": 600_000, "owner": "a"});
+    let acquired = post(&client, "/v1/locks/l/acquire", &request);
+    let token = json!({"fencing_token": acquired["fencing_token"]});
+    for _ in 0..2 {
+        assert_eq!(post(&numbered(1), "/v1/locks/l/extend", &token)["extended"], true);
+    }
+    for _ in 0..2 {
+        assert_eq!(post(&numbered(2), "/v1/locks/l/release", &token)["released"], true);
+    }
+    assert_eq!(post(&numbered(1), "/v1/locks/l/extend", &token)["extended"], false);
 }

@@ -33,12 +33,23 @@ pub(super) async fn write(
     level: Option<ConsistencyLevel>,
 ) -> Result<Ran, Problem> {
     let tag = tag(app, headers)?;
+    write_command(app, headers, Command { tag, op }, level).await
+}
+
+/// Like [`write()`], but ignores the session in the headers.
+pub(super) async fn write_command(
+    app: &App,
+    headers: &HeaderMap,
+    command: Command,
+    level: Option<ConsistencyLevel>,
+) -> Result<Ran, Problem> {
+    let tag = command.tag;
     refuse_forwarding(app, headers)?;
     let mut state = app.node.state().within(deadline(app, headers)?);
     if let Some(level) = level {
         state = state.at_level(level);
     }
-    state.write(Command { tag, op }).await.map_err(|error| {
+    state.write(command).await.map_err(|error| {
         let problem = Problem::of_write_error(app, &error);
         // An earlier attempt with this sequence number may have taken effect. Only the state machine knows.
         let is_certain = tag.is_none() || matches!(error, WriteError::Failed(Failure::Rejected(_)));

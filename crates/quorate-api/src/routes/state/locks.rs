@@ -7,11 +7,13 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{FencingToken, Found, LockInfo, LockOp, LockReply, Op, Query, ReadLevel, Reply};
+use quorate::{
+    Command, FencingToken, Found, LockInfo, LockOp, LockReply, Op, Query, ReadLevel, Reply,
+};
 use quorate_core::millis;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{read_at, write, wrong_reply};
+use super::execute::{read_at, write, write_command, wrong_reply};
 use crate::app::App;
 use crate::http::body;
 use crate::http::encoding::text_of;
@@ -138,7 +140,15 @@ pub(crate) async fn extend(
 ) -> Result<Response, Problem> {
     let name = params::path(&app, name)?.into();
     let ticket = fencing_token(&app, &body)?;
-    match write(&app, &headers, Op::Lock(LockOp::Extend { name, ticket }), None).await?.reply {
+    let op = Op::Lock(LockOp::Extend { name, ticket });
+    let mut reply = write(&app, &headers, op.clone(), None).await?.reply;
+    // A write in a session renews that session, but its reply may be the stored one of an earlier attempt. The caller
+    // counts the TTL from this attempt, so only an extension outside the session can confirm it.
+    if params::tag(&app, &headers)?.is_some() {
+        let confirmed = write_command(&app, &headers, Command { tag: None, op }, None).await;
+        reply = confirmed.map_err(Problem::with_unknown_outcome)?.reply;
+    }
+    match reply {
         Reply::Lock(LockReply::Extended { extended }) => Ok(ok(&app, ExtendedBody { extended })),
         _ => Err(wrong_reply(&app)),
     }
