@@ -141,3 +141,17 @@ fn a_node_stops_when_its_multi_master_journal_fails() {
     assert_eq!(exit_of(&mut cluster, 0).code(), Some(70), "{}", cluster.logs());
     assert!(cluster.log(0).contains("the journal failed: multi-master data"), "{}", cluster.logs());
 }
+
+#[test]
+fn a_set_is_continued_after_a_binary_element() {
+    let file = Some("[replication]\nmode = 'multi_master'\n".to_owned());
+    let (cluster, leader) = ready_cluster(ClusterOptions { file, ..ClusterOptions::of(3) });
+    let client = cluster.client(leader);
+    for element in ["/zE=", "/zI="] {
+        let body = json!({"insert": element, "encoding": "base64"});
+        assert_eq!(client.call_with_retry("POST", "/v1/merged/set/s", Some(&body)).0, 200);
+    }
+    let rest = "/v1/merged/set/s?after=_zE&key_encoding=base64url";
+    let (_, page) = client.call_with_retry("GET", rest, None);
+    assert_eq!(page["elements"], json!([{"value": "/zI=", "encoding": "base64"}]), "{page}");
+}

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::app::App;
 use crate::http::body;
-use crate::http::encoding::{Encoding, bytes_of, text_of};
+use crate::http::encoding::{Encoding, KeyEncoding, bytes_of, key_of, text_of};
 use crate::http::meta::ok;
 use crate::http::params::{self, deadline};
 use crate::http::problem::Problem;
@@ -67,6 +67,8 @@ struct WrittenBody {
 #[serde(default, deny_unknown_fields)]
 struct SetParams {
     after: Option<String>,
+    /// The encoding of `after`.
+    key_encoding: KeyEncoding,
 }
 
 /// Sets a register, or deletes it if `value` is `null`.
@@ -175,9 +177,9 @@ pub(crate) async fn write_counter(
 /// `GET /v1/merged/set/{name}`
 pub(crate) async fn set(State(app): State<App>, name: Name, uri: Uri) -> Result<Response, Problem> {
     let name = params::path(&app, name)?;
-    let SetParams { after } = params::query(&app, &uri)?;
-    let after = after.as_ref().map(String::as_bytes);
-    let mut elements = data(&app)?.elements(&name, after, PAGE_MAX + 1);
+    let SetParams { after, key_encoding } = params::query(&app, &uri)?;
+    let after = after.map(|after| key_of(&app, after, key_encoding)).transpose()?;
+    let mut elements = data(&app)?.elements(&name, after.as_deref(), PAGE_MAX + 1);
     let more = elements.len() > PAGE_MAX;
     elements.truncate(PAGE_MAX);
     let elements = elements.iter().map(|element| value(element)).collect();
