@@ -67,9 +67,9 @@ where
     let bytes_max = app.node.config().limits.state_bytes + BEYOND_CAP_MAX;
     let mut decoder = Some(decoder);
     let mut size = 0;
-    while size <= RECEIVED_MAX
-        && let Some(data) = next_data(app, &mut body).await?
-    {
+    while size <= RECEIVED_MAX {
+        let next = timeout(IDLE_MAX, next_data(app, &mut body)).await;
+        let Some(data) = next.map_err(|_| Problem::body_late(app, IDLE_MAX))?? else { break };
         size += data.len() as u64;
         if size > bytes_max {
             decoder = None;
@@ -109,3 +109,6 @@ const RECEIVED_MAX: u64 = 10 << 30;
 
 /// Enough for the largest backup over a slow network.
 const UPLOAD_MAX: Duration = Duration::from_secs(3_600);
+
+/// How long an upload may send nothing, while it keeps all others out. A download may stall for the same time.
+const IDLE_MAX: Duration = Duration::from_secs(30);
