@@ -67,6 +67,9 @@ fn an_open_page_shows_a_killed_leader_and_moves_the_primary() {
     let url = format!("http://{}/", cluster.api_address(seen));
     let mut browser = Browser::open(&program, &url).expect("the browser starts");
     browser.wait_for("This node needs a token").expect("the page asks");
+    let quoted = "sessionStorage.setItem('quorate:', '“a-secret”'); location.reload()";
+    browser.evaluate(quoted).expect("the script runs");
+    browser.wait_for("This node rejected the token").expect("the page asks again");
     let token = "sessionStorage.setItem('quorate:', 'a-secret-of-the-test'); location.reload()";
     browser.evaluate(token).expect("the script runs");
     browser.wait_for("All is well").expect("the page shows a healthy cluster");
@@ -138,4 +141,21 @@ fn the_name_and_the_error_of_a_job_stay_text() {
     cluster.until(|| runtime.block_on(client.jobs().run_now(NAME)).ok());
     let url = format!("http://{}/", cluster.api_address(0));
     assert_shows(&program, &url, &[NAME, ERROR, "a client"]);
+}
+
+#[test]
+fn a_hidden_page_closes_its_event_stream() {
+    let Some(program) = chromium() else { return };
+    let cluster = single_node();
+    let url = format!("http://{}/", cluster.api_address(0));
+    let mut browser = Browser::open(&program, &url).expect("the browser starts");
+    browser.wait_for("is the leader in term").expect("the page shows an event");
+    for is_hidden in [true, false] {
+        let script = format!(
+            "Object.defineProperty(document, 'hidden', {{ value: {is_hidden}, configurable: true }});
+            document.dispatchEvent(new Event('visibilitychange'));
+            whileVisible.signal.aborted"
+        );
+        assert_eq!(browser.evaluate(&script).expect("the script runs"), is_hidden);
+    }
 }
