@@ -9,7 +9,7 @@ use quorate_tests::{
     Authority, Certificates, Cluster, ClusterOptions, PATIENCE, binary, wait_until,
 };
 
-use crate::common::ready_cluster;
+use crate::common::{ctl, ready_cluster, single_node};
 
 const TOKEN: &str = "token-of-the-clients";
 
@@ -164,4 +164,10 @@ fn operators_reach_an_api_with_tls() {
     let theirs = Authority::create().issue(theirs.path()).ca.display().to_string();
     let (succeeded, error) = ask(&["--ca", &theirs]);
     assert!(!succeeded && error.contains("certificate"), "{error}");
+
+    // The write wasn't sent to a node whose certificate is refused, so the next one gets it.
+    let plain = single_node();
+    let both = format!("{},http://{}", cluster.api_address(0), plain.api_address(0));
+    let (code, said) = ctl(&["--api", &both, "--ca", &theirs, "kv", "put", "a", "b"]);
+    assert_eq!(code, 0, "{said}");
 }

@@ -62,6 +62,23 @@ fn a_read_moves_on_from_a_proxy_whose_node_is_down() {
 }
 
 #[test]
+fn a_backup_moves_on_from_a_node_without_the_data() {
+    let witness = server(|request| {
+        if request.starts_with("GET /v1/backup") {
+            ("503 Unavailable".to_owned(), json!({"code": "internal"}).to_string())
+        } else {
+            ("200 OK".to_owned(), json!({"meta": {"node": "a1"}}).to_string())
+        }
+    });
+    let cluster = single_node();
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("backup").display().to_string();
+    let both = format!("{witness},{}", cluster.api_address(0));
+    let (code, said) = ctl(&["--api", &both, "backup", &file]);
+    assert_eq!(code, 0, "{said}");
+}
+
+#[test]
 fn a_switchover_succeeds_even_if_its_node_stops_afterwards() {
     let api = server(|request| {
         if request.starts_with("POST") {

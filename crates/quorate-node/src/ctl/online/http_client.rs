@@ -155,17 +155,28 @@ impl Api {
         read_json("POST", answer)
     }
 
-    /// Sends a GET request for a file of any size. It must be read within `wait`.
+    /// Sends a GET request for a file of any size. It must be read within `wait`. After any error, the next node is
+    /// tried, because not every node has the data.
     pub(crate) fn download(
         &self,
         path: &str,
         wait: Duration,
     ) -> Result<impl Read + use<>, CommandError> {
-        if self.addresses().nth(1).is_some() {
-            // This moves on to a node that responds. One that hangs would otherwise get all the time of a download.
-            self.get("/v1/status")?;
+        let has_several = self.addresses().nth(1).is_some();
+        let mut unreachable = None;
+        let mut refusal = None;
+        for node in self.nodes() {
+            // A node that hangs would otherwise get all the time of a download.
+            if has_several && let Err(error) = node.get("/v1/status") {
+                unreachable.get_or_insert(error);
+                continue;
+            }
+            match node.request("GET", path, &[], RESPONSE_MAX, Some(wait)) {
+                Ok(body) => return Ok(body.into_reader()),
+                Err(error) => refusal = Some(error),
+            }
         }
-        Ok(self.request("GET", path, &[], RESPONSE_MAX, Some(wait))?.into_reader())
+        Err(refusal.or(unreachable).unwrap_or_else(no_address))
     }
 
     /// Sends a GET request for an endless stream of lines, and ends it after `whole`, because its node may hang.
@@ -209,7 +220,7 @@ impl Api {
                 }
             }
         }
-        Err(first_error.unwrap_or_else(|| CommandError::Usage("--api names no node".to_owned())))
+        Err(first_error.unwrap_or_else(no_address))
     }
 
     /// Sends a request to one node.
@@ -325,6 +336,10 @@ impl Api {
     }
 }
 
+fn no_address() -> CommandError {
+    CommandError::Usage("--api names no node".to_owned())
+}
+
 /// Splits a list of addresses. Service files pass an unset variable as an empty one.
 fn addresses(text: &str) -> impl Iterator<Item = &str> {
     let text = if text.is_empty() { LOCAL } else { text };
@@ -346,9 +361,11 @@ fn is_unsent(error: &ureq::Error) -> bool {
         | ureq::Error::Timeout(Timeout::Resolve | Timeout::Connect) => true,
         ureq::Error::Io(error) => {
             use std::io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
-            // A failed DNS lookup has no error kind of its own.
+            // A failed DNS lookup has no error kind of its own, nor has a certificate that the TLS handshake refuses.
+            let text = error.to_string();
             [ConnectionRefused, HostUnreachable, NetworkUnreachable].contains(&error.kind())
-                || error.to_string().starts_with("failed to lookup address")
+                || text.starts_with("failed to lookup address")
+                || text.starts_with("invalid peer certificate")
         }
         _ => false,
     }
