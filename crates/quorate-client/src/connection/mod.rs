@@ -317,7 +317,7 @@ impl Connection {
         let before = calls.out.len();
         if self.head.encode(message, &mut calls.out).is_err() {
             // No limit of the state is as high as that of a frame.
-            let size = u64::MAX;
+            let size = quorate_wire::encoded_len(message).map_or(u64::MAX, |size| size as u64);
             let limit = Limit::Client.bytes() as u64;
             let what = quorate_dist_state::LimitKind::Value;
             let rejection = quorate_dist_state::Rejection::TooLarge { what, size, limit };

@@ -156,3 +156,15 @@ async fn the_error_and_the_health_summary_name_the_limit_of_watches() {
     drop(watches);
     node.shutdown().await;
 }
+
+#[tokio::test]
+async fn a_write_that_exceeds_a_frame_is_refused_with_its_size() {
+    let (node, _data_dir) = node(|config| config).await;
+    let refused = client(&node).await.set("k", vec![0_u8; 5_000_000]).await;
+    let Err(WriteError::Failed(Failure::Rejected(Rejection::TooLarge { size, .. }))) = refused
+    else {
+        panic!("{refused:?}");
+    };
+    assert!((5_000_000..5_000_100).contains(&size), "{size}");
+    node.shutdown().await;
+}
