@@ -68,7 +68,7 @@ impl Layers {
                 ("CLUSTER_ENABLED", "cluster.enabled"),
                 ("DISTRIBUTED_STATE_ENABLED", "state.enabled"),
             ] {
-                if !variables.contains_key(variable) {
+                if variables.get(variable).is_none_or(|text| bare(text).is_empty()) {
                     self.set_text(name, "true", origin)?;
                 }
             }
@@ -225,6 +225,8 @@ mod tests {
         ] {
             assert_eq!(value(name, "", &[(variable, "")]), value(name, "", &[]), "{variable}");
         }
+        let implied = [("REPLICATION_ENABLED", "true"), ("DISTRIBUTED_STATE_ENABLED", "")];
+        assert_eq!(value("state.enabled", "", &implied).as_deref(), Ok("true"));
         let error = value("cluster.seeds", "", &[("QUORATE__CLUSTER__SEEDS", "")]);
         assert!(error.unwrap_err().contains("host:port"));
         let error = value("api.token", "", &[("QUORATE__API__TOKEN_FILE", "/run/token")]);
