@@ -55,12 +55,13 @@ impl<S: LockService> Jobs<S> {
     }
 
     /// All jobs, by name. A job that has only ever run under build 3 of 0.1.0 is listed only if it has a cron
-    /// schedule.
+    /// schedule. If the store refuses a job's keys, for example because its name is too long, the job is listed without
+    /// its runs, and [`get`](Self::get) returns the cause.
     pub async fn list(&self) -> Result<Vec<JobStatus>, JobError> {
         let names = Vec::from_iter(self.names().await?);
         let mut jobs = Vec::new();
         for names in names.chunks(CONCURRENT_READS) {
-            jobs.extend(try_join_all(names.iter().map(|name| self.read(name))).await?);
+            jobs.extend(try_join_all(names.iter().map(|name| self.read_for_list(name))).await?);
         }
         Ok(jobs)
     }
@@ -177,6 +178,17 @@ impl<S: LockService> Jobs<S> {
     async fn names(&self) -> Result<BTreeSet<String>, Unanswered> {
         let (text, _) = self.service.get(reserved_names::JOB_INDEX).await?.unwrap_or_default();
         Ok(parse_or_default(reserved_names::JOB_INDEX, &text))
+    }
+
+    /// One job whose keys are refused must not hide the others.
+    async fn read_for_list(&self, name: &str) -> Result<JobStatus, Unanswered> {
+        match self.read(name).await {
+            Err(Unanswered::Refused(_)) => {
+                let holder = self.service.holder(&reserved_names::job_lock(name)).await?;
+                Ok(JobStatus::new(name, Record::default(), Commands::default(), holder))
+            }
+            status => status,
+        }
     }
 
     /// A record that cannot be read counts as empty, so that the job can still be listed and forgotten.
