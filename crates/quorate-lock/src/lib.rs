@@ -66,6 +66,7 @@
 //! - Gray and Cheriton 1989: leases.
 //! - Burrows 2006: Chubby's sequencers, which are fencing tokens.
 
+mod change_hints;
 mod conformance;
 mod guard;
 mod job;
@@ -79,6 +80,7 @@ mod work;
 /// For `quorate-failover`; not part of the public API.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::change_hints::ChangeHints;
     pub use crate::work::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};
 }
 

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use quorate_core::{
     FencingToken, LockService, NodeId, Unanswered, millis, reserved_names, since_1970,
 };
+use quorate_lock::internal::ChangeHints;
 
 use crate::io::{Input, Lock, Output};
 use crate::record::{PrimaryFailure, Record};
@@ -17,12 +18,13 @@ use crate::view::{Holder, View};
 pub(super) struct Group<S> {
     pub(super) service: S,
     name: Arc<str>,
+    hints: Arc<ChangeHints>,
 }
 
 impl<S: LockService> Group<S> {
     /// The group `name`. Groups with different names share no lock and no record.
     pub(super) fn new(service: S, name: &str) -> Self {
-        Self { service, name: name.into() }
+        Self { service, name: name.into(), hints: Arc::default() }
     }
 
     /// The name of the lock of the primary.
@@ -100,7 +102,7 @@ impl<S: LockService> Group<S> {
     pub(super) async fn look(&self, seen: u64, wait: Duration) -> Result<View, Unanswered> {
         let service = &self.service;
         let prefix = reserved_names::failover_prefix(&self.name);
-        let seen = service.changed(&prefix, seen, wait).await?;
+        let seen = self.hints.wait(service, &prefix, seen, wait).await?;
         let record = self.record();
         let primary = self.primary();
         let (record, holder) = tokio::join!(service.get(&record), service.holder(&primary));

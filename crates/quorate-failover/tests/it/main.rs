@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[cfg(feature = "tokio")]
+mod broken_watch;
 mod mutants;
 #[cfg(feature = "tokio")]
 mod panicking_store;

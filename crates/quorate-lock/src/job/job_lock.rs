@@ -11,6 +11,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::store_retries::RetryingStore;
+use crate::change_hints::ChangeHints;
 use crate::guard::{Lock, RELEASE_WITHIN, keep_until};
 use crate::renewal::refresh;
 
@@ -46,6 +47,7 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
             since: BootClock.now(),
         };
         let service = &store.service;
+        let hints = ChangeHints::default();
         let mut seen = 0;
         loop {
             if let Some(job_lock) = claim.clone().try_in_task().await? {
@@ -53,7 +55,7 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
             }
             // Wait until the lock looks free before the next try, because a read is cheaper than a failed acquisition.
             loop {
-                seen = store.patiently(|| service.changed(&claim.name, seen, ttl)).await?;
+                seen = hints.wait(service, &claim.name, seen, ttl).await?;
                 let holder = store.patiently(|| service.holder(&claim.name)).await?;
                 if holder.is_none_or(|(owner, _)| owner == claim.owner) {
                     break;

@@ -5,7 +5,7 @@ use std::future::pending;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use quorate_core::{Asked, LockService, Unanswered, entropy, mutant, reserved_names};
+use quorate_core::{LockService, Unanswered, entropy, mutant, reserved_names};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::Instrument as _;
@@ -19,6 +19,7 @@ use super::record::{OpenRun, Outcome, Record};
 use super::record_writer::{RecordError, RecordWriter, Stored};
 use super::rules::{Inherited, Order, Rules, Schedule, Step, obsolete_retry};
 use super::store_retries::{RetryingStore, edit, parse_or_default};
+use crate::change_hints::ChangeHints;
 use crate::guard::Lock;
 use crate::work::{Ending, FORGIVE_AFTER, run_attempt};
 
@@ -236,19 +237,14 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn watch_commands(&self) -> Result<(), Unanswered> {
         let store = &self.offer.store;
         let key = reserved_names::job_commands(self.job());
+        let hints = ChangeHints::default();
         let mut seen = 0;
-        let wait = |seen| -> Asked<'_, u64> {
-            let changed = store.service.changed(&key, seen, WATCH_FOR);
-            Box::pin(async move {
-                let result = changed.await;
-                if !(mutant!("eviction-hides-change") && result == Ok(seen)) {
-                    self.commands_changed.notify_one();
-                }
-                result
-            })
-        };
         loop {
-            seen = store.patiently(|| wait(seen)).await?;
+            let next = hints.wait(&store.service, &key, seen, WATCH_FOR).await?;
+            if !(mutant!("eviction-hides-change") && next == seen) {
+                self.commands_changed.notify_one();
+            }
+            seen = next;
         }
     }
 

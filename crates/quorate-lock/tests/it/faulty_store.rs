@@ -20,6 +20,8 @@ pub(crate) struct FaultyStore {
     pub(crate) hangs_on_release: bool,
     /// If set, a wait for a change never reports one, and ends after a second with this result.
     pub(crate) result_of_waits: Option<Result<u64, Unanswered>>,
+    /// Reads of longer keys are refused.
+    pub(crate) key_max: usize,
 }
 
 impl FaultyStore {
@@ -32,6 +34,7 @@ impl FaultyStore {
             write_time: Duration::ZERO,
             hangs_on_release: false,
             result_of_waits: None,
+            key_max: usize::MAX,
         }
     }
 }
@@ -62,6 +65,9 @@ impl LockService for FaultyStore {
     }
 
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        if key.len() > self.key_max {
+            return Box::pin(async { Err(Unanswered::Refused("the key is too long".to_owned())) });
+        }
         self.locks.get(key)
     }
 

@@ -8,6 +8,7 @@ mod failures;
 mod faulty_store;
 mod jobs;
 mod locks;
+mod partial_outages;
 #[cfg(feature = "cron")]
 mod scheduled;
 mod sources;

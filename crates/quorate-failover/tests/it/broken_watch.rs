@@ -1,0 +1,86 @@
+//! Failover over a lock service in which everything works except waiting for a change.
+
+use std::future::{pending, ready};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::Duration;
+
+use quorate_core::{Asked, FencingToken, LockService, NodeId, Unanswered};
+use quorate_failover::{Failover, FailoverOptions, FailoverRole};
+use quorate_lock::MemoryLocks;
+use tokio::time::timeout;
+
+use crate::clocks::in_simulated_time;
+
+#[derive(Clone)]
+struct BrokenWatch {
+    locks: MemoryLocks,
+    /// How each wait fails. Without an error, it hangs.
+    error: Option<Unanswered>,
+    waits: Arc<AtomicU32>,
+}
+
+impl LockService for BrokenWatch {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        self.locks.try_lock(name, owner, ttl)
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        self.locks.extend(name, ticket)
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        self.locks.release(name, ticket)
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        self.locks.holder(name)
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        self.locks.get(key)
+    }
+
+    fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
+        self.locks.compare_and_swap(key, at, value)
+    }
+
+    fn changed<'a>(&'a self, _: &'a str, _: u64, _: Duration) -> Asked<'a, u64> {
+        self.waits.fetch_add(1, Relaxed);
+        match self.error.clone() {
+            Some(error) => Box::pin(ready(Err(error))),
+            None => Box::pin(pending()),
+        }
+    }
+}
+
+#[test]
+fn a_secondary_takes_over_although_every_wait_fails_or_hangs() {
+    const PATIENCE: Duration = Duration::from_secs(5);
+    let unknown = Unanswered::Unknown("throttled".to_owned());
+    let refused = Unanswered::Refused("forbidden".to_owned());
+    for error in [Some(unknown), Some(refused), None] {
+        in_simulated_time(async {
+            let locks = MemoryLocks::new();
+            let id = |name: &str| NodeId::new(name).unwrap();
+            let options = |role| FailoverOptions { role, ..FailoverOptions::default() };
+            let a =
+                Failover::start(locks.clone(), id("a"), options(FailoverRole::Primary)).unwrap();
+            let primary = a.primary().await.unwrap();
+            let store = BrokenWatch { locks, error, waits: Arc::default() };
+            let b =
+                Failover::start(store.clone(), id("b"), options(FailoverRole::Secondary)).unwrap();
+            assert!(timeout(PATIENCE, b.primary()).await.is_err());
+
+            drop(primary);
+            a.stop().await;
+            let _primary = timeout(PATIENCE, b.primary()).await.unwrap().unwrap();
+            assert!(store.waits.load(Relaxed) < 30, "failed waits are paced");
+        });
+    }
+}
