@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_core::{Asked, FencingToken, LockService, Unanswered};
 use tokio::time::Instant;
-use tonic::Streaming;
 use tonic::codegen::http::uri::PathAndQuery;
+use tonic::{Code, Status, Streaming};
 
 use crate::api::{
     CallError, Compare, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant, LeaseKeepAlive,
@@ -76,7 +76,7 @@ impl EtcdLocks {
             async move {
                 let mut answers =
                     server.try_stream(PathAndQuery::from_static(path), request).await?;
-                Ok((next(&mut answers).await?, answers))
+                Ok((received(answers.message().await)?, answers))
             }
         });
         within(call).await
@@ -182,7 +182,13 @@ impl EtcdLocks {
         let quiet = Watching::Quiet { began_at: revision(answer.header.as_ref()) };
         let change = async {
             while !answer.canceled && answer.events.is_empty() {
-                answer = next(&mut answers).await?;
+                answer = match answers.message().await {
+                    // etcd sends the missed changes with their values in one message, which can exceed tonic's 4 MiB.
+                    Err(status) if status.code() == Code::OutOfRange => {
+                        return Ok(Watching::Changed(0));
+                    }
+                    message => received(message)?,
+                };
             }
             let is_compacted = answer.canceled;
             Ok(Watching::Changed(if is_compacted {
@@ -197,7 +203,7 @@ impl EtcdLocks {
 
 /// How a watch has ended.
 enum Watching {
-    /// The revision after the change; 0 if etcd has discarded the changes in question (compaction).
+    /// The revision after the change; 0 if the changes in question were compacted, or are too large to receive.
     Changed(u64),
     /// There was no change. etcd was at this revision when the watch began.
     Quiet { began_at: u64 },
@@ -279,9 +285,9 @@ fn txn(compare: Compare, then: Request, otherwise: Option<Request>) -> Txn {
     Txn { compare: vec![compare], success: vec![then.into()], failure }
 }
 
-/// The next answer of a stream.
-async fn next<A>(answers: &mut Streaming<A>) -> Result<A, CallError> {
-    let answer = answers.message().await.map_err(|status| CallError::of_status(&status))?;
+/// A message of a stream that should not have ended.
+fn received<A>(message: Result<Option<A>, Status>) -> Result<A, CallError> {
+    let answer = message.map_err(|status| CallError::of_status(&status))?;
     answer.ok_or_else(|| CallError::new(&std::io::Error::other("the response stream was closed")))
 }
 

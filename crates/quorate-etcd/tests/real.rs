@@ -290,6 +290,18 @@ async fn a_waiting_caller_begins_again_after_a_compaction() {
     assert!(waits.await.is_err());
 }
 
+#[tokio::test]
+async fn a_waiting_caller_begins_again_after_more_changes_than_fit_into_a_response() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let Some((_servers, locks)) = start(directory.path(), 1).await else { return };
+    let seen = locks.changed("job", 0, PATIENCE).await.expect("a response");
+    for number in 0..5 {
+        let key = format!("job/{number}");
+        assert_eq!(locks.compare_and_swap(&key, 0, vec![0; 1_000_000]).await, Ok(true));
+    }
+    assert_ne!(locks.changed("job", seen, PATIENCE).await.expect("a response"), seen);
+}
+
 #[test]
 fn the_primary_keeps_its_role_when_etcd_elects_a_leader() {
     without_stalls(async {
