@@ -137,13 +137,14 @@ impl Shared {
         if !objects::looks_overdue(&first) || ttl > OBSERVED_TTL_MAX {
             return Ok(());
         }
-        loop {
-            tokio::time::sleep(ttl / 4).await;
+        while let Some(expires) = self.leases.saw(&first) {
+            tokio::time::sleep(expires.since(BootClock.now()).min(ttl / 4)).await;
             let Some((lease, true)) = self.lease(name).await? else { return Ok(()) };
             if lease.metadata.resource_version != first.metadata.resource_version {
                 return Ok(());
             }
         }
+        Ok(())
     }
 
     /// The Lease of `name`, if `token` is its holder.
@@ -236,7 +237,7 @@ impl LockService for KubernetesLocks {
     fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
             let object = object_name(name)?;
-            if name.starts_with(&job_lock("")) && !self.shared.leases.has_seen(&object) {
+            if name.starts_with(&job_lock("")) && !self.shared.leases.has_seen_change(&object) {
                 self.shared.observe_if_overdue(&object).await?;
             }
             let Some((lease, true)) = self.shared.lease(&object).await? else { return Ok(None) };

@@ -35,6 +35,8 @@ struct Sighting {
     number: u64,
     /// One TTL after this process first saw this version. No clock of another machine counts.
     expires: Option<Instant>,
+    /// Whether this process has also seen another version.
+    has_changed: bool,
 }
 
 /// An object that can be observed.
@@ -66,18 +68,19 @@ impl Observed {
                 expires = known.expires;
                 false
             }
-            _ => {
-                objects
-                    .by_name
-                    .insert(object.name_any(), Sighting { resource_version, number, expires });
+            known => {
+                let has_changed = known.is_some();
+                let sighting = Sighting { resource_version, number, expires, has_changed };
+                objects.by_name.insert(object.name_any(), sighting);
                 true
             }
         });
         expires
     }
 
-    pub(crate) fn has_seen(&self, name: &str) -> bool {
-        self.0.borrow().by_name.contains_key(name)
+    /// Whether this process saw the object change, and so knows the age of its version.
+    pub(crate) fn has_seen_change(&self, name: &str) -> bool {
+        self.0.borrow().by_name.get(name).is_some_and(|seen| seen.has_changed)
     }
 
     pub(crate) fn saw_none(&self, name: &str) {
