@@ -17,6 +17,7 @@ use quorate_core::{BootClock, Clock as _, Instant, Unanswered};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::connections::Connections;
 use crate::objects::SELECTOR;
 
 /// A Lease or a `ConfigMap`.
@@ -29,7 +30,7 @@ impl<K: Resource<DynamicType = ()> + Clone + Serialize + DeserializeOwned> Objec
 
 /// One namespace of an API server.
 pub(crate) struct Api {
-    client: Client,
+    connections: Connections,
     /// The server has asked us to send nothing before this time.
     not_before: Mutex<Instant>,
     /// The same for lists. A server that is filling its cache throttles only those, which must not stop renewals.
@@ -43,13 +44,17 @@ impl Api {
     pub(crate) fn new(mut config: Config) -> Result<Self, Unanswered> {
         // A write that is repeated after a timeout conflicts with itself, and would be reported as refused.
         config.default_retry = false;
-        let client =
-            Client::try_from(config).map_err(|error| Unanswered::Refused(describe(&error)))?;
-        Ok(Self { client, not_before: Mutex::default(), lists_not_before: Mutex::default() })
+        let client = Client::try_from(config.clone())
+            .map_err(|error| Unanswered::Refused(describe(&error)))?;
+        Ok(Self {
+            connections: Connections::new(config, client),
+            not_before: Mutex::default(),
+            lists_not_before: Mutex::default(),
+        })
     }
 
     pub(crate) fn namespace(&self) -> &str {
-        self.client.default_namespace()
+        self.connections.namespace()
     }
 
     fn of<K: Object>(&self) -> Request {
@@ -109,8 +114,10 @@ impl Api {
         let params = WatchParams::default().labels(SELECTOR).timeout(lasting.as_secs() as u32);
         let request = self.of::<K>().watch(&params, version);
         let request = request.map_err(|error| Unanswered::Refused(describe(&error)))?;
+        let in_flight = self.connections.begin();
         let events =
-            self.client.request_events(request).await.map_err(|error| unanswered(&error))?;
+            in_flight.client().request_events(request).await.map_err(|error| unanswered(&error))?;
+        in_flight.answered();
         Ok(events)
     }
 
@@ -158,8 +165,10 @@ impl Api {
         throttle: &Mutex<Instant>,
         request: http::Request<Vec<u8>>,
     ) -> kube::Result<Response> {
-        let (head, body) = self.client.send(request.map(Body::from)).await?.into_parts();
+        let in_flight = self.connections.begin();
+        let (head, body) = in_flight.client().send(request.map(Body::from)).await?.into_parts();
         let body = body.collect_bytes().await?;
+        in_flight.answered();
         if head.status.is_success() {
             return Ok(Ok(body.into()));
         }

@@ -49,6 +49,9 @@
 //! So does its first query for a job whose Lease is overdue. If the TTL is above a minute, that query names the last
 //! holder instead.
 //!
+//! After a request has timed out, the process opens new connections, because the pooled ones may be dead too. With a
+//! credential plugin, it uses the old ones until the plugin has run again.
+//!
 //! Fencing tokens come from a counter in the Lease `quorate.tokens`. They never fall below the Unix time in microseconds,
 //! so they keep rising in a new namespace or Kubernetes cluster, unless the clocks are set back. **Don't delete these
 //! objects while pods are running**, or a lock could have two holders.
@@ -65,6 +68,7 @@
 //! IDs", and "API Priority and Fairness".
 
 mod api;
+mod connections;
 mod locks;
 mod objects;
 mod watch_cache;

@@ -15,6 +15,7 @@ use quorate_kubernetes::{KubernetesLocks, RBAC};
 use quorate_lock::{check_lock_service_pair, repeat};
 use quorate_tests::{PATIENCE, Server, apply_rbac, kubernetes, kubernetes_call};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::Barrier;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::clocks::without_stalls;
@@ -211,5 +212,65 @@ fn a_new_process_tells_a_dead_holder_of_a_job_from_one_with_a_slow_clock() {
         let (renewing, _) = mock(|_, number| overdue_lease(number)).await;
         let holder = timeout(PATIENCE, renewing.holder(&lock)).await.unwrap();
         assert_eq!(holder.unwrap().unwrap().0, "pod");
+    });
+}
+
+#[test]
+fn a_cancelled_query_does_not_make_the_next_one_name_a_dead_holder() {
+    without_stalls(async {
+        let lock = quorate_core::reserved_names::job_lock("report");
+        let (dead, requests) = mock(|line, _| {
+            let path = line.split([' ', '?']).nth(1).unwrap();
+            let name = path.rsplit('/').next().unwrap();
+            let (head, lease) = overdue_lease(1);
+            (head, lease.replace("\"x\"", &format!("{name:?}")).leak())
+        })
+        .await;
+        let is_observing = async {
+            while requests.lock().len() < 2 {
+                sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = is_observing => {}
+            holder = dead.holder(&lock) => panic!("returned before the TTL: {holder:?}"),
+        }
+        assert_eq!(dead.holder(&lock).await, Ok(None));
+    });
+}
+
+/// A server whose connections go silent after one response. The first `pooled` of them respond together, so that the
+/// client has to open them all.
+async fn mock_with_dying_connections(pooled: usize) -> KubernetesLocks {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        let mut barriers = std::iter::repeat_n(Arc::new(Barrier::new(pooled)), pooled);
+        while let Ok((mut socket, _)) = listener.accept().await {
+            let barrier = barriers.next();
+            tokio::spawn(async move {
+                socket.read_u8().await.unwrap();
+                if let Some(barrier) = barrier {
+                    barrier.wait().await;
+                }
+                let (head, body) = NOT_FOUND;
+                let response =
+                    format!("HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+                socket.write_all(response.as_bytes()).await.unwrap();
+                let _ = socket.read_to_end(&mut Vec::new()).await;
+            });
+        }
+    });
+    KubernetesLocks::with_config(kube::Config::new(url.parse().unwrap())).unwrap()
+}
+
+#[test]
+fn the_retry_of_an_unanswered_request_gets_a_new_connection() {
+    without_stalls(async {
+        let locks = mock_with_dying_connections(4).await;
+        futures_util::future::try_join_all((0..4).map(|_| locks.get("key"))).await.unwrap();
+        while timeout(Duration::from_secs(1), locks.get("key")).await == Ok(Ok(None)) {}
+        assert_eq!(locks.get("key").await, Ok(None));
     });
 }
