@@ -40,10 +40,13 @@ BEGIN
 END $$;
 
 -- Deletes changes and turns that are older than 5 minutes. It commits in small steps, for at most a second.
+--
+-- Rows that are dated more than 5 minutes ahead go too, or a clock that was once wrong would stop all trimming.
 CREATE OR REPLACE PROCEDURE quorate_trim() LANGUAGE plpgsql AS $$
 DECLARE
     began timestamptz := clock_timestamp();
     old timestamptz := began - interval '5 min';
+    ahead timestamptz := began + interval '5 min';
     oldest bigint;
     cut bigint;
 BEGIN
@@ -53,12 +56,13 @@ BEGIN
         EXIT WHEN NOT pg_try_advisory_xact_lock('quorate_changes'::regclass::oid::int, -2);
         oldest := coalesce(cut, quorate_oldest());
         SELECT max(revision) INTO cut FROM (
-            SELECT revision FROM quorate_commits WHERE revision > oldest AND revision <= oldest + 256 AND at < old OFFSET 0
+            SELECT revision FROM quorate_commits WHERE revision > oldest AND revision <= oldest + 256
+                AND (at < old OR at > ahead) OFFSET 0
         ) AS next;
         DELETE FROM quorate_changes WHERE revision > oldest AND revision <= cut;
         DELETE FROM quorate_commits WHERE revision >= oldest AND revision < cut;
         CONTINUE WHEN cut IS NOT NULL AND clock_timestamp() < began + interval '1 s';
-        DELETE FROM quorate_turns WHERE until < old;
+        DELETE FROM quorate_turns WHERE until < old OR until > ahead;
         EXIT;
     END LOOP;
     CALL quorate_end();

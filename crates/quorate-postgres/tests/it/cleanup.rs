@@ -30,6 +30,21 @@ async fn old_changes_are_deleted_and_a_late_watch_gets_a_gap() {
     assert_eq!(first_after(1).await, Watched::Gap { from: Revision(1), to: Revision(4) });
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_from_a_clock_that_was_ahead_are_deleted() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    for key in ["a", "b", "c", "d"] {
+        state.set(key, "").await.unwrap();
+    }
+    let ahead = "
+        UPDATE quorate_commits SET at = at + interval '1 year' WHERE revision <= 2;
+        INSERT INTO quorate_turns VALUES ('a', 1, now(), now() + interval '1 year')";
+    database.run(ahead).await;
+    until("a sweep", async || database.count("quorate_turns").await == 0).await;
+    until("a trim", async || database.count("quorate_changes").await == 2).await;
+}
+
 /// The others are past half of a shorter TTL, and outnumber the rows of one scan.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_expires_among_thousands_that_are_not_due_yet() {
