@@ -41,6 +41,8 @@ pub(super) async fn run(shared: Weak<Shared>) {
 /// A session expires once it has been idle for its TTL by the server's clock, and that clock has been steady for the last
 /// half of this time. So neither a jump of the clock nor an outage ends a session whose process renews it. After 5 more
 /// minutes, the server's clock is enough, so that short-lived programs clean up, too.
+///
+/// An outage of writes alone doesn't show in these readings, so it can end a session.
 async fn expire(
     shared: &Shared,
     before: Option<SteadyClock>,
