@@ -237,8 +237,18 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 return Ok(done);
             }
             let written = tokio::time::timeout(self.lease, group.write(view.version, &record));
-            if matches!(written.await, Ok(Ok(true))) {
-                return Ok(done);
+            let error = match written.await {
+                Ok(Ok(true)) => return Ok(done),
+                Ok(Ok(false)) | Err(_) => continue,
+                Ok(Err(error)) => error,
+            };
+            tokio::time::sleep(self.lease / 30).await;
+            if is_permanent(&error) || BootClock.now() >= end {
+                // An earlier attempt may have taken effect.
+                return Err(MoveError::Unknown {
+                    waited: self.patience(),
+                    cause: error.to_string(),
+                });
             }
         }
     }
@@ -257,7 +267,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 Ok(Ok(view)) => return Ok(view),
                 Ok(Err(error)) => {
                     cause = error.to_string();
-                    if matches!(error, Unanswered::Stopped | Unanswered::Refused(_)) {
+                    if is_permanent(&error) {
                         break;
                     }
                     tokio::time::sleep(self.lease / 30).await;
@@ -267,6 +277,10 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         }
         Err(MoveError::Unknown { waited: self.patience(), cause })
     }
+}
+
+const fn is_permanent(error: &Unanswered) -> bool {
+    matches!(error, Unanswered::Stopped | Unanswered::Refused(_))
 }
 
 fn holder(view: &View) -> Option<NodeId> {

@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-#[cfg(feature = "tokio")]
-mod broken_watch;
 mod mutants;
 #[cfg(feature = "tokio")]
 mod panicking_store;
+#[cfg(feature = "tokio")]
+mod partial_outages;
 mod rules;
 #[cfg(feature = "tokio")]
 mod running;

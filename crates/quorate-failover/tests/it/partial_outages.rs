@@ -1,4 +1,4 @@
-//! Failover over a lock service in which everything works except waiting for a change.
+//! Failover over a lock service that fails some calls and serves the others.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -8,19 +8,20 @@ use std::time::Duration;
 use quorate_core::{Asked, FencingToken, LockService, NodeId, Unanswered};
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use quorate_lock::MemoryLocks;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::clocks::in_simulated_time;
 
 #[derive(Clone)]
-struct BrokenWatch {
+struct FaultyStore {
     locks: MemoryLocks,
     /// How each wait fails. Without an error, it hangs.
     error: Option<Unanswered>,
     waits: Arc<AtomicU32>,
+    write_error: Option<Unanswered>,
 }
 
-impl LockService for BrokenWatch {
+impl LockService for FaultyStore {
     fn try_lock<'a>(
         &'a self,
         name: &'a str,
@@ -47,7 +48,13 @@ impl LockService for BrokenWatch {
     }
 
     fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
-        self.locks.compare_and_swap(key, at, value)
+        let Some(error) = self.write_error.clone() else {
+            return self.locks.compare_and_swap(key, at, value);
+        };
+        Box::pin(async {
+            sleep(Duration::from_millis(1)).await;
+            Err(error)
+        })
     }
 
     fn changed<'a>(&'a self, _: &'a str, _: u64, _: Duration) -> Asked<'a, u64> {
@@ -72,7 +79,7 @@ fn a_secondary_takes_over_although_every_wait_fails_or_hangs() {
             let a =
                 Failover::start(locks.clone(), id("a"), options(FailoverRole::Primary)).unwrap();
             let primary = a.primary().await.unwrap();
-            let store = BrokenWatch { locks, error, waits: Arc::default() };
+            let store = FaultyStore { locks, error, waits: Arc::default(), write_error: None };
             let b =
                 Failover::start(store.clone(), id("b"), options(FailoverRole::Secondary)).unwrap();
             assert!(timeout(PATIENCE, b.primary()).await.is_err());
@@ -81,6 +88,24 @@ fn a_secondary_takes_over_although_every_wait_fails_or_hangs() {
             a.stop().await;
             let _primary = timeout(PATIENCE, b.primary()).await.unwrap().unwrap();
             assert!(store.waits.load(Relaxed) < 30, "failed waits are paced");
+        });
+    }
+}
+
+#[test]
+fn a_command_reports_why_it_could_not_be_written() {
+    for error in [Unanswered::Refused, Unanswered::Unknown] {
+        in_simulated_time(async {
+            let store = FaultyStore {
+                locks: MemoryLocks::new(),
+                error: Some(Unanswered::Unknown("throttled".to_owned())),
+                waits: Arc::default(),
+                write_error: Some(error("read-only".to_owned())),
+            };
+            let node = NodeId::new("a").unwrap();
+            let failover = Failover::start(store, node, FailoverOptions::default()).unwrap();
+            let error = failover.pause().await.unwrap_err().to_string();
+            assert!(error.contains("read-only"), "{error}");
         });
     }
 }
