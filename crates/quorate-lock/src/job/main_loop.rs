@@ -217,7 +217,14 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
-        let register = async { self.register().await.map_err(RecordError::Store) };
+        let register = async {
+            tokio::select! {
+                biased;
+                registered = self.register() => registered.map_err(RecordError::Store),
+                // The next holder registers the job.
+                () = self.job_lock.guard.lost() => Ok(()),
+            }
+        };
         let (pause, ()) = tokio::try_join!(biased; self.follow(work, clocks), register)?;
         Ok(pause)
     }

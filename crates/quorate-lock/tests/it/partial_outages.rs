@@ -1,6 +1,7 @@
 //! Jobs over a store that fails some calls and serves the others.
 
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{LockService as _, Unanswered, reserved_names};
@@ -44,5 +45,20 @@ fn a_job_whose_keys_are_too_long_does_not_hide_the_others() {
         let jobs = Jobs::new(store);
         assert_eq!(jobs.list().await.unwrap().len(), 2);
         assert!(jobs.get(&long).await.unwrap_err().to_string().contains("too long"));
+    });
+}
+
+#[test]
+fn a_job_that_has_lost_its_lock_stops_at_once_although_it_is_not_registered_yet() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let store = FaultyStore { writes_left: Arc::default(), ..FaultyStore::new(locks.clone()) };
+        let job = Job::new(store, "import").finish_within(600 * SECOND).until(sleep(2 * SECOND));
+        let running = tokio::spawn(job.run(|_| pending()));
+        sleep(SECOND).await;
+        let lock = reserved_names::job_lock("import");
+        let (_, token) = locks.holder(&lock).await.unwrap().unwrap();
+        locks.release(&lock, token).await.unwrap();
+        assert!(timeout(30 * SECOND, running).await.is_ok());
     });
 }
