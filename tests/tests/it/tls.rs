@@ -60,6 +60,8 @@ fn a_cluster_with_tls_survives_its_leader_and_new_certificates() {
     };
     cluster.until(|| is_reported(3));
     assert!(!cluster.until(|| get("/v1/can-stop/n1")?["can_stop"].as_bool()));
+    let reasons = || Some(get("/v1/can-stop/n1")?["because"].to_string());
+    cluster.until(|| reasons().filter(|reasons| reasons.contains("could not return")));
     Authority::create().issue(directory.path());
     wait_logged(&cluster, &[0, 1, 2], "new certificates are in use", 1);
     cluster.until(|| is_reported(0));

@@ -6,7 +6,7 @@ use quorate_core::{BootClock, Clock as _, Configuration, MemberKind, NodeId, sin
 use quorate_dist_state::Failure;
 use quorate_machine::NodeState;
 
-use super::impairments::is_impaired;
+use super::impairments::{cannot_return, is_impaired};
 use crate::runtime::error::ReadError;
 use crate::runtime::handles::{Cluster, NodeLag};
 
@@ -33,6 +33,12 @@ pub enum StopGuard {
         /// Voters that run, but lack connections to each other.
         nodes: Vec<NodeId>,
     },
+    /// The node's own certificate has expired, or its files are unusable.
+    #[doc(hidden)]
+    #[error(
+        "it could not return, because its certificate has expired or its files are unusable: correct them first"
+    )]
+    Certificate,
 }
 
 fn names(nodes: &[NodeId]) -> Vec<&str> {
@@ -85,7 +91,12 @@ impl Cluster {
         let is_cut = |one: &NodeId, other: &NodeId| {
             cut.iter().any(|link| link.contains(one) && link.contains(other) && one != other)
         };
-        Ok(guards(&status.configuration, node, moves_votes, is_well, is_cut))
+        let mut guards = guards(&status.configuration, node, moves_votes, is_well, is_cut);
+        let running = status.neighbours.get(node).filter(|peer| peer.state.is_live());
+        if running.is_some_and(|peer| cannot_return(&peer.tags, since_1970())) {
+            guards.push(StopGuard::Certificate);
+        }
+        Ok(guards)
     }
 }
 

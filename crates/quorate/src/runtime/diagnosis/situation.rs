@@ -58,7 +58,7 @@ pub(super) struct Situation {
     pub(super) hanging_voters: usize,
     /// The running nodes whose state machine is behind.
     pub(super) lagging: Vec<Lagging>,
-    /// The title and the next step for each member with unusable certificates or without the multi-master data.
+    /// The title and the next step for each member with unusable certificates or missing data.
     pub(super) impairments: Vec<(String, String)>,
     /// `None` while failover is off.
     pub(super) failover: Option<Failover>,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
-use quorate_machine::NodeInput;
 use quorate_machine::internal::CUT_OFF;
+use quorate_machine::{NodeInput, NodeStatus};
 use quorate_tokio::blocking;
 use tokio::task::JoinHandle;
 
@@ -24,6 +24,12 @@ pub(super) const CLUSTER: &str = "cluster";
 
 /// The tag of a member that has known no leader for some seconds.
 pub(super) const NO_LEADER: &str = "no_leader";
+
+/// The tag of a voter that has a leader, but has been unready for some seconds because it lacks [`ENTRIES`] or [`MERGED`]
+/// data.
+pub(super) const LACKS: &str = "lacks";
+pub(super) const ENTRIES: &str = "entries";
+pub(super) const MERGED: &str = "merged";
 
 /// The tag of a node that has begun to stop. Gossip reports it as left only after its drain.
 pub(super) const STOPPING: &str = "stopping";
@@ -67,6 +73,7 @@ struct SelfChecks {
     /// The same for the journal of multi-master data.
     merged_wait: DiskWait,
     checks_without_leader: u32,
+    checks_without_data: u32,
 }
 
 impl SelfChecks {
@@ -97,6 +104,13 @@ impl SelfChecks {
         self.checks_without_leader = if lacks_leader { self.checks_without_leader + 1 } else { 0 };
         if self.checks_without_leader >= CHECKS_MAX {
             warnings.insert(NO_LEADER, "true".to_owned());
+        }
+        let lacking = lacking_data(inner, &status);
+        self.checks_without_data = if lacking.is_some() { self.checks_without_data + 1 } else { 0 };
+        if let Some(data) = lacking
+            && self.checks_without_data >= CATCH_UP_CHECKS_MAX
+        {
+            warnings.insert(LACKS, data.to_owned());
         }
         let voters = |id: &NodeId| status.configuration.votes(id);
         let cut_off = status.cut_off(BootClock.now()).into_keys().filter(voters);
@@ -129,6 +143,19 @@ impl SelfChecks {
     }
 }
 
+/// The value for [`LACKS`] at this moment.
+fn lacking_data(inner: &Inner, status: &NodeStatus) -> Option<&'static str> {
+    if status.leader.is_none() || status.is_repairing || !status.configuration.votes(&inner.me) {
+        return None;
+    }
+    #[cfg(feature = "multi-master")]
+    if inner.merged.get().is_some_and(|data| !data.merged().is_ready()) {
+        return Some(MERGED);
+    }
+    (status.is_behind && inner.published.lags_for(BootClock.now()) >= CHECK_EVERY)
+        .then_some(ENTRIES)
+}
+
 /// The place at which a journal waits for the disk, and for how many checks it has been the same.
 #[derive(Debug, Default)]
 struct DiskWait {
@@ -154,6 +181,9 @@ const NAMED_MAX: usize = 2;
 
 /// An election, and a write to a slow disk, take less than this many checks.
 const CHECKS_MAX: u32 = 3;
+
+/// A restarted voter usually catches up, and the masters of a new cluster meet, in fewer checks than this.
+const CATCH_UP_CHECKS_MAX: u32 = 5;
 
 /// A check costs microseconds.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
