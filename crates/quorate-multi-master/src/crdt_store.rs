@@ -159,6 +159,8 @@ impl Store {
     /// This store is an old copy: it may hold writes that were deleted, although their deletion was
     /// forgotten. They are dropped, because `received` has everything after `after` up to `until`. A
     /// write that the sender has not seen may be the only copy.
+    ///
+    /// Existing journals must replay to the same IDs and ranks, so further rules belong in `reconcile`.
     fn replace(
         &mut self,
         after: Option<&Key>,
@@ -167,9 +169,7 @@ impl Store {
         forgotten: &Forgotten,
         actor: Actor,
     ) -> Vec<Conflict> {
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let to = until.map_or(Bound::Unbounded, Bound::Included);
-        let range = self.cells.range::<_, Key>((from, to));
+        let range = self.range(after, until);
         let old: Vec<_> = range.map(|(key, cell)| (key.clone(), Cell::clone(cell))).collect();
         for (key, cell) in &old {
             self.cells.remove(key);
@@ -199,6 +199,17 @@ impl Store {
             self.forgotten.writes.join(&forgotten.writes);
         }
         conflicts
+    }
+
+    /// The cells after `after` up to `until`.
+    pub(crate) fn range(
+        &self,
+        after: Option<&Key>,
+        until: Option<&Key>,
+    ) -> impl Iterator<Item = (&Key, &Cell)> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let to = until.map_or(Bound::Unbounded, Bound::Included);
+        self.cells.range::<_, Key>((from, to)).map(|(key, cell)| (key, cell.as_ref()))
     }
 
     fn next_id(&self, actor: Actor) -> WriteId {

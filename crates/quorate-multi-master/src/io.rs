@@ -120,8 +120,8 @@ pub enum Input {
     Lost(NodeId),
     /// The list of masters has changed. It includes this one.
     Masters(BTreeSet<NodeId>),
-    /// This master was removed from the list. It rejects writes until it receives a new list, because no other master
-    /// would get them.
+    /// This master was removed from the list. It rejects writes until it receives a new list, but still delivers
+    /// those that it has accepted.
     Removed,
 }
 
@@ -175,7 +175,7 @@ pub enum WriteError {
         "nothing was written: this master has an empty data directory and must first reach another master"
     )]
     Empty,
-    /// The master was removed from the others, so they would never get the write. Use another master.
+    /// The master was removed from the list. Use another master.
     #[error("nothing was written: this node was removed from the cluster; write to another node")]
     Removed,
     /// The write has taken effect and will be replicated, but too few masters have acknowledged it in time. Repeating

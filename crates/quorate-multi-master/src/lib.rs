@@ -61,7 +61,13 @@
 //!
 //! A deletion leaves a tombstone, which a master discards once every master it has ever known has the deletion on disk.
 //! A disk restored from an old copy lacks such deletions. Its master detects this and takes a peer's complete data, but
-//! keeps any writes that the peer has never seen, because they may have been acknowledged to a client.
+//! keeps any writes that the peer has never seen, because they may have been acknowledged to a client. Masters that
+//! have run independently are each an old copy to the other, and both do that.
+//!
+//! Such a write is *rescued*: it gets a new ID and a rank above all discarded tombstones, so that the masters agree on it
+//! whether or not they still have one. If it then meets a write that was really later, that one is rescued above it.
+//!
+//! A removed master refuses new writes and counts for no level, but exchanges data for as long as it runs.
 //!
 //! # Invariants
 //!
@@ -98,6 +104,7 @@ mod message;
 mod ordered_delivery;
 mod peer;
 mod pending_writes;
+mod reconcile;
 #[cfg(feature = "tokio")]
 mod running;
 mod version_vector;

@@ -59,7 +59,7 @@ pub struct Cell {
     pub(crate) rank: u64,
     pub(crate) value: Value,
     /// The writes under this key that the writer had seen, as the highest number per actor. Those
-    /// of its own actor are left out.
+    /// of its own actor are left out. A rescued write has one more entry: see [`Cell::rescue_mark`].
     replaced: Vec<WriteId>,
 }
 
@@ -81,6 +81,9 @@ impl Cell {
 
     fn renumber(self, id: WriteId) -> Self {
         let mut cell = Self { id, replaced: Vec::new(), ..self.clone() };
+        if let Some(rank) = self.rank_before_rescue() {
+            cell.mark_as_rescued(rank);
+        }
         cell.remember(&self);
         cell
     }
@@ -91,7 +94,36 @@ impl Cell {
     /// that deletion and others have forgotten it, so they would not agree on the old write. A
     /// regular write of a master that had seen the deletion still wins.
     pub(crate) fn rescue(self, id: WriteId, forgotten: u64) -> Self {
-        Self { rank: forgotten.saturating_add(1), ..self.renumber(id) }
+        let mut cell = self.renumber(id);
+        if cell.rank_before_rescue().is_none() {
+            cell.mark_as_rescued(cell.rank);
+        }
+        cell.rank = forgotten.saturating_add(1);
+        cell
+    }
+
+    /// Whether this write is later than `other`, and loses only because `other` was rescued.
+    pub(crate) fn is_overtaken_by(&self, other: &Self) -> bool {
+        self.id != other.id && other.replaces(self) && self.written_at() > other.written_at()
+    }
+
+    fn written_at(&self) -> Time {
+        Time { rank: self.rank_before_rescue().unwrap_or(self.rank), stamp: self.stamp }
+    }
+
+    fn rank_before_rescue(&self) -> Option<u64> {
+        let mark = self.replaced.first().filter(|entry| entry.actor == self.rescue_mark())?;
+        Some(mark.number)
+    }
+
+    fn mark_as_rescued(&mut self, rank: u64) {
+        self.replaced.insert(0, WriteId { actor: self.rescue_mark(), number: rank });
+    }
+
+    /// The encoding of a cell can't get another field, so a rescued write keeps its original rank in the first entry of
+    /// `replaced`, under this made-up actor. It depends on the ID, because older releases copy the entry to later writes.
+    const fn rescue_mark(&self) -> Actor {
+        Actor(!self.id.actor.0 ^ self.id.number.rotate_left(32))
     }
 
     /// Merges two writes under one key: the later one wins. Returns the value that was lost if the later writer had not
@@ -146,7 +178,7 @@ impl Cell {
 
     fn remember(&mut self, older: &Self) {
         for id in older.replaced.iter().chain([&older.id]) {
-            if id.actor == self.id.actor {
+            if id.actor == self.id.actor || id.actor == older.rescue_mark() {
                 continue;
             }
             self.replaced.retain(|known| known.actor != id.actor || known.number > id.number);
@@ -155,7 +187,8 @@ impl Cell {
             }
         }
         let excess = self.replaced.len().saturating_sub(REPLACED_MAX);
-        self.replaced.drain(..excess);
+        let oldest = usize::from(self.rank_before_rescue().is_some());
+        self.replaced.drain(oldest..oldest + excess);
     }
 
     pub(crate) const fn size_bytes(&self) -> usize {
@@ -231,6 +264,19 @@ mod tests {
             let other = b.clone().rescue(id(3), forgotten);
             prop_assert!(a.stamp == b.stamp || rescued.replaces(&other) == a.replaces(&b));
         }
+    }
+
+    #[test]
+    fn a_rescued_write_keeps_its_original_time_and_passes_it_to_no_other() {
+        let id = |actor| WriteId { actor: Actor(actor), number: 1 };
+        let write =
+            |actor, rank, old| Cell::new(id(actor), Time::of_rank(rank), Value::Inserted, old);
+        let mut rescued = write(0, 10, None);
+        for actor in 1..40 {
+            rescued = rescued.rescue(id(actor), 100 + actor);
+        }
+        assert_eq!(rescued.written_at(), Time::of_rank(10));
+        assert_eq!(write(39, 200, Some(&rescued)).written_at(), Time::of_rank(200));
     }
 
     #[test]

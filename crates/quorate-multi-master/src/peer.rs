@@ -15,6 +15,9 @@ use crate::version_vector::{Actor, VersionVector};
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) lane: Lane,
+    /// Whether it is in the current list. A removed master still exchanges data, because it may have the only copy of
+    /// an acknowledged write, but nothing waits for it or counts on its disk.
+    pub(crate) is_listed: bool,
     pub(crate) is_connected: bool,
     /// The writes on its disk; `None` until it has reported them in the current lane.
     pub(crate) had: Option<VersionVector>,
@@ -40,6 +43,7 @@ impl Peer {
     pub(crate) fn new(me: Actor, now: Instant) -> Self {
         Self {
             lane: Lane::new(me),
+            is_listed: true,
             is_connected: false,
             had: None,
             offered: None,
@@ -100,6 +104,12 @@ impl Peer {
     /// deletions that this master has forgotten.
     pub(crate) fn is_usable(&self, store: &Store) -> bool {
         self.had.as_ref().is_some_and(|had| had.includes(&store.forgotten().writes))
+    }
+
+    /// Whether this master may pull from it. If each lacks a deletion that the other has forgotten, neither can wait
+    /// for the other to catch up first.
+    pub(crate) fn is_source(&self, store: &Store) -> bool {
+        self.is_usable(store) || self.shows_old_copy(store)
     }
 
     /// Whether it has reported all `writes`.

@@ -55,9 +55,9 @@ impl MultiMaster {
         }
         let store = &self.store;
         let has_more = |peer: &&Peer| peer.has_more(store) || peer.shows_old_copy(store);
-        let usable = self.peers.values().filter(|peer| peer.is_usable(store));
+        let sources = self.peers.values().filter(|peer| peer.is_source(store));
         let mut numbers = VersionVector::default();
-        for peer in usable.filter(has_more) {
+        for peer in sources.filter(has_more) {
             numbers.join(&peer.forgotten);
             if let Some(had) = &peer.had {
                 numbers.join(had);
@@ -75,7 +75,7 @@ impl MultiMaster {
         let store = &self.store;
         let can_help = |peer: &&mut Peer| {
             let has_more = peer.has_more(store) || peer.shows_old_copy(store);
-            peer.is_open() && peer.is_usable(store) && has_more
+            peer.is_open() && peer.is_source(store) && has_more
         };
         let mut peers = self.peers.iter_mut();
         let Some((from, peer)) = peers.find(|(_, peer)| can_help(peer)) else { return };
@@ -102,6 +102,13 @@ impl MultiMaster {
         out: &mut Outbox<Output>,
     ) {
         let Some(mut pull) = self.pull.take_if(|pull| pull.request == request) else { return };
+        if !pull.complete && !self.store.seen().includes(&forgotten.writes) {
+            // The sender has taken over forgotten deletions since its last report, so only its complete data will do.
+            if let Some(peer) = self.peers.get_mut(&pull.from) {
+                peer.forgotten.join(&forgotten.writes);
+            }
+            return self.look_for_missing(now);
+        }
         let until =
             if next.is_some() && mutant!("merged-first-part-is-complete") { None } else { next };
         if until.is_some() {
@@ -122,11 +129,11 @@ impl MultiMaster {
         let is_copy = pull.complete && !self.store.seen().is_empty();
         if pull.complete && after.is_none() && until.is_none() {
             // Release 29345a6 can read this change, but not `ReplaceRange`.
-            self.apply_and_persist(Change::Replace { received, forgotten, actor: self.actor }, out);
+            self.apply_received(Change::Replace { received, forgotten, actor: self.actor }, out);
         } else if pull.complete {
             let until = until.clone();
             let actor = self.actor;
-            self.apply_and_persist(
+            self.apply_received(
                 Change::ReplaceRange { after, until, received, forgotten, actor },
                 out,
             );
@@ -134,7 +141,7 @@ impl MultiMaster {
             if until.is_some() {
                 received.seen = VersionVector::default();
             }
-            self.apply_and_persist(Change::Merge(received), out);
+            self.apply_received(Change::Merge(received), out);
         }
         if !matches!(self.adopt, Some((_, None))) {
             self.adopt = Some((now + ADOPT_AFTER, None));
@@ -169,7 +176,8 @@ impl MultiMaster {
     pub(super) fn adopt(&mut self, now: Instant, after: Option<&Key>, out: &mut Outbox<Output>) {
         let store = &self.store;
         let is_done = |peer: &Peer| {
-            peer.had.is_some() && !peer.has_more(store) && !peer.shows_old_copy(store)
+            let is_awaited = peer.is_listed && peer.had.is_none();
+            !is_awaited && !peer.has_more(store) && !peer.shows_old_copy(store)
         };
         // Without a list of masters, one that has forgotten the deletion of such a write may exist.
         let may_adopt = !store.masters().is_empty() && self.peers.values().all(is_done);

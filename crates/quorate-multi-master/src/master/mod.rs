@@ -18,6 +18,7 @@ use crate::message::{Body, Message};
 use crate::ordered_delivery::Arrival;
 use crate::peer::{Peer, Pull};
 use crate::pending_writes::{PendingWrite, PendingWrites};
+use crate::reconcile::reconcile;
 use crate::version_vector::{Actor, VersionVector};
 
 /// One of several masters. Each accepts writes at any time, and all of them converge.
@@ -54,7 +55,7 @@ pub struct MultiMaster {
     /// When an empty master that has met only empty peers stops waiting for the silent ones.
     ready_at: Option<Instant>,
     is_removed: bool,
-    /// The other masters of the current list. Until the first list arrives, all that were ever known.
+    /// All other masters that were ever known. Until the first list arrives, those of the journal count as listed.
     peers: BTreeMap<NodeId, Peer>,
     /// The connected nodes, whether or not they are masters.
     connected: BTreeSet<NodeId>,
@@ -125,8 +126,9 @@ impl MultiMaster {
     #[must_use]
     pub fn left_to_copy(&self) -> Option<u64> {
         // A master with data doesn't wait for a peer that is gone.
-        let sources =
-            self.peers.values().filter(|peer| !self.is_ready || peer.is_usable(&self.store));
+        let is_awaited =
+            |peer: &&Peer| (peer.is_listed && !self.is_ready) || peer.is_source(&self.store);
+        let sources = self.peers.values().filter(is_awaited);
         let writes = sources.map(|peer| peer.left_to_copy(&self.store)).max().unwrap_or(0);
         (writes > 0 || !self.is_ready).then_some(writes)
     }
@@ -138,11 +140,11 @@ impl MultiMaster {
         let has_data = |peer: &Peer| {
             peer.left_to_copy(store) > 0 || peer.has_more(store) || peer.shows_old_copy(store)
         };
-        if self.is_ready || self.peers.values().any(has_data) {
+        if self.is_ready || self.listed().any(has_data) {
             return;
         }
-        let reports = self.peers.values().filter(|peer| peer.offered.is_some()).count();
-        if reports == self.peers.len() || ready_at <= now {
+        let reports = self.listed().filter(|peer| peer.offered.is_some()).count();
+        if reports == self.listed().count() || ready_at <= now {
             self.is_ready = true;
         } else if reports > 0 {
             self.ready_at = Some(ready_at);
@@ -163,22 +165,17 @@ impl MultiMaster {
 
     fn set_masters(&mut self, now: Instant, mut list: BTreeSet<NodeId>, out: &mut Outbox<Output>) {
         self.is_removed = false;
-        list.remove(&self.me);
-        self.peers.retain(|id, _| list.contains(id));
-        if let Some(gone) = self.pull.as_ref().filter(|pull| !list.contains(&pull.from)) {
-            self.interrupt_pull(now, &gone.from.clone());
-        }
-        for id in &list {
-            if !self.peers.contains_key(id) {
-                self.peers.insert(id.clone(), Peer::new(self.actor, now));
-                if self.connected.contains(id) {
-                    self.connect(now, id, out);
-                }
-            }
+        list.insert(self.me.clone());
+        self.remember_masters(now, list.iter().cloned(), out);
+        for (id, peer) in &mut self.peers {
+            peer.is_listed = list.contains(id);
         }
         self.check_ready(now);
-        list.insert(self.me.clone());
-        self.remember_masters(list, out);
+    }
+
+    /// The other masters of the current list.
+    fn listed(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.values().filter(|peer| peer.is_listed)
     }
 
     fn connect(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
@@ -192,14 +189,33 @@ impl MultiMaster {
     /// Remembers masters permanently, because each of them may hold deleted writes.
     fn remember_masters(
         &mut self,
+        now: Instant,
         masters: impl IntoIterator<Item = NodeId>,
         out: &mut Outbox<Output>,
     ) {
         let is_new = |id: &NodeId| !self.store.masters().contains(id);
         let new: Vec<NodeId> = masters.into_iter().filter(is_new).collect();
+        for id in &new {
+            if *id != self.me {
+                let mut peer = Peer::new(self.actor, now);
+                peer.is_listed = false;
+                self.peers.insert(id.clone(), peer);
+                if self.connected.contains(id) {
+                    self.connect(now, id, out);
+                }
+            }
+        }
         if !new.is_empty() {
             self.apply_and_persist(Change::Masters(new), out);
         }
+    }
+
+    /// Applies the data of a peer. The rescued writes come first, so that a crash in between loses none.
+    fn apply_received(&mut self, mut change: Change, out: &mut Outbox<Output>) {
+        for first in reconcile(&self.store, self.actor, &mut change) {
+            self.apply_and_persist(first, out);
+        }
+        self.apply_and_persist(change, out);
     }
 
     fn apply_and_persist(&mut self, change: Change, out: &mut Outbox<Output>) {
@@ -229,8 +245,8 @@ impl MultiMaster {
         level: ConsistencyLevel,
         wall: u64,
     ) -> Result<(Change, usize), WriteError> {
-        let reachable = 1 + self.peers.values().filter(|peer| peer.had.is_some()).count();
-        let needed = level.disks(1 + self.peers.len());
+        let reachable = 1 + self.listed().filter(|peer| peer.had.is_some()).count();
+        let needed = level.disks(1 + self.listed().count());
         let waiting = self.pending.len();
         if self.is_removed {
             return Err(WriteError::Removed);
@@ -350,7 +366,7 @@ impl MultiMaster {
     fn handle_body(&mut self, now: Instant, from: &NodeId, body: Body, out: &mut Outbox<Output>) {
         match body {
             Body::Have { seen, forgotten, masters, .. } => {
-                self.remember_masters(masters, out);
+                self.remember_masters(now, masters, out);
                 self.handle_report(now, from, &seen, &forgotten, out);
             }
             Body::Write(key, cell) => self.handle_write(now, from, key, cell, out),
@@ -391,9 +407,9 @@ impl MultiMaster {
         self.look_for_missing(if is_first { now } else { now + MISSING_AFTER });
     }
 
-    /// The highest write of this process on the disk of each reachable peer.
+    /// The highest write of this process on the disk of each reachable peer of the list.
     fn acked(&self) -> Vec<u64> {
-        let had = self.peers.values().filter_map(|peer| peer.had.as_ref());
+        let had = self.listed().filter_map(|peer| peer.had.as_ref());
         had.map(|had| had.get(self.actor)).collect()
     }
 
@@ -426,10 +442,7 @@ impl MultiMaster {
         }
         let seen = [id].into_iter().collect();
         let stamp = self.store.rank();
-        self.apply_and_persist(
-            Change::Merge(Received { cells: vec![(key, cell)], seen, stamp }),
-            out,
-        );
+        self.apply_received(Change::Merge(Received { cells: vec![(key, cell)], seen, stamp }), out);
         self.schedule_after_change(now, Some(from));
     }
 }

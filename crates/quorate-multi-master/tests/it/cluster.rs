@@ -1,6 +1,7 @@
 //! A simulated network of masters with faults of all kinds, from one seed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +18,8 @@ pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) machine: Option<MultiMaster>,
     actor: Actor,
+    /// Its list of masters. It was removed if it is not among them.
+    masters: Range<usize>,
     /// The durable data.
     pub(crate) disk: Store,
     /// Outputs that wait for the changes before them.
@@ -83,19 +86,22 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Node>,
     links: BTreeMap<(usize, usize), Link>,
     rng: Rng,
-    faults: Faults,
+    pub(crate) faults: Faults,
     /// Nanoseconds since the start.
     time: u64,
     lives: u64,
     requests: u64,
     /// All writes of clients. Deletions are needed to judge missing cells.
     written: BTreeMap<WriteId, (Key, Cell)>,
-    by_request: BTreeMap<RequestId, (WriteId, ConsistencyLevel)>,
+    /// The write of each request, its level, and the number of masters at that time.
+    by_request: BTreeMap<RequestId, (WriteId, ConsistencyLevel, usize)>,
     pub(crate) confirmed: BTreeSet<WriteId>,
     pub(crate) answers: BTreeMap<RequestId, Result<(), WriteError>>,
     pub(crate) conflicts: Vec<(NodeId, quorate_multi_master::Conflict)>,
     /// How often a master found out that its disk was an old copy.
     pub(crate) copies_replaced: u64,
+    /// Whether groups of masters have forgotten deletions without knowing of each other.
+    pub(crate) has_groups: bool,
 }
 
 impl Cluster {
@@ -110,6 +116,7 @@ impl Cluster {
                 id,
                 machine: None,
                 actor: Actor(0),
+                masters: 0..nodes,
                 disk,
                 held,
                 backup: None,
@@ -133,6 +140,7 @@ impl Cluster {
             answers: BTreeMap::new(),
             conflicts: Vec::new(),
             copies_replaced: 0,
+            has_groups: false,
         };
         for node in 0..cluster.nodes.len() {
             cluster.start(node);
@@ -162,8 +170,7 @@ impl Cluster {
         it.actor = actor;
         it.machine =
             Some(MultiMaster::new(it.id.clone(), actor, it.disk.clone(), now).part_bytes(1_000));
-        let list = self.nodes.iter().map(|node| node.id.clone()).collect();
-        self.input(node, Input::Masters(list));
+        self.set_masters(node, self.nodes[node].masters.clone());
         for other in self
             .others(node)
             .filter(|other| self.nodes[*other].machine.is_some())
@@ -172,6 +179,20 @@ impl Cluster {
             self.connect(node, other);
             self.connect(other, node);
         }
+    }
+
+    /// Gives `node` its list of masters, now and at each start.
+    pub(crate) fn set_masters(&mut self, node: usize, masters: Range<usize>) {
+        let list = self.nodes[masters.clone()].iter().map(|node| node.id.clone()).collect();
+        let input = if masters.contains(&node) { Input::Masters(list) } else { Input::Removed };
+        self.nodes[node].masters = masters;
+        self.input(node, input);
+    }
+
+    /// The disk of `node`, without its knowledge of masters.
+    pub(crate) fn data_of(&self, node: usize) -> Store {
+        let disk = &self.nodes[node].disk;
+        with_claims(disk, disk.seen())
     }
 
     /// Ends the process of `node`. Changes that are not durable are lost.
@@ -263,7 +284,7 @@ impl Cluster {
                 assert!(cell.replaces(older), "{write:?} is not later than {id:?}");
             }
             self.written.insert(write, (key.clone(), cell.clone()));
-            self.by_request.insert(id, (write, level));
+            self.by_request.insert(id, (write, level, self.nodes[node].masters.len()));
         }
         id
     }
@@ -294,9 +315,9 @@ impl Cluster {
                 }
                 Output::Answer { id, outcome } => {
                     if outcome.is_ok()
-                        && let Some((write, level)) = self.by_request.get(&id)
+                        && let Some((write, level, masters)) = self.by_request.get(&id)
                     {
-                        self.check_level(*write, *level);
+                        self.check_level(*write, *level, *masters);
                         self.confirmed.insert(*write);
                     }
                     self.answers.insert(id, outcome);
@@ -422,7 +443,7 @@ impl Cluster {
         }
         if self.rng.chance(faults.damage) {
             self.crash(node);
-            self.nodes[node].disk = without_claims(&self.nodes[node].disk);
+            self.nodes[node].disk = with_claims(&self.nodes[node].disk, &VersionVector::default());
             self.nodes[node].was_replaced = true;
         }
         if self.rng.chance(faults.wipe) && self.is_replaceable(node) {
@@ -514,14 +535,27 @@ impl Cluster {
         }
         for id in &self.confirmed {
             assert!(self.has(stores[0], id), "the confirmed write {id:?} is lost");
+            assert!(!self.is_undone(stores[0], id), "an earlier value has replaced {id:?}");
         }
     }
 
-    fn check_level(&self, write: WriteId, level: ConsistencyLevel) {
+    /// Whether the value in `store` was written before the write `id`, whatever its rank has become since. Nothing
+    /// remains of a write that was deleted, so a value that its deleter never saw may take its place.
+    fn is_undone(&self, store: &Store, id: &WriteId) -> bool {
+        let (key, cell) = &self.written[id];
+        let present = store.cell(key).map_or(&Value::Deleted, Cell::value);
+        !self.written.values().any(|(other, write)| {
+            // The IDs decide between simultaneous writes, and renumbering changes them.
+            let is_earlier = cell.replaces(write) && cell.stamp() != write.stamp();
+            other == key && !is_earlier && [present, &Value::Deleted].contains(&write.value())
+        })
+    }
+
+    fn check_level(&self, write: WriteId, level: ConsistencyLevel, masters: usize) {
         let needed = match level {
             ConsistencyLevel::Eventual => 1,
-            ConsistencyLevel::Quorum => self.nodes.len() / 2 + 1,
-            ConsistencyLevel::Strong => self.nodes.len(),
+            ConsistencyLevel::Quorum => masters / 2 + 1,
+            ConsistencyLevel::Strong => masters,
         };
         // A disk that was replaced since its acknowledgement counts.
         let lost = self.nodes.iter().filter(|node| node.was_replaced).count();
@@ -533,9 +567,15 @@ impl Cluster {
     fn has(&self, store: &Store, id: &WriteId) -> bool {
         let (key, cell) = &self.written[id];
         let is_deletion = |(other, later): &&(Key, Cell)| {
-            other == key && *later.value() == Value::Deleted && !cell.replaces(later)
+            // Of two simultaneous writes, a rescue may let either win.
+            let is_tie = self.has_groups && cell.stamp() == later.stamp();
+            other == key && *later.value() == Value::Deleted && (is_tie || !cell.replaces(later))
         };
-        match store.cell(key) {
+        // A restart brings back a tombstone of one group, but not a later one that the other group has forgotten.
+        let is_replayed = |present: &Cell| {
+            self.has_groups && *present.value() == Value::Deleted && cell.replaces(present)
+        };
+        match store.cell(key).filter(|present| !is_replayed(present)) {
             Some(present) => !cell.replaces(present),
             None => self.written.values().any(|write| is_deletion(&write)),
         }
@@ -552,10 +592,10 @@ impl Cluster {
     }
 }
 
-/// A store with the same writes that claims to have none of them.
-fn without_claims(store: &Store) -> Store {
+/// A store with the same writes that claims to have those in `seen`.
+fn with_claims(store: &Store, seen: &VersionVector) -> Store {
     let cells: Vec<(&Key, &Cell)> = store.cells().collect();
-    let received = (cells, VersionVector::default(), 0_u64);
+    let received = (cells, seen, 0_u64);
     let received = quorate_tokio::decode(&quorate_tokio::encode(&received).unwrap()).unwrap();
     let mut rest = Store::default();
     rest.apply(&Change::Merge(received));

@@ -5,6 +5,7 @@
 mod clients;
 mod cluster;
 mod convergence;
+mod membership;
 #[cfg(feature = "tokio")]
 mod running;
 mod slow_line;

@@ -72,3 +72,37 @@ async fn the_others_know_that_a_new_node_lacks_the_data() {
         || a.status().neighbours.values().any(|peer| peer.tags.extra.contains_key("copying"));
     until("it has the data", || !is_copying()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_node_delivers_the_writes_that_only_it_has() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = |id, seed| member(directory.path(), id, seed);
+    let master = |id, seed| config(id, seed).flag("replication.mode", "multi_master");
+    let a = started(master("a", None)).await;
+    let b = started(master("b", Some(a.address()))).await;
+    until("it accepts writes", || b.merged().unwrap().is_ready()).await;
+    // `a` receives nothing while its data is closed.
+    a.reconfigure(config("a", None).build().unwrap()).await.unwrap();
+    b.merged().unwrap().within(PATIENCE).add("n", 1).await.unwrap();
+    let removal = quorate::Change::Remove { id: b.id().clone(), may_return: false };
+    while !a.status().configuration.removed.contains(b.id()) {
+        // The autopilot may be in the middle of a change.
+        let _ = a.cluster().change(removal.clone(), PATIENCE).await;
+    }
+
+    a.reconfigure(master("a", None).build().unwrap()).await.unwrap();
+    until("it has the write", || a.merged().unwrap().count("n") == 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_others_know_that_an_empty_voter_reaches_no_master() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = |id, seed| member(directory.path(), id, seed);
+    let a = started(config("a", None)).await;
+    let b = started(config("b", Some(a.address()))).await;
+    let _c = started(config("c", Some(a.address()))).await;
+    until("all vote", || b.status().committed_configuration().voters().count() == 3).await;
+    let master = config("a", None).flag("replication.mode", "multi_master");
+    a.reconfigure(master.build().unwrap()).await.unwrap();
+    until_advised(&b, "until a has copied").await;
+}

@@ -67,7 +67,9 @@ impl MergedSlot {
                 };
                 if bytes == REMOVED {
                     data.note_removal();
-                } else if !data.tell_if_removed(&from) {
+                } else {
+                    // A removed master may still have the only copy of a write.
+                    data.tell_if_removed(&from);
                     data.link.offer(from, &bytes[1..], room);
                 }
                 return None;
@@ -175,14 +177,17 @@ impl MergedData {
         });
     }
 
-    /// Tells `peer` if it was removed, and returns whether it was.
-    fn tell_if_removed(&self, peer: &NodeId) -> bool {
-        let is_removed = self.peers.borrow().removed.contains(peer);
+    /// Tells `peer` if it was removed. A node that was removed itself gets no more log entries, so it can't know.
+    fn tell_if_removed(&self, peer: &NodeId) {
+        let is_removed = {
+            let peers = self.peers.borrow();
+            peers.removed.contains(peer)
+                && peers.current_masters().is_some_and(|masters| !masters.is_empty())
+        };
         if is_removed && let Some(network) = self.network.get().and_then(Weak::upgrade) {
             // If this is lost, the peer's next message gets the same response.
             let _ = network.transport().send(peer, Lane::CatchUp, Bytes::from_static(REMOVED));
         }
-        is_removed
     }
 
     fn note_removal(&self) {
