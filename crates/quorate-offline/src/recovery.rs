@@ -28,6 +28,9 @@ const INDEX_STRIDE: u64 = 1 << 40;
 /// successor then starts from the clock, so a recovery must not get ahead of the clock.
 const CLOCK_INDEX_MIN: u64 = 1 << 50;
 
+/// The [`Statement::number`] of every cluster that is numbered by the clock: 1024.
+const CLOCK_NUMBER: u64 = CLOCK_INDEX_MIN / INDEX_STRIDE;
+
 /// Whether a cluster with this term began with a recovery, or with a restored backup.
 #[doc(hidden)]
 #[must_use]
@@ -45,6 +48,14 @@ pub(crate) enum Numbering {
 }
 
 impl Numbering {
+    /// The numbering for a log that ends at `tip`. Strides can't overtake an earlier ephemeral cluster, which either the
+    /// log shows or the operator names by [`CLOCK_NUMBER`].
+    fn after(self, tip: LogIndex, now: u64) -> Result<Self, OfflineError> {
+        let is_ephemeral = tip.0 >= CLOCK_INDEX_MIN
+            || (CLOCK_INDEX_MIN..now).contains(&raised(tip.0, INDEX_STRIDE, self.earlier())?);
+        Ok(if is_ephemeral { Self::Clock } else { self })
+    }
+
     const fn earlier(self) -> u32 {
         match self {
             Self::Strides { earlier } => earlier,
@@ -70,6 +81,7 @@ impl Recovery {
     /// Reads the directory on `disk` and prepares its recovery. `earlier` is 0 if the cluster was
     /// never recovered. Otherwise it is the higher of two numbers: that of earlier recoveries from
     /// directories that this one does not descend from, and the last one's [`Statement::number`].
+    /// If the cluster has run on ephemeral nodes since, that number is 1024.
     ///
     /// # Errors
     ///
@@ -147,8 +159,8 @@ impl Recovery {
 
         let term = recovered.ballot.term.max(tip.term);
         let next_term = Term(raised(term.0, TERM_STRIDE, numbering.earlier())?);
-        let numbering = if tip.index.0 < CLOCK_INDEX_MIN { numbering } else { Numbering::Clock };
         let now = u64::try_from(since_1970().as_micros()).map_err(|_| OfflineError::Spent)?;
+        let numbering = numbering.after(tip.index, now)?;
         let next = |last: u64| match numbering {
             Numbering::Strides { earlier } => raised(last, INDEX_STRIDE, earlier),
             Numbering::Clock => Ok(now.max(last + 1)),
@@ -174,7 +186,7 @@ impl Recovery {
             terms: (term, next_term),
             number: match numbering {
                 Numbering::Strides { .. } => last.index.0 / INDEX_STRIDE,
-                Numbering::Clock => 0,
+                Numbering::Clock => CLOCK_NUMBER,
             },
             cut_off: members.ids().filter(|id| **id != before.node).cloned().collect(),
             is_voters: members.kind(&before.node) == Some(MemberKind::Voter)

@@ -158,6 +158,17 @@ fn u3_each_recovery_continues_above_every_earlier_one() {
     assert!(matches!(spent, Err(OfflineError::Spent)), "{spent:?}");
 }
 
+#[test]
+fn u3_the_number_of_an_ephemeral_cluster_continues_above_it_and_not_ahead_of_the_clock() {
+    let ephemeral = Recovery::prepare_ephemeral(directory().attach(), None).unwrap();
+    let before = ephemeral.carry_out().unwrap();
+    let number = u32::try_from(before.number).unwrap();
+    let after = Recovery::prepare(directory().attach(), number).unwrap().carry_out().unwrap();
+    assert!(after.revisions.1 > before.revisions.1, "{after}");
+    assert!(u128::from(after.revisions.1.0) <= quorate_core::since_1970().as_micros());
+    assert_eq!([before.number, after.number], [1_024; 2], "as `quoratectl init` prints");
+}
+
 /// Delivers the messages between the two nodes.
 fn relay(nodes: &mut [TestNode; 2]) {
     for from in 0..2 {

@@ -41,7 +41,7 @@ pub(crate) struct Recover {
     #[arg(long, conflicts_with_all = ["from_this_node", "data_dir", "earlier_recoveries", "confirm"])]
     live: bool,
     /// How often the cluster was recovered from other data directories before, or the number that
-    /// the last recovery printed, whichever is higher
+    /// the last recovery printed, whichever is higher; 1024 if it has run on ephemeral nodes since
     #[arg(long, value_name = "N", default_value_t = 0)]
     earlier_recoveries: u32,
     /// The name of the node, to confirm without a prompt, for scripts

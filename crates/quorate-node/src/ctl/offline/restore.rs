@@ -30,7 +30,7 @@ pub(crate) struct Restore {
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: PathBuf,
     /// How often the cluster was recovered or restored since the backup, or the number that the last
-    /// recovery printed, whichever is higher
+    /// recovery printed, whichever is higher; 1024 if it has run on ephemeral nodes since
     #[arg(long, value_name = "N", default_value_t = 0)]
     earlier_recoveries: u32,
 }
