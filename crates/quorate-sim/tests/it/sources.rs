@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use quorate::parts::{
-    Asked, DiskId, DnsPeers, MasterNomination, MemoryLocks, NamedMaster, PeerSource, Registry,
-    Unanswered,
+    Asked, ClusterRecord, DiskId, DnsPeers, MasterNomination, MemoryLocks, NamedMaster, PeerSource,
+    Registry, Unanswered,
 };
 use quorate::{Config, Node, NodeId};
+use quorate_core::ClusterId;
 use quorate_storage::SimDisk;
 use tokio::time::sleep;
 
@@ -181,4 +182,56 @@ fn sources_that_lie_and_flap_cause_few_elections_and_lose_no_write() {
         Ok(())
     });
     assert_eq!(notes.all("done").len(), 3);
+}
+
+/// Names another cluster from the 10th second on, until an operator deletes that record in the 60th.
+struct Superseding(Registry<MemoryLocks>);
+
+impl PeerSource for Superseding {
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
+        self.0.peers(me, address)
+    }
+
+    fn may_create(&self, disk: DiskId) -> Asked<'_, bool> {
+        self.0.may_create(disk)
+    }
+
+    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+        match crate::support::scene::now() {
+            0..10_000 => self.0.recorded_cluster(),
+            10_000..60_000 => Box::pin(async { Ok(ClusterRecord::Cluster(ClusterId(7))) }),
+            _ => Box::pin(async { Ok(ClusterRecord::Vacant) }),
+        }
+    }
+
+    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> Asked<'_, bool> {
+        if crate::support::scene::now() < 60_000 {
+            return self.0.record_cluster(expected, cluster);
+        }
+        Box::pin(async { Err(Unanswered::Refused("it has claimed the record".to_owned())) })
+    }
+}
+
+#[test]
+fn a_superseded_node_claims_a_vacant_record_only_if_it_has_a_leader() {
+    for survivors in [1, 3] {
+        let registry = Registry::new(MemoryLocks::new(), "shop");
+        let notes = play((1, 110), &[], move |me| {
+            let source = Superseding(registry.clone());
+            async move {
+                let node = start(&me, &SimDisk::new(), 7001, 3, source).await?;
+                at(9_000).await;
+                if me.index() >= survivors {
+                    node.stop_now();
+                    return Ok(());
+                }
+                at(100_000).await;
+                let has_claimed = node.cluster().advice().join(" ").contains("it has claimed");
+                note(&me, if has_claimed { "claimed" } else { "waited" });
+                Ok(())
+            }
+        });
+        let expected = if survivors == 1 { "waited" } else { "claimed" };
+        assert_eq!(notes.all(expected).len(), survivors, "{notes:?}");
+    }
 }

@@ -62,6 +62,7 @@ pub(super) async fn run(inner: Arc<Inner>, is_record_settled: bool) {
         source,
         has_asked_to_create: false,
         takeover,
+        is_superseded: false,
         new_cluster: new_cluster_id(),
     };
     tokio::select! {
@@ -77,6 +78,8 @@ struct Poller<'a> {
     /// Whether the source has said if this node's disk may create a cluster.
     has_asked_to_create: bool,
     takeover: Takeover,
+    /// Whether the source has named another cluster in place of this node's.
+    is_superseded: bool,
     /// The ID of a cluster that this node creates. It stays the same, so that the node recognises a record whose
     /// write had an unknown outcome.
     new_cluster: ClusterId,
@@ -195,10 +198,12 @@ impl<'a> Poller<'a> {
             // This uses up the right to create a cluster, which a later empty node would get otherwise.
             ClusterRecord::NotKept => self.may_create().await.map(drop),
             ClusterRecord::Cluster(recorded) if recorded == ours => {
+                self.is_superseded = false;
                 self.settle_record(ours);
                 self.forget_retired().await
             }
             ClusterRecord::Cluster(recorded) if !self.takeover.allows(record) => {
+                self.is_superseded = true;
                 self.settle_record(ours);
                 Err(format!(
                     "the registry names the cluster {recorded}, so no new node will join this node's cluster {ours}. \
@@ -206,6 +211,8 @@ impl<'a> Poller<'a> {
                      no registry or a new one. Keep `cluster.name`. Otherwise stop this node"
                 ))
             }
+            // The remains of a replaced cluster must not take a deleted record from the cluster that works.
+            _ if self.is_superseded && self.inner.published.status().leader.is_none() => Ok(()),
             _ => {
                 if self.takeover == Takeover::Allowed {
                     self.takeover = Takeover::Tried(record);
