@@ -149,8 +149,9 @@ impl Listener {
 
     /// Records that `peer` has refused this node, and stops the node if its ID is taken.
     fn note_refusal_by(&self, peer: &NodeId, refusal: &Refusal) {
-        tracing::warn!(%peer, %refusal, "a peer refused this node");
-        let text = format!("{peer} refused this node: {refusal}");
+        let reason = explain(refusal);
+        tracing::warn!(%peer, refusal = %reason, "a peer refused this node");
+        let text = format!("{peer} refused this node: {reason}");
         self.inner.symptoms.refusals().note("refused", Some(peer), text, BootClock.now());
         if matches!(refusal, Refusal::DuplicateId { .. }) {
             // The other process came first, or has replaced this one. An error means that the node is
@@ -158,6 +159,15 @@ impl Listener {
             let _ = self.stop_sender.try_send(StopReason::DuplicateId(refusal.to_string()));
         }
     }
+}
+
+/// The reason and the fix. Two clusters refuse each other, so being refused doesn't mean that this node is the wrong one.
+fn explain(refusal: &Refusal) -> String {
+    let Refusal::ForeignCluster { ours, theirs } = refusal else { return refusal.to_string() };
+    format!(
+        "the refused node belongs to cluster {theirs}, the other node to cluster {ours} of the same name: correct \
+         the seeds, or check which cluster has your data before you empty a node of the other one"
+    )
 }
 
 /// The setting that is probably wrong if another node was refused for the reason `why`.
@@ -217,3 +227,16 @@ fn is_joinable(inner: &Inner, packet: &Packet) -> bool {
 
 /// How often gossip with unknown keys is logged; any host can send it.
 const WARN_EVERY: Duration = Duration::from_secs(60);
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_another_cluster_refuses_is_not_told_to_give_up_its_data() {
+        let text = explain(&Refusal::ForeignCluster { ours: ClusterId(1), theirs: ClusterId(2) });
+        assert!(text.contains("check which cluster has your data"), "{text}");
+    }
+}
