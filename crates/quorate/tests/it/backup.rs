@@ -5,7 +5,7 @@ use quorate::offline::{Backup, InvalidBackup, OfflineError, Recovery, restore, r
 use quorate_core::{Ballot, NodeId, Record, Term};
 use quorate_storage::{FileDisk, Journal, Options, SimDisk};
 
-use crate::common::{PATIENCE, local, started};
+use crate::common::{PATIENCE, local, started, started_in_memory};
 
 async fn start(directory: &std::path::Path) -> Node {
     started(local("a").data_dir(directory).enable_state()).await
@@ -90,4 +90,13 @@ async fn a_disk_with_nothing_but_the_backup_of_init_can_be_recovered() {
     Recovery::prepare(journal.into_disk(), 0).and_then(Recovery::carry_out).unwrap();
     let item = start_on(&disk).await.state().within(PATIENCE).get("k").await.unwrap();
     assert_eq!(item.unwrap().value, "v");
+}
+
+#[tokio::test]
+async fn a_witness_says_that_it_has_no_state_to_back_up() {
+    // The seed is a port of this test that never responds.
+    let seed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let config = local("w").seeds([seed.local_addr().unwrap().to_string()]).enable_state();
+    let node = started_in_memory(config.flag("cluster.witness", "true").build().unwrap()).await;
+    assert_eq!(node.state().backup().await, Err(quorate::errors::BackupError::Incomplete));
 }

@@ -31,6 +31,9 @@ impl CopyState for Embedded {
     type Backup = Result<Backup, BackupError>;
 
     async fn backup(&self, wait: Duration) -> Result<Backup, BackupError> {
+        if self.inner.config.cluster.witness {
+            return Err(BackupError::Incomplete);
+        }
         let copy = |machine: &NodeMachine| Some(machine.copy_state());
         let (image, newest) = self.in_newest_state(wait, copy).await?;
         let image = image.ok_or(BackupError::Incomplete)?;
