@@ -1,11 +1,12 @@
 //! The contract for work that runs on one node, which jobs and the primary share: how an attempt ends.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 
 use quorate_core::mutant;
+use tokio::task::coop::has_budget_remaining;
 
 use crate::guard::Lock;
 
@@ -33,7 +34,8 @@ pub async fn run_attempt<S>(
     work: impl Future<Output = Result<(), String>>,
     is_stopping: impl FnOnce() -> bool,
 ) -> Ending {
-    match catch(work).await {
+    let work = pin!(catch(work));
+    match share_budget(work).await {
         Ok(Ok(())) => Ending::Succeeded,
         Ok(Err(error)) if mutant!("interruption-is-failure") => Ending::Failed(error),
         Ok(Err(error)) if lock.is_ending() || is_stopping() => {
@@ -74,6 +76,26 @@ async fn catch<W: Future>(work: W) -> Result<W::Output, String> {
                 Poll::Ready(Err(format!("panicked: {}", quorate_core::panic_message(&*panic))))
             }
         }
+    })
+    .await
+}
+
+/// Skips one poll of `work` each time that it has used up the task's cooperative budget.
+///
+/// Tokio's timers and channels stay pending without a budget. Work that always has more input would otherwise starve
+/// everything that supervises it in the same task: its timeout, the operator's commands and the shutdown.
+async fn share_budget<W: Future>(mut work: Pin<&mut W>) -> W::Output {
+    let mut owes_turn = false;
+    std::future::poll_fn(|context| {
+        let had_budget = has_budget_remaining();
+        if owes_turn && had_budget {
+            owes_turn = false;
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let polled = work.as_mut().poll(context);
+        owes_turn |= had_budget && !has_budget_remaining();
+        polled
     })
     .await
 }

@@ -119,3 +119,28 @@ fn a_cron_job_that_is_overdue_because_it_fails_casts_no_doubt_on_the_clock() {
         }
     });
 }
+
+#[test]
+fn work_that_always_uses_up_the_budget_of_its_task_is_listed_and_can_be_cancelled() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let (report, mut reports) = mpsc::channel(2);
+        let mut report = Some(report);
+        let job = Job::new(locks.clone(), "consume").every(3_600 * SECOND);
+        tokio::spawn(job.try_run(move |_| {
+            let report = report.take().expect("there is one attempt");
+            async move {
+                report.send("begun").await?;
+                for _item in 0..100_000 {
+                    tokio::task::consume_budget().await;
+                }
+                Ok(report.send("finished").await?)
+            }
+        }));
+        assert_eq!(reports.recv().await, Some("begun"));
+        let jobs = Jobs::new(locks);
+        jobs.cancel("consume").await.unwrap();
+        assert_eq!(reports.recv().await, None);
+        assert_eq!(jobs.list().await.unwrap().len(), 1);
+    });
+}
