@@ -78,7 +78,8 @@ impl Calendar {
     }
 
     fn at(&self, ms: u64) -> Option<ZonedDateTime> {
-        let time = Timestamp::from_millisecond(ms.try_into().ok()?).ok()?;
+        // With a fraction of a second, croner can find a previous time that lies in the future.
+        let time = Timestamp::from_second((ms / 1_000).try_into().ok()?).ok()?;
         Some(time.to_zoned_datetime(self.zone.clone()))
     }
 }
@@ -203,6 +204,12 @@ mod tests {
             });
             assert_eq!(runs, expected, "{schedule}");
         }
+    }
+
+    #[test]
+    fn the_latest_due_time_is_not_in_the_future_just_before_the_clock_goes_back() {
+        let calendar = Calendar::new("0 */2 * * *", "Europe/Berlin").unwrap();
+        assert_eq!(calendar.latest(ms("2026-10-25T00:59:59.5Z")), Some(ms("2026-10-25T00:00Z")));
     }
 
     #[test]
