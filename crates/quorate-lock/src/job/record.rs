@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 /// The record of a job. Only the holder of the job's lock writes it.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -96,6 +97,16 @@ impl From<TimeRange> for (u64, u64) {
     }
 }
 
+/// The result of a step. It stays text, because a `serde_json::Value` would sort the keys of its maps.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct StepResult(pub(super) Box<RawValue>);
+
+impl PartialEq for StepResult {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.get() == other.0.get()
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub(super) struct OpenRun {
     /// Also identifies the run.
@@ -107,7 +118,7 @@ pub(super) struct OpenRun {
     pub(super) token: u64,
     /// The results of finished steps.
     #[serde(default)]
-    pub(super) steps: BTreeMap<String, serde_json::Value>,
+    pub(super) steps: BTreeMap<String, StepResult>,
     /// Why the last failed attempt failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) error: Option<String>,

@@ -221,3 +221,30 @@ fn a_step_that_is_not_polled_does_not_block_the_others() {
         }
     });
 }
+
+#[test]
+fn a_recorded_result_keeps_the_order_of_its_fields() {
+    /// Serde can read the numeric keys only if the tag comes first.
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    #[serde(tag = "type", content = "data")]
+    enum Plan {
+        Pay(BTreeMap<u32, u32>),
+    }
+
+    in_simulated_time(async {
+        let (report, mut results) = mpsc::channel(2);
+        let job = Job::new(MemoryLocks::new(), "pay").cron("* * * * * *", "UTC");
+        tokio::spawn(job.try_run(move |run| {
+            let report = report.clone();
+            async move {
+                let plan = Plan::Pay([(7, run.attempt())].into());
+                let result = run.step("plan", || ready(Ok::<_, RunError>(plan))).await;
+                report.send(result.ok()).await?;
+                Err("the bank is closed".into())
+            }
+        }));
+        for _attempt in 0..2 {
+            assert_eq!(results.recv().await.unwrap(), Some(Plan::Pay([(7, 1)].into())));
+        }
+    });
+}

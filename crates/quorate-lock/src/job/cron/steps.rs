@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::guard::Lock;
 use crate::job::main_loop::Attempt;
-use crate::job::record::{OpenRun, Record, to_json};
+use crate::job::record::{OpenRun, Record, StepResult, to_json};
 use crate::job::record_writer::{RecordError, RecordWriter};
 use crate::work::RunError;
 
@@ -143,13 +143,13 @@ impl<S: LockService> Run<S> {
             return Err(unreadable(&"it could not be stored").into());
         }
         if let Some(result) = run.steps.remove(name) {
-            return Ok(serde_json::from_value(result).map_err(|why| unreadable(&why))?);
+            return Ok(serde_json::from_str(result.0.get()).map_err(|why| unreadable(&why))?);
         }
         check_room(&self.job, run, name)?;
         let result = work().await.map_err(Into::into)?;
         // A later attempt must be able to read the value back, which NaN, for example, does not allow.
-        let value = serde_json::to_value(&result)
-            .and_then(|value| T::deserialize(&value).map(|_| value.clone()));
+        let value = serde_json::value::to_raw_value(&result)
+            .and_then(|text| serde_json::from_str::<T>(text.get()).map(|_| StepResult(text)));
         self.finish(name, value).await?;
         Ok(result)
     }
@@ -158,7 +158,7 @@ impl<S: LockService> Run<S> {
     async fn finish(
         &self,
         name: &str,
-        value: serde_json::Result<serde_json::Value>,
+        value: serde_json::Result<StepResult>,
     ) -> Result<(), RunError> {
         let error = match value {
             Ok(value) => {
