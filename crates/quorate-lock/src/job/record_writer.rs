@@ -39,13 +39,6 @@ pub(super) struct Stored {
     last_run_key_version: Option<u64>,
 }
 
-/// What a write does if the store refuses it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum OnRefusal {
-    Retry,
-    Fail,
-}
-
 /// What a write does if the key has a later version than expected.
 #[derive(Clone, Copy)]
 enum OnConflict {
@@ -121,22 +114,23 @@ impl RecordWriter {
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
     ) -> Result<T, RecordError> {
-        self.write(edit, OnRefusal::Retry).await
+        self.write(edit, |_| Ok(())).await
     }
 
-    /// Like [`change`](Self::change), but fails if the record gets too large or the store refuses it.
+    /// Like [`change`](Self::change), but fails if the record gets too large. Every store accepts a smaller one, so
+    /// a refusal has another cause, such as an API server that has not loaded its permissions yet, and is retried.
     #[cfg(feature = "cron")]
     pub(super) async fn try_change<T>(
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
     ) -> Result<T, RecordError> {
-        self.write(edit, OnRefusal::Fail).await
+        self.write(edit, check_storable).await
     }
 
     async fn write<T>(
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
-        on_refusal: OnRefusal,
+        check: fn(&[u8]) -> Result<(), Unanswered>,
     ) -> Result<T, RecordError> {
         let mut known = self.known.lock().await;
         let mut record = known.record.clone();
@@ -145,9 +139,7 @@ impl RecordWriter {
             return Ok(result);
         }
         let text = to_json(&record);
-        if on_refusal == OnRefusal::Fail {
-            check_storable(&text)?;
-        }
+        check(&text)?;
         // After a success this key comes first, so that an older release never repeats a run that the record shows as
         // finished. Otherwise it comes last, because a successor takes a key that is ahead of the record for a success.
         // After a crash between these writes, an older release may start the next run early.
@@ -157,7 +149,7 @@ impl RecordWriter {
         }
         let key = reserved_names::job_record(&self.store.job);
         let on_conflict = OnConflict::OverwriteOwnRecord { holder: record.holder };
-        known.version = self.replace(&key, known.version, &text, on_conflict, on_refusal).await?;
+        known.version = self.replace(&key, known.version, &text, on_conflict).await?;
         known.record = record;
         self.write_last_run_key(&mut known, done).await?;
         Ok(result)
@@ -168,8 +160,7 @@ impl RecordWriter {
         let Some(last) = known.last_run_key.filter(|last| last.done != done) else { return Ok(()) };
         let key = reserved_names::job_last_run(&self.store.job);
         let text = done.to_string().into_bytes();
-        let version =
-            self.replace(&key, last.version, &text, OnConflict::Fail, OnRefusal::Retry).await?;
+        let version = self.replace(&key, last.version, &text, OnConflict::Fail).await?;
         known.last_run_key = Some(LastRunKey { done, version });
         Ok(())
     }
@@ -181,17 +172,11 @@ impl RecordWriter {
         mut version: u64,
         text: &[u8],
         on_conflict: OnConflict,
-        on_refusal: OnRefusal,
     ) -> Result<u64, RecordError> {
         let mut retries = self.store.retries();
         loop {
-            let is_swapped =
-                match self.store.service.compare_and_swap(key, version, text.to_vec()).await {
-                    Err(error @ Unanswered::Refused(_)) if on_refusal == OnRefusal::Fail => {
-                        return Err(error.into());
-                    }
-                    swapped => retries.after(swapped).await?,
-                };
+            let swapped = self.store.service.compare_and_swap(key, version, text.to_vec()).await;
+            let is_swapped = retries.after(swapped).await?;
             let (found, found_version) = self.store.read(key).await?;
             // An attempt may have taken effect without a response.
             if found == text {
@@ -210,16 +195,18 @@ impl RecordWriter {
     }
 }
 
-/// Checks that an encoded record fits into the store, and can be read back.
+/// Checks that an encoded record fits into the store, and that every release can read it back.
+#[cfg(feature = "cron")]
 fn check_storable(text: &[u8]) -> Result<(), Unanswered> {
     if text.len() > RECORD_BYTES_MAX {
         return Err(Unanswered::Refused("the job's record would exceed 768 KiB".to_owned()));
     }
-    if Record::parse(text).is_err() {
+    if serde_json::from_slice::<serde_json::Value>(text).is_err() {
         return Err(Unanswered::Refused("the value is nested too deeply".to_owned()));
     }
     Ok(())
 }
 
 /// This leaves room for the history within the 1 MiB that the cluster and Kubernetes allow.
+#[cfg(feature = "cron")]
 const RECORD_BYTES_MAX: usize = 768 << 10;

@@ -14,6 +14,8 @@ pub(crate) struct FaultyStore {
     pub(crate) locks: MemoryLocks,
     /// After this many writes, each further one hangs.
     pub(crate) writes_left: Arc<AtomicU32>,
+    /// This many of the next writes are refused.
+    pub(crate) refusals: Arc<AtomicU32>,
     /// How long each write takes.
     pub(crate) write_time: Duration,
     /// Whether a release gets no response.
@@ -31,6 +33,7 @@ impl FaultyStore {
         Self {
             locks,
             writes_left,
+            refusals: Arc::default(),
             write_time: Duration::ZERO,
             hangs_on_release: false,
             result_of_waits: None,
@@ -72,6 +75,10 @@ impl LockService for FaultyStore {
     }
 
     fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
+        if let Some(refusals) = self.refusals.load(Ordering::Relaxed).checked_sub(1) {
+            self.refusals.store(refusals, Ordering::Relaxed);
+            return Box::pin(async { Err(Unanswered::Refused("forbidden".to_owned())) });
+        }
         let left = self.writes_left.load(Ordering::Relaxed);
         if left == 0 {
             return Box::pin(pending());

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 use std::future::ready;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -245,6 +246,27 @@ fn a_recorded_result_keeps_the_order_of_its_fields() {
         }));
         for _attempt in 0..2 {
             assert_eq!(results.recv().await.unwrap(), Some(Plan::Pay([(7, 1)].into())));
+        }
+    });
+}
+
+#[test]
+fn a_result_is_recorded_although_the_store_refuses_writes_for_a_moment() {
+    in_simulated_time(async {
+        let store = FaultyStore::new(MemoryLocks::new());
+        let (report, mut results) = mpsc::channel(2);
+        let job = Job::new(store.clone(), "pay").cron("* * * * * *", "UTC");
+        tokio::spawn(job.try_run(move |run| {
+            let report = report.clone();
+            store.refusals.store(3, Ordering::Relaxed);
+            async move {
+                let result = run.step("plan", || ready(Ok::<_, RunError>(run.attempt()))).await;
+                report.send(result.ok()).await?;
+                Err("the bank is closed".into())
+            }
+        }));
+        for _attempt in 0..2 {
+            assert_eq!(results.recv().await.unwrap(), Some(1));
         }
     });
 }
