@@ -154,8 +154,11 @@ impl Connection {
 
 /// The endpoint at `url`, which must ask for plain HTTP: without TLS, tonic speaks plain text to any scheme.
 fn plain_endpoint(url: &str) -> Result<Endpoint, String> {
+    // A password would end up in the log.
+    let shown =
+        url.rsplit_once('@').map_or_else(|| url.to_owned(), |(_, host)| format!("..@{host}"));
     let wrong =
-        |why: &str| format!("`{url}` is not an address such as http://10.0.0.1:2379: {why}");
+        |why: &str| format!("`{shown}` is not an address such as http://10.0.0.1:2379: {why}");
     let endpoint = endpoint(url.to_owned()).map_err(|error| wrong(&error.to_string()))?;
     match endpoint.uri().scheme_str() {
         Some("http") => Ok(endpoint),

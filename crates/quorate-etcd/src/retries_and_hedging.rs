@@ -243,6 +243,9 @@ mod tests {
             let error = Servers::new(urls.into_iter()).expect_err(url);
             assert!(error.contains(url) && error.contains(expected), "{error}");
         }
+        let with_password = "https://user:secret@127.0.0.1:1".to_owned();
+        let error = Servers::new(std::iter::once(with_password)).unwrap_err();
+        assert!(error.contains("127.0.0.1:1") && !error.contains("secret"), "{error}");
     }
 
     #[tokio::test]
