@@ -67,7 +67,7 @@ impl StateImage {
         Ok(Snapshot { last, time, configuration, state: Bytes::from(state) })
     }
 
-    /// The detached snapshot of this state. Its length is an estimate.
+    /// The detached snapshot of this state. Its length is an estimate that leaves out the program's state machine.
     pub(crate) fn detached(&self) -> Snapshot {
         let state = Snapshot::detached_state(self.image_bytes as u64, self.parts.format);
         let configuration = self.configuration.clone();

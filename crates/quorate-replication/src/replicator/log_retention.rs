@@ -77,6 +77,8 @@ impl Replicator {
             && !peer.is_witness
             && !self.has_given_up_on(peer)
         {
+            // The size of a detached snapshot is an estimate, which can be far too low.
+            let state_bytes = state_bytes.max(peer.sent_state_bytes().unwrap_or_default());
             // A snapshot can be a whole interval old when its transfer begins.
             let bytes_max = self.snapshot_interval_bytes() + state_bytes + compact_log_bytes;
             let after = peer.continues_after();

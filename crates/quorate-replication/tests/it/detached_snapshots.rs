@@ -62,6 +62,11 @@ fn connect(trio: &mut Trio) {
 /// Appends an entry in each round trip, and answers as a node with a large state does. Returns how often the leader has
 /// needed the real state.
 fn keep_writing(trio: &mut Trio, round_trips: usize) -> usize {
+    keep_writing_with(trio, round_trips, &detached())
+}
+
+/// Like [`keep_writing`], with `estimate` as the state of the snapshots that no follower needs.
+fn keep_writing_with(trio: &mut Trio, round_trips: usize, estimate: &Bytes) -> usize {
     let mut images = 0;
     for _ in 0..round_trips {
         let command = vec![0; COMMAND_BYTES].into();
@@ -82,7 +87,7 @@ fn keep_writing(trio: &mut Trio, round_trips: usize) -> usize {
             trio.nodes[0].log.send_lazily(&SnapshotSource::from(snapshot), &head);
             images += 1;
         } else {
-            trio.tell(0, Input::Snapshotted(log(trio).snapshot_of(at, detached()).unwrap()));
+            trio.tell(0, Input::Snapshotted(log(trio).snapshot_of(at, estimate.clone()).unwrap()));
         }
     }
     images
@@ -115,6 +120,20 @@ fn a_follower_gets_one_fresh_state_in_pieces_and_catches_up_under_writes() {
     });
     let installed = installed.unwrap();
     assert_eq!((&installed.state, installed.last.index > LogIndex(300)), (&detached(), true));
+}
+
+#[test]
+fn a_follower_catches_up_under_writes_if_the_state_is_far_larger_than_its_estimate() {
+    let estimate = Snapshot::detached_state(STATE_BYTES as u64 / 20, 4);
+    let mut trio = trio();
+    connect(&mut trio);
+    assert_eq!(keep_writing_with(&mut trio, 600, &estimate), 1);
+    assert!(trio.tip(2).0 + 2 >= trio.tip(0).0);
+
+    // Once it has caught up, the log keeps no more for it than for any other follower.
+    trio.mute = Some(2);
+    keep_writing_with(&mut trio, 200, &estimate);
+    assert!(length_of_log(&trio) <= 100, "{}", length_of_log(&trio));
 }
 
 #[test]

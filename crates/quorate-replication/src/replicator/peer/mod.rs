@@ -84,8 +84,8 @@ pub(crate) struct Peer {
     /// forever.
     leaves: Option<(LogIndex, Instant)>,
     transfer: Option<SnapshotTransfer>,
-    /// Whether the peer was sent a large state, and has not applied the log up to the newest snapshot since.
-    is_catching_up: bool,
+    /// The size of the large state that the peer was sent, until it has applied the log up to the newest snapshot.
+    sent_state_bytes: Option<usize>,
     /// When the peer last acknowledged new entries or a new chunk, or a large state became ready for it.
     advanced_at: Instant,
     /// Whether the peer is a witness and gets entries without their content.
@@ -146,7 +146,7 @@ impl Peer {
             probed: 0,
             leaves: None,
             transfer: None,
-            is_catching_up: false,
+            sent_state_bytes: None,
             advanced_at: Instant::ZERO,
             is_witness: false,
             append_times: AppendTimes([None; 3]),
@@ -182,7 +182,11 @@ impl Peer {
     }
 
     pub(crate) const fn is_catching_up(&self) -> bool {
-        self.is_catching_up
+        self.sent_state_bytes.is_some()
+    }
+
+    pub(crate) const fn sent_state_bytes(&self) -> Option<usize> {
+        self.sent_state_bytes
     }
 
     pub(crate) const fn advanced_at(&self) -> Instant {
@@ -237,7 +241,7 @@ impl Peer {
             probed,
             leaves,
             transfer,
-            is_catching_up,
+            sent_state_bytes,
             // Only decides how long the log keeps entries.
             advanced_at: _,
             is_witness,
@@ -257,7 +261,7 @@ impl Peer {
         )
             .hash(hasher);
         (inflight, inflight_bytes, lane, probed, transfer, is_witness).hash(hasher);
-        (streamed_from, fruitless, is_catching_up).hash(hasher);
+        (streamed_from, fruitless, sent_state_bytes).hash(hasher);
         leaves.map(|(index, since)| (index, now.since(since))).hash(hasher);
         ask_at.map(|at| at.since(now)).hash(hasher);
     }
@@ -303,7 +307,9 @@ impl Peer {
         }
         self.commit_known = self.commit_known.max(commit);
         self.commit_sent = self.commit_sent.max(commit);
-        self.is_catching_up &= self.commit_known < context.log.snapshot_index();
+        if self.commit_known >= context.log.snapshot_index() {
+            self.sent_state_bytes = None;
+        }
         let progress = matched > self.matched;
         if progress {
             self.adapt_timeout(context);

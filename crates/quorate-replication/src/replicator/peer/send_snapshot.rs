@@ -48,8 +48,8 @@ impl Peer {
         snapshot: SnapshotSource,
         head: SnapshotHead,
     ) {
+        self.sent_state_bytes = Some(snapshot.state_len());
         self.transfer = Some(SnapshotTransfer::new(snapshot, head));
-        self.is_catching_up = true;
         self.advanced_at = now;
     }
 
