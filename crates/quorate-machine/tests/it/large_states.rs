@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    ClusterTime, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Snapshot, Term,
+    ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Recovered,
+    Snapshot, Term,
 };
 use quorate_dist_state::{Answer, Command, Op, Request};
 use quorate_machine::{Effect, EncodedState, NodeEvent, NodeInput, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, SnapshotHead};
 
+use crate::stock::stock;
 use crate::test_node::{LATE, TestNode, id};
 
 const MIB: usize = 1 << 20;
@@ -120,5 +122,29 @@ fn a_large_state_is_decoded_outside_of_the_loop_and_then_the_log_goes_on() {
     let decoding = node.receive_snapshot(&next);
     node.handle(NodeInput::Decoded(decoding.decode()));
     assert_eq!(node.node.applied(), next.last);
+    assert!(node.effects.iter().any(|effect| matches!(effect, Effect::Discard(_))));
+}
+
+#[test]
+fn a_replaced_state_machine_is_dropped_outside_of_the_loop_even_without_keys() {
+    let setup = |names: &[&str]| {
+        TestNode::setup_of(Configuration::of_voters(names.iter().map(|name| id(name))))
+    };
+    let mut leader = TestNode::start_with(setup(&["a"]), Some(stock()), &Recovered::default());
+    leader.run_until(Instant::from_millis(3_000), true);
+    let snapshot = leader.node.copy_state().unwrap().encode().unwrap();
+
+    let mut node =
+        TestNode::start_with(setup(&["a", "b", "c"]), Some(stock()), &Recovered::default());
+    node.sync();
+    for index in [100, 200] {
+        let last = LogId::new(1, index);
+        let configuration = node.node.log().configuration().clone();
+        let head = SnapshotHead::of(&Snapshot { last, configuration, ..snapshot.clone() });
+        let data = snapshot.state.clone();
+        let chunk = Log::SnapshotChunk { term: last.term, attempt: 1, head, offset: 0, data };
+        node.receive("b", PeerMessage::Replication(chunk));
+        assert!(node.node.applied() == last && node.node.own_state().is_some());
+    }
     assert!(node.effects.iter().any(|effect| matches!(effect, Effect::Discard(_))));
 }

@@ -1,6 +1,7 @@
 //! Takes snapshots of the applied state, and replaces the state by a leader's snapshot.
 
 use quorate_core::{LogIndex, Outbox, Snapshot, buggify, mutant};
+use quorate_dist_state::Store;
 use quorate_replication::Replicator;
 
 use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
@@ -70,7 +71,7 @@ impl State {
             self.tickets = RecentTickets::new(index);
             std::mem::swap(&mut self.applier, &mut state);
         }
-        if state.store().bytes() > INLINE_STATE_BYTES_MAX {
+        if may_be_slow(state.store()) {
             out.push(Effect::Discard(ReplacedState::new(state)));
         }
         if !is_outdated {
@@ -122,9 +123,7 @@ impl State {
             return self.take_large_snapshot(image, out);
         }
         self.journal.restart(store.bytes());
-        // The size of the program's own state is unknown.
-        let is_slow = store.bytes() > INLINE_STATE_BYTES_MAX || store.state_machine().is_some();
-        if is_slow || buggify("a state is encoded apart") {
+        if may_be_slow(store) || buggify("a state is encoded apart") {
             // Encoding on the loop would silence this node for so long that a follower would campaign.
             out.push(Effect::Encode(image));
             return None;
@@ -157,4 +156,9 @@ impl State {
             out.push(DiskTask::Store(snapshot.source.clone()).into());
         }
     }
+}
+
+/// Whether encoding or dropping a state could stall the node's loop. The size of the program's own state is unknown.
+fn may_be_slow(store: &Store) -> bool {
+    store.bytes() > INLINE_STATE_BYTES_MAX || store.state_machine().is_some()
 }
