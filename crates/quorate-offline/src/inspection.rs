@@ -21,7 +21,7 @@ pub struct Inspection {
     pub in_use: bool,
     /// Why a node would not start on it. The other fields then show the state before the damage.
     pub damage: Option<OpenError>,
-    /// The incomplete record that a crash left at the end; it was never acknowledged.
+    /// The incomplete record that a crash or an interrupted copy left at the end.
     pub torn: Option<Torn>,
     /// The node that owns it; `None` if that cannot be read.
     pub identity: Option<Identity>,

@@ -36,7 +36,7 @@ pub struct Statement {
     /// Whether the node was a data voter with this disk. If not, the directory may lack many
     /// entries, and another node has more.
     pub is_voters: bool,
-    /// The incomplete record that a crash left at the end.
+    /// The incomplete record that a crash or an interrupted copy left at the end.
     pub torn: Option<Torn>,
 }
 

@@ -63,8 +63,9 @@
 //! - **J16** A large state is recovered as a stream, with the same result as in one piece. A snapshot that arrives in
 //!   pieces changes nothing until all of them are durable.
 //!
-//! One limitation remains: damage in the very last batch looks like a torn write, because no later record proves that
-//! the batch was durable. [`Journal::mark_durable`] writes that proof.
+//! Two limitations remain. Damage in the very last batch looks like a torn write, because no later record proves that
+//! the batch was durable. [`Journal::mark_durable`] writes that proof. And if the newest segment is cut short or missing,
+//! as in an interrupted copy, the journal may open without its last records.
 //!
 //! # Out of scope
 //!

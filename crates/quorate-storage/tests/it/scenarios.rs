@@ -42,6 +42,30 @@ fn a_torn_tail_is_reported() {
     assert_eq!(world.journal().opened().torn, None, "reported once");
 }
 
+/// Such a segment looks like an incomplete copy, so recovery must not take its length for damage.
+#[test]
+fn a_segment_that_a_failed_sync_and_a_power_loss_have_cut_short_loses_nothing() {
+    let mut world = World::new(1, 4096);
+    world.write(entries(1, 1, 1, 3_000));
+    world.sync();
+    // The zeros of a spare stay in the page cache, and the next start keeps that spare.
+    world.disk.inject(Fault::SyncFails);
+    assert!(world.journal().do_background_work().is_err());
+    world.crash(CrashMode::LoseNone);
+    world.open();
+    world.write(entries(1, 2, 2, 1_500));
+    world.sync();
+    world.write(entries(1, 3, 3, 1_500));
+    world.journal().flush().unwrap();
+    world.crash(CrashMode::Torn);
+
+    let newest = segments(&world.disk).pop().unwrap();
+    let length = world.disk.durable(&newest).unwrap().len() as u64;
+    assert_eq!(world.open().entries.len(), 2);
+    let torn = world.journal().opened().torn.clone().expect("the tail was torn");
+    assert!(length < torn.offset + 1_500, "the file ends within the record");
+}
+
 #[test]
 fn after_a_durable_mark_damage_to_the_last_batch_is_detected() {
     for settled in [false, true] {

@@ -11,7 +11,7 @@ use quorate_storage::{FileDisk, Journal, Options};
 use quorate_tests::{Cluster, ClusterOptions};
 use serde_json::Value;
 
-use crate::common::{ctl, prepared, three_nodes};
+use crate::common::{ctl, prepared, single_node, three_nodes};
 
 fn directory(cluster: &Cluster, node: usize) -> String {
     cluster.data_dir(node).display().to_string()
@@ -93,6 +93,26 @@ fn a_recovered_node_keeps_all_committed_writes_and_others_can_join() {
     let leader = cluster.ready();
     let item = cluster.client(leader).get_with_retry("k0").expect("it is there");
     assert_eq!((item.value.as_str(), item.mod_revision), ("new", next));
+}
+
+#[test]
+fn a_journal_that_is_cut_short_is_reported_as_a_possible_loss() {
+    const WARNING: &str = "may be incomplete and lack acknowledged writes";
+    let mut cluster = single_node();
+    cluster.client(0).put_with_retry("k", &"x".repeat(20_000));
+    cluster.kill(0);
+    let data = directory(&cluster, 0);
+    let files = fs::read_dir(&data).unwrap().map(|file| file.unwrap().path());
+    let newest = files.filter(|path| path.to_string_lossy().contains("journal-")).max().unwrap();
+    fs::File::options().write(true).open(newest).unwrap().set_len(16_384).unwrap();
+
+    let (_, message) = ctl(&["inspect", "--data-dir", &data]);
+    assert!(message.contains(WARNING), "{message}");
+    let (_, message) =
+        ctl(&["recover", "--from-this-node", "--data-dir", &data, "--confirm", "wrong-name"]);
+    assert!(message.contains(WARNING), "{message}");
+    cluster.start_node(0).expect("the node restarts");
+    cluster.until(|| cluster.log(0).contains(WARNING).then_some(()));
 }
 
 #[test]

@@ -96,8 +96,9 @@ fn rows(inspection: &Inspection) -> Vec<(&'static str, String)> {
     if let Some(torn) = &inspection.torn {
         let file = &torn.segment;
         let at = torn.offset;
-        row("torn end", format!("{file}, from byte {at}: a write that a crash interrupted;"));
-        row("", "it was never acknowledged, and the next start removes it".to_owned());
+        row("torn end", format!("{file}, from byte {at}: the next start removes it."));
+        row("", "This is normal after a crash. If the directory is a copy, the copy".to_owned());
+        row("", "may be incomplete and lack acknowledged writes".to_owned());
     }
     let mut name = "members";
     for (id, member) in &inspection.configuration.members {

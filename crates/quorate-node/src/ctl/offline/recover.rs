@@ -111,7 +111,12 @@ fn announce(statement: &Statement) {
     if let Some(torn) = &statement.torn {
         let file = &torn.segment;
         let at = torn.offset;
-        line("torn end", format!("{file}, from byte {at}: removed; it was never acknowledged"));
+        line("torn end", format!("{file}, from byte {at}: removed"));
+        line(
+            "WARNING",
+            "a torn end is normal after a crash. If the directory is a copy,".to_owned(),
+        );
+        line("", "the copy may be incomplete and lack acknowledged writes".to_owned());
     }
     print_line(
         "\nStop here if a quorum of the old nodes can still start, or if another data directory",

@@ -124,6 +124,14 @@ fn log_damage(journal: &Journal) {
              data from the others"
         );
     }
+    if let Some(torn) = &journal.opened().torn {
+        tracing::warn!(
+            file = torn.segment,
+            offset = torn.offset,
+            "removed an incomplete record from the end of the journal. This is normal after a crash. \
+             If the data directory is a copy, the copy may be incomplete and lack acknowledged writes"
+        );
+    }
     for file in &journal.opened().unreadable {
         tracing::error!(file, "cannot read a file of rolled-back writes; it is left unchanged");
     }
