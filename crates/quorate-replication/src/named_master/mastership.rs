@@ -342,11 +342,8 @@ impl Mastership {
         self.nomination = Some(nomination);
         self.ask_at = now;
         self.claimed_at = None;
-        let outranks = |target: &mut TransferTarget| {
-            self.nomination.as_ref().is_some_and(|own| *own > target.nomination)
-        };
-        if self.own_nomination().is_some() && self.target.take_if(outranks).is_some() {
-            out.push(MastershipOutput::CancelTransfer);
+        if let Some(own) = self.own_nomination().cloned() {
+            self.forget_target_if(|target| own > target.nomination, out);
         }
     }
 
@@ -518,17 +515,14 @@ impl Mastership {
         }
         let patience = self.patience();
         // Forget a transfer target that has become silent.
-        self.target.take_if(|target| now >= target.heard_at + patience);
+        self.forget_target_if(|target| now >= target.heard_at + patience, out);
         let highest =
             self.own_nomination().max(self.target.as_ref().map(|target| &target.nomination));
         let is_outranked = highest.is_some_and(|higher| *higher > nomination);
         if is_outranked || !replicator.log().configuration().may_lead(&nomination.owner) {
             return Stance::Leads;
         }
-        let replaced = self.target.take_if(|target| target.nomination != nomination);
-        if replaced.is_some_and(|target| target.until.is_some()) {
-            out.push(MastershipOutput::CancelTransfer);
-        }
+        self.forget_target_if(|target| target.nomination != nomination, out);
         let to = nomination.owner.clone();
         let target =
             TransferTarget { nomination, heard_at: now, until: None, retry_at: now, tries: 0 };
@@ -550,6 +544,17 @@ impl Mastership {
             out.push(MastershipOutput::HandOver { to });
         }
         Stance::Yields
+    }
+
+    /// A transfer ends with its target, which has the only timer that would let writes resume.
+    fn forget_target_if(
+        &mut self,
+        is_obsolete: impl FnOnce(&mut TransferTarget) -> bool,
+        out: &mut Outbox<MastershipOutput>,
+    ) {
+        if self.target.take_if(is_obsolete).is_some_and(|target| target.until.is_some()) {
+            out.push(MastershipOutput::CancelTransfer);
+        }
     }
 
     fn answer(

@@ -3,6 +3,7 @@
 //! The cluster in `cluster.rs` asserts R1 to R6 and X16 to X18 at every event, and X19
 //! at its end. Each test here also checks that its faults happened.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_core::{
@@ -10,8 +11,8 @@ use quorate_core::{
     Recovered, Rng, Term, Token,
 };
 use quorate_replication::{
-    MastershipMessage, Message, Replicated, ReplicatedInput, ReplicatedMessage, ReplicatedSetup,
-    Stance,
+    MastershipMessage, Message, ProposalId, Replicated, ReplicatedInput, ReplicatedMessage,
+    ReplicatedOutput, ReplicatedSetup, Stance,
 };
 use quorate_testnet::World as _;
 
@@ -104,6 +105,88 @@ fn a_dead_master_is_replaced_when_another_is_named() {
         assert_eq!(cluster.leaders(), [1], "seed {seed}");
         cluster.settle();
     }
+}
+
+/// The voters a and b, whose disks and network take no time.
+struct Pair {
+    ids: [NodeId; 2],
+    nodes: [Replicated<Ledger>; 2],
+    now: Instant,
+}
+
+impl Pair {
+    fn led_by_a() -> Self {
+        let ids = ["a", "b"].map(|name| NodeId::new(name).unwrap());
+        let now = Instant::ZERO;
+        let nodes = ids.clone().map(|id| {
+            let setup = ReplicatedSetup::new(id);
+            Replicated::new(setup, &Recovered::default(), Ledger::default(), now).unwrap()
+        });
+        let mut pair = Self { ids: ids.clone(), nodes, now };
+        for index in 0..2 {
+            let mut out = Outbox::new();
+            pair.nodes[index].bootstrap(now, Configuration::of_voters(ids.clone()), &mut out);
+            pair.carry_out(index, out);
+        }
+        pair.tell_a(ReplicatedInput::Named(MasterNomination::new(1, ids[0].clone())));
+        pair
+    }
+
+    /// Returns whether a write was applied.
+    fn tell_a(&mut self, input: ReplicatedInput) -> bool {
+        let out = self.step(0, input);
+        self.carry_out(0, out)
+    }
+
+    fn step(&mut self, index: usize, input: ReplicatedInput) -> Outbox<ReplicatedOutput> {
+        let mut out = Outbox::new();
+        self.nodes[index].handle(self.now, input, &mut out);
+        self.nodes[index].wake(self.now, &mut out);
+        out
+    }
+
+    fn carry_out(&mut self, index: usize, out: Outbox<ReplicatedOutput>) -> bool {
+        let mut is_applied = false;
+        let mut queue = VecDeque::from([(index, out)]);
+        while let Some((index, mut out)) = queue.pop_front() {
+            for output in out.drain() {
+                is_applied |= matches!(output, ReplicatedOutput::Applied { .. });
+                let (to, input) = match output {
+                    ReplicatedOutput::Persist { token, .. } => {
+                        (index, ReplicatedInput::Persisted(token))
+                    }
+                    ReplicatedOutput::Send { to, message, .. } if self.ids.contains(&to) => {
+                        let from = self.ids[index].clone();
+                        (1 - index, ReplicatedInput::Received { from, disk: DiskId::NONE, message })
+                    }
+                    _ => continue,
+                };
+                queue.push_back((to, self.step(to, input)));
+            }
+        }
+        is_applied
+    }
+}
+
+#[test]
+fn a_master_that_forgets_a_silent_transfer_target_accepts_writes_again() {
+    let write = |id| ReplicatedInput::Propose {
+        id: ProposalId(id),
+        command: id.to_le_bytes().to_vec().into(),
+    };
+    let ask = |epoch, name| {
+        let from = NodeId::new(name).unwrap();
+        let word = MasterNomination::new(epoch, from.clone());
+        let message = ReplicatedMessage::Mastership(MastershipMessage::Ask { word });
+        ReplicatedInput::Received { from, disk: DiskId::NONE, message }
+    };
+    let mut pair = Pair::led_by_a();
+    assert!(pair.tell_a(write(1)));
+    pair.tell_a(ask(2, "b"));
+    assert!(!pair.tell_a(write(2)), "a transfer is under way");
+    pair.now += Duration::from_secs(60);
+    pair.tell_a(ask(3, "stranger"));
+    assert!(pair.tell_a(write(3)));
 }
 
 /// A change here breaks a cluster during its upgrade: it needs a new version, never an edit.
