@@ -135,8 +135,8 @@ impl<S> Me<S> {
         (0..self.setting.shape.processes).map(seed).collect()
     }
 
-    /// Returns when this process receives SIGTERM. Don't combine it with `run_until_signal`, because only one of them
-    /// gets the signal.
+    /// Returns when this process receives SIGTERM. Only one waiter gets the signal, so call it in one task, and don't
+    /// combine it with `run_until_signal`.
     pub async fn terminated(&self) {
         self.setting.host.stop_signal().await;
     }

@@ -74,6 +74,16 @@ impl PausedRuntime {
         })
     }
 
+    /// Moves the clock to `now`, and calls `read` with that clock. No task runs.
+    pub(super) fn peek<T>(&self, now: LocalTime, read: impl FnOnce() -> T) -> T {
+        let now = self.started.0 + now.since(self.started.1);
+        let _context = self.runtime.enter();
+        // The first poll moves the clock. The rest of that future only yields to the tasks.
+        let advance = pin!(time::advance(now.saturating_duration_since(Instant::now())));
+        let _ = advance.poll(&mut Context::from_waker(Waker::noop()));
+        read()
+    }
+
     /// Returns when the next timer is due, at most an hour from now. This moves the clock to that time, so no other
     /// input may reach the process before then.
     pub(super) fn next_timer(&self) -> LocalTime {

@@ -42,7 +42,9 @@ impl OutsideMachine {
 
     /// Evaluates `condition` at `time`, without any effect on the run.
     pub(super) fn evaluate<T>(&self, time: u64, condition: impl FnOnce() -> T) -> T {
-        self.at(time).run(condition)
+        let mut machine = self.at(time);
+        let now = machine.now;
+        machine.run(|| self.runtime.peek(now, condition))
     }
 
     pub(super) fn panic(&self) -> Option<&str> {

@@ -7,7 +7,7 @@ use quorate::Config;
 use quorate_core::since_1970;
 use quorate_sim::service;
 use quorate_sim::service::{Me, Simulation};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 fn failure(simulation: Simulation<u32>) -> String {
     simulation
@@ -246,4 +246,19 @@ fn a_panic_in_a_task_of_the_outside_world_fails() {
         me.outside().call(|_| drop(tokio::spawn(async { panic!("a trigger") }))).await;
     }));
     assert_eq!(text, "panic: a trigger (in the outside world)");
+}
+
+#[test]
+fn conditions_read_the_simulated_clock_of_tokio() {
+    let simulation = service(
+        1,
+        || None::<Instant>,
+        |me| async move {
+            me.outside().call(|first| *first.get_or_insert_with(Instant::now)).await;
+            sleep(Duration::from_secs(1_000)).await;
+        },
+    );
+    let is_recent = |first: &Option<Instant>| first.is_none_or(|at| at.elapsed().as_secs() < 3);
+    let found = simulation.always("it is recent", is_recent).minimise_runs(0).seeds(0..3).found;
+    assert!(found.unwrap().small.violation.to_string().contains("it is recent"));
 }
