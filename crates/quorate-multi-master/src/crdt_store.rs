@@ -25,6 +25,10 @@ pub struct Store {
     /// The latest time of all writes that this master has seen. The disk has only the rank.
     #[serde(serialize_with = "serialize_rank", deserialize_with = "deserialize_rank")]
     latest: Time,
+    /// New writes take a higher rank than this one, whose latest stamp is unknown: snapshots and peers tell only the
+    /// rank of a forgotten deletion.
+    #[serde(skip)]
+    closed_rank: u64,
     forgotten: Forgotten,
     /// All masters that this data directory ever knew.
     masters: Vec<NodeId>,
@@ -101,10 +105,11 @@ impl Store {
     pub(crate) fn index(&mut self) {
         let deleted = self.cells.iter().filter(|(_, cell)| cell.value == Value::Deleted);
         self.deletions = deleted.map(|(key, cell)| (cell.id, key.clone())).collect();
-        if self.forgotten.rank < self.latest.rank {
-            let times = self.cells.values().map(|cell| cell.time());
-            self.latest =
-                times.filter(|time| time.rank == self.latest.rank).max().unwrap_or(self.latest);
+        let rank = self.latest.rank;
+        let times = self.cells.values().map(|cell| cell.time());
+        match times.filter(|time| time.rank == rank).max() {
+            Some(latest) if self.forgotten.rank < rank => self.latest = latest,
+            _ => self.closed_rank = rank,
         }
     }
 
@@ -179,6 +184,7 @@ impl Store {
         self.forgotten.rank = self.forgotten.rank.max(forgotten.rank);
         if !mutant!("merged-forgotten-time-dropped") {
             self.latest = self.latest.max(Time::of_rank(forgotten.rank));
+            self.closed_rank = self.closed_rank.max(forgotten.rank);
         }
         let mut conflicts = Vec::new();
         for (key, cell) in &received.cells {
@@ -219,8 +225,11 @@ impl Store {
     /// The change for a new write of `actor` at `wall`, in microseconds of the wall clock.
     pub(crate) fn write(&self, actor: Actor, wall: u64, key: Key, value: Value) -> Change {
         let id = self.next_id(actor);
-        let time = self.latest.next(wall);
-        let cell = Cell::new(id, time, value, self.cell(&key));
+        let old = self.cell(&key);
+        // The write replaces the old cell whatever has become of `latest`.
+        let mut time = self.latest.max(old.map(Cell::time).unwrap_or_default()).next(wall);
+        time.rank = time.rank.max(self.closed_rank.saturating_add(1));
+        let cell = Cell::new(id, time, value, old);
         let seen = [id].into_iter().collect();
         Change::Merge(Received { cells: vec![(key, cell)], seen, stamp: time.rank })
     }

@@ -11,14 +11,14 @@ use quorate_core::mutant;
 /// the stamps decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Time {
-    /// Equal to `stamp`, except after a clock was wrong. In microseconds, as `stamp`.
+    /// Equal to `stamp`, unless the writer had seen a rank ahead of its clock. In microseconds, as `stamp`.
     pub(crate) rank: u64,
     /// The wall clock of the writer.
     pub(crate) stamp: u64,
 }
 
 impl Time {
-    /// A time for which only the rank is known. It is never earlier than the actual time.
+    /// The time whose stamp equals `rank`. Other times of that rank may be earlier or later.
     pub(crate) const fn of_rank(rank: u64) -> Self {
         Self { rank, stamp: rank }
     }

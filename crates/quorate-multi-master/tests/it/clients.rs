@@ -99,6 +99,53 @@ fn g5_an_empty_master_writes_after_a_forgotten_deletion() {
     assert!(is_found, "this test does not find the seeded bug");
 }
 
+/// Two masters that have forgotten a deletion. All writes have one rank, because the first came from a fast clock.
+fn skewed_with_a_forgotten_deletion() -> Cluster {
+    let mut cluster = cluster(2);
+    cluster.nodes[0].wall_offset += 30_000_000;
+    write(&mut cluster, 0, set("other", "ahead"), EVENTUAL);
+    cluster.flush();
+    for change in [set("kept", "old"), set("gone", "old"), Write::Delete { name: "gone".into() }] {
+        write(&mut cluster, 1, change, EVENTUAL);
+    }
+    for _ in 0..5 {
+        cluster.flush();
+        cluster.pass(1_000_000_000);
+    }
+    cluster.flush();
+    assert_eq!(store(&cluster, 1).cells().len(), 2, "the deletion was not forgotten");
+    cluster
+}
+
+fn assert_next_write_wins(mut cluster: Cluster, name: &str) {
+    cluster.start(1);
+    cluster.flush();
+    write(&mut cluster, 1, set(name, "new"), EVENTUAL);
+    cluster.flush();
+    // The journal brings the tombstone back.
+    cluster.crash(0);
+    cluster.settle();
+    cluster.check();
+    assert_eq!(store(&cluster, 0).register(name).unwrap(), "new");
+}
+
+#[test]
+fn g5_a_copy_does_not_set_the_clock_back() {
+    let mut cluster = skewed_with_a_forgotten_deletion();
+    cluster.wipe(1);
+    assert_next_write_wins(cluster, "gone");
+}
+
+#[test]
+fn g5_a_snapshot_does_not_set_the_clock_back() {
+    for name in ["kept", "gone"] {
+        let mut cluster = skewed_with_a_forgotten_deletion();
+        cluster.snapshot(1);
+        cluster.crash(1);
+        assert_next_write_wins(cluster, name);
+    }
+}
+
 #[test]
 fn g9_a_clock_that_was_wrong_once_does_not_decide_later_cuts() {
     let run = || {

@@ -423,12 +423,8 @@ impl Cluster {
         if self.rng.chance(faults.crash) {
             self.crash(node);
         }
-        if self.rng.chance(20_000)
-            && self.nodes[node].held.is_empty()
-            && let Some(machine) = &self.nodes[node].machine
-        {
-            // A snapshot replaces the journal. It lacks the forgotten deletions.
-            self.nodes[node].disk = machine.store().clone();
+        if self.rng.chance(20_000) && self.nodes[node].held.is_empty() {
+            self.snapshot(node);
         }
         if self.rng.chance(faults.restore) {
             self.nodes[node].backup = Some(self.nodes[node].disk.clone());
@@ -448,6 +444,14 @@ impl Cluster {
         }
         if self.rng.chance(faults.wipe) && self.is_replaceable(node) {
             self.wipe(node);
+        }
+    }
+
+    /// Replaces the journal of `node` by a snapshot, which lacks the forgotten deletions and all that is not encoded.
+    pub(crate) fn snapshot(&mut self, node: usize) {
+        if let Some(machine) = &self.nodes[node].machine {
+            let encoded = quorate_tokio::encode(machine.store()).unwrap();
+            self.nodes[node].disk = quorate_tokio::decode(&encoded).unwrap();
         }
     }
 

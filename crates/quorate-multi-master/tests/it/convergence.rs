@@ -73,6 +73,24 @@ fn g4_a_damaged_journal_loses_no_readable_write() {
     }
 }
 
+/// Until the other clocks catch up with the fast one, writes share a rank and differ only in their stamps.
+#[test]
+fn g5_later_writes_win_after_a_clock_was_less_than_a_minute_ahead() {
+    const SKEW: u64 = 55_000_000;
+    let faults = Faults { cut: 2_000, crash: 4_000, wipe: 2_000, ..Faults::default() };
+    for seed in seeds(60) {
+        println!("seed {seed}");
+        let mut cluster = Cluster::new(seed, 2 + seed as usize % 2, faults);
+        cluster.flush();
+        cluster.nodes[0].wall_offset += SKEW;
+        cluster.run(100);
+        cluster.nodes[0].wall_offset -= SKEW;
+        cluster.run(3_000);
+        cluster.settle();
+        cluster.check();
+    }
+}
+
 #[test]
 fn g6_a_forgotten_deletion_holds_against_old_copies_of_disks() {
     let mut replaced = 0;
