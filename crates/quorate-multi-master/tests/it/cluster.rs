@@ -93,6 +93,8 @@ pub(crate) struct Cluster {
     requests: u64,
     /// All writes of clients. Deletions are needed to judge missing cells.
     written: BTreeMap<WriteId, (Key, Cell)>,
+    /// The register value that each write replaced on its own master.
+    overwritten: BTreeMap<WriteId, Value>,
     /// The write of each request, its level, and the number of masters at that time.
     by_request: BTreeMap<RequestId, (WriteId, ConsistencyLevel, usize)>,
     pub(crate) confirmed: BTreeSet<WriteId>,
@@ -135,6 +137,7 @@ impl Cluster {
             lives: 0,
             requests: 0,
             written: BTreeMap::new(),
+            overwritten: BTreeMap::new(),
             by_request: BTreeMap::new(),
             confirmed: BTreeSet::new(),
             answers: BTreeMap::new(),
@@ -269,6 +272,12 @@ impl Cluster {
         self.requests += 1;
         let id = RequestId(self.requests);
         let before = self.number(node);
+        let old = match (&write, &self.nodes[node].machine) {
+            (Write::Set { name, .. } | Write::Delete { name }, Some(machine)) => {
+                machine.store().register(name).cloned()
+            }
+            _ => None,
+        };
         let wall = self.wall(node);
         let within = Duration::from_secs(2);
         self.input(node, Input::Write { id, write, level, wall, within });
@@ -284,6 +293,7 @@ impl Cluster {
                 assert!(cell.replaces(older), "{write:?} is not later than {id:?}");
             }
             self.written.insert(write, (key.clone(), cell.clone()));
+            self.overwritten.extend(old.map(|old| (write, Value::Bytes(old))));
             self.by_request.insert(id, (write, level, self.nodes[node].masters.len()));
         }
         id
@@ -540,7 +550,17 @@ impl Cluster {
         for id in &self.confirmed {
             assert!(self.has(stores[0], id), "the confirmed write {id:?} is lost");
             assert!(!self.is_undone(stores[0], id), "an earlier value has replaced {id:?}");
+            assert!(!self.is_resurrected(stores[0], id), "the value that {id:?} replaced is back");
         }
+    }
+
+    /// Whether `store` has the value that the write `id` replaced, although no client wrote it a second time.
+    fn is_resurrected(&self, store: &Store, id: &WriteId) -> bool {
+        let (key, _) = &self.written[id];
+        let Some(old) = self.overwritten.get(id) else { return false };
+        let writes =
+            self.written.values().filter(|(other, cell)| other == key && cell.value() == old);
+        store.cell(key).map(Cell::value) == Some(old) && writes.count() == 1
     }
 
     /// Whether the value in `store` was written before the write `id`, whatever its rank has become since. Nothing
