@@ -11,7 +11,7 @@ pub(crate) fn reconcile(store: &Store, actor: Actor, change: &mut Change) -> Vec
     let (after, until, received, forgotten) = match change {
         Change::Masters(_) => return Vec::new(),
         Change::Merge(received) => {
-            return rescue(store, actor, overtaken_in_merge(store, received)).into_iter().collect();
+            return rescue(store, actor, overtaken_in_merge(store, received));
         }
         Change::Replace { received, forgotten, .. } => (None, None, received, forgotten),
         Change::ReplaceRange { after, until, received, forgotten, .. } => {
@@ -19,9 +19,7 @@ pub(crate) fn reconcile(store: &Store, actor: Actor, change: &mut Change) -> Vec
         }
     };
     if received.seen.includes(&store.forgotten().writes) {
-        return rescue(store, actor, overtaken_in_replacement(store, received))
-            .into_iter()
-            .collect();
+        return rescue(store, actor, overtaken_in_replacement(store, received));
     }
 
     // The sender is an old copy too, so it may have writes whose deletion this master has forgotten.
@@ -54,19 +52,29 @@ fn raise_forgotten_rank(rank: u64, actor: Actor) -> Change {
     }
 }
 
-fn rescue(store: &Store, actor: Actor, rescues: Vec<Rescue<'_>>) -> Option<Change> {
-    if rescues.is_empty() {
-        return None;
-    }
+/// Nearly all data may need a rescue, so it is split into several journal records.
+fn rescue(store: &Store, actor: Actor, rescues: Vec<Rescue<'_>>) -> Vec<Change> {
     let mut id = WriteId { actor, number: store.seen().get(actor) };
-    let mut cells = Vec::new();
-    for Rescue { key, cell, above } in rescues {
-        id.number += 1;
-        cells.push((key.clone(), cell.clone().rescue(id, above)));
+    let mut changes = Vec::new();
+    let mut rescues = rescues.into_iter().peekable();
+    while rescues.peek().is_some() {
+        let mut cells = Vec::new();
+        let mut bytes = 0;
+        while bytes < RECORD_BYTES
+            && let Some(Rescue { key, cell, above }) = rescues.next()
+        {
+            id.number += 1;
+            bytes += key.size_bytes() + cell.size_bytes();
+            cells.push((key.clone(), cell.clone().rescue(id, above)));
+        }
+        let stamp = cells.iter().map(|(_, cell)| cell.rank).fold(store.rank(), u64::max);
+        changes.push(Change::Merge(Received { cells, seen: [id].into_iter().collect(), stamp }));
     }
-    let stamp = cells.iter().map(|(_, cell)| cell.rank).fold(store.rank(), u64::max);
-    Some(Change::Merge(Received { cells, seen: [id].into_iter().collect(), stamp }))
+    changes
 }
+
+/// A record of rescued writes ends with the write that takes it to this size.
+const RECORD_BYTES: usize = 1 << 20;
 
 /// A write that must win against all others up to the rank `above`.
 struct Rescue<'a> {
@@ -95,4 +103,31 @@ fn possibly_deleted<'a>(key: &'a Key, cell: &'a Cell, forgotten: u64) -> Option<
 fn overtaken<'a>(key: &'a Key, ours: &'a Cell, theirs: &'a Cell) -> Option<Rescue<'a>> {
     let (winner, loser) = if ours.replaces(theirs) { (ours, theirs) } else { (theirs, ours) };
     loser.is_overtaken_by(winner).then_some(Rescue { key, cell: loser, above: winner.rank })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lww_cell::Value;
+
+    #[test]
+    fn a_large_rescue_is_split_into_records_that_claim_only_their_own_writes() {
+        let mut store = Store::default();
+        let large = Value::Bytes(vec![7; 600_000].into());
+        for n in 0..6 {
+            let value = if n == 0 { Value::Deleted } else { large.clone() };
+            store.apply(&store.write(Actor(1), n, Key::Register(format!("k{n}").into()), value));
+        }
+        store.forget(&store.seen().clone());
+        let actor = Actor(2);
+        let forgotten = Forgotten { rank: 100, ..Forgotten::default() };
+        let mut change = Change::Replace { received: Received::default(), forgotten, actor };
+        let mut records = Vec::new();
+        for first in reconcile(&store, actor, &mut change) {
+            if let Change::Merge(received) = first {
+                records.push((received.cells.len(), received.seen.get(actor)));
+            }
+        }
+        assert_eq!(records, [(2, 2), (2, 4), (1, 5)]);
+    }
 }
