@@ -36,10 +36,15 @@ pub(super) struct Tail {
     /// Whether there is a [`Change::ReplaceRange`]. Release 29345a6 cannot read that change, so a snapshot must
     /// replace it before the node can be downgraded.
     has_range: bool,
+    /// The size of the changes since the last snapshot, including those of earlier starts.
+    changed_bytes: usize,
+    /// The size of the last snapshot.
+    snapshot_bytes: usize,
 }
 
 impl Tail {
-    const fn push(&mut self, change: &Change) {
+    const fn push(&mut self, change: &Change, bytes: usize) {
+        self.changed_bytes += bytes;
         self.last = self.last.next();
         self.has_range |= matches!(change, Change::ReplaceRange { .. });
     }
@@ -69,7 +74,7 @@ pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
             if let Some(snapshot) = encode_snapshot(store.clone(), last) {
                 write(&Record::Snapshot(snapshot))?;
             }
-            (store, Tail { last: last.index, has_range: false })
+            (store, Tail { last: last.index, ..Tail::default() })
         }
     };
     let master = MultiMaster::new(me.clone(), Actor(entropy()), store, BootClock.now());
@@ -120,13 +125,14 @@ fn restore(snapshot: Option<Snapshot>, entries: Vec<Entry>) -> Result<(Store, Ta
         }
         store = state;
         tail.last = snapshot.last.index;
+        tail.snapshot_bytes = snapshot.state.len();
     }
     let covered = tail.last;
     for entry in entries.into_iter().filter(|entry| entry.id.index > covered) {
         if let Payload::Command(bytes) = &entry.payload {
             let change = decode::<Change>(bytes).map_err(unreadable)?;
             store.apply(&change);
-            tail.push(&change);
+            tail.push(&change, bytes.len());
         }
         tail.last = entry.id.index;
     }
@@ -140,33 +146,19 @@ pub(super) struct Recorder {
     /// Whether the next snapshot is due regardless of the size of the changes.
     is_snapshot_due: bool,
     token: Token,
-    /// The size of the changes since the last snapshot.
-    changed_bytes: usize,
-    /// The size of the last snapshot.
-    snapshot_bytes: usize,
     /// The next snapshot, while another thread encodes it.
     encoding: Option<oneshot::Receiver<Snapshot>>,
 }
 
 impl Recorder {
     pub(super) const fn new(storage: StorageThread, tail: Tail) -> Self {
-        // The first snapshot also replaces the changes of earlier starts.
-        Self {
-            storage,
-            tail,
-            is_snapshot_due: tail.has_range,
-            token: Token(0),
-            changed_bytes: 0,
-            snapshot_bytes: 0,
-            encoding: None,
-        }
+        Self { storage, tail, is_snapshot_due: tail.has_range, token: Token(0), encoding: None }
     }
 
     /// Writes a change. It is durable when the storage thread has reported the token.
     pub(super) fn write(&mut self, change: &Change) -> Result<Token, String> {
         let bytes = Bytes::from(encode(change).map_err(|error| error.to_string())?);
-        self.changed_bytes += bytes.len();
-        self.tail.push(change);
+        self.tail.push(change, bytes.len());
         self.is_snapshot_due |= matches!(change, Change::ReplaceRange { until: None, .. });
         let entry =
             Entry { id: self.id(), time: ClusterTime::ZERO, payload: Payload::Command(bytes) };
@@ -183,14 +175,14 @@ impl Recorder {
             }
             self.encoding = None;
             // Counted from here on, so that the disk has this snapshot before the next one needs memory.
-            self.changed_bytes = 0;
+            self.tail.changed_bytes = 0;
             if let Ok(snapshot) = encoded {
-                self.snapshot_bytes = snapshot.state.len();
+                self.tail.snapshot_bytes = snapshot.state.len();
                 self.submit(Record::Snapshot(snapshot)).map_err(|error| error.to_string())?;
             }
         }
         if std::mem::take(&mut self.is_snapshot_due)
-            || self.changed_bytes >= self.snapshot_bytes.max(SNAPSHOT_BYTES_MIN)
+            || self.tail.changed_bytes >= self.tail.snapshot_bytes.max(SNAPSHOT_BYTES_MIN)
         {
             let (encoded, encoding) = oneshot::channel();
             let store = store.clone();

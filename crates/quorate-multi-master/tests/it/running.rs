@@ -209,6 +209,26 @@ async fn a_journal_is_compacted_and_read_again() {
     assert_eq!((master.count("writes"), master.get("k2").unwrap().len()), (30, 500_000));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_journal_is_compacted_although_each_run_writes_little() {
+    let folder = tempfile::tempdir().unwrap();
+    let masters = addresses(1);
+    for _ in 0..5 {
+        let master = start(&masters, 0, folder.path()).await;
+        master.set("k", vec![7; 900_000]).await.unwrap();
+        patiently(master.stop()).await;
+    }
+    let master = start(&masters, 0, folder.path()).await;
+    patiently(async {
+        while files_of(&folder.path().join("m0"), "snapshot-") == 0 {
+            // A refused write turns the master's loop, and adds nothing to the journal.
+            master.set("", "no name").await.unwrap_err();
+        }
+    })
+    .await;
+    patiently(master.stop()).await;
+}
+
 /// Flips a byte of the first file in `directory` that contains `text`, within that text.
 fn damage(directory: &Path, text: &[u8]) {
     for file in std::fs::read_dir(directory).unwrap() {
