@@ -29,7 +29,11 @@ impl Remove {
                 rows(&answer["members"]).iter().filter_map(|member| member["node_id"].as_str());
             let left = left.collect::<Vec<_>>().join(", ");
             print_line(&format!("{node} is removed. Members: {left}"));
-            print_wrapped("Next: ", &format!("stop {node}, if it is still running."));
+            let next = format!(
+                "stop {node}, if it is still running. If it has multi-master data, first wait until its \
+                 `GET /v1/merged` shows `lag_writes` 0 for a remaining member."
+            );
+            print_wrapped("Next: ", &next);
         }
         Ok(())
     }

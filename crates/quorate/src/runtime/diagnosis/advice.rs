@@ -161,7 +161,7 @@ fn of_peers(status: &NodeStatus) -> Vec<String> {
         let is_other = *id != status.node && peer.state.is_live();
         if is_other && members.removed.contains(id) {
             problems.push(format!(
-                "`{id}` is running, but was removed from the cluster: stop it, or run `quoratectl add {id}`"
+                "`{id}` is running, but was removed from the cluster: stop it{ONCE_DELIVERED}, or run `quoratectl add {id}`"
             ));
         }
         // If this node has no leader either, each node reports that for itself.
@@ -185,6 +185,10 @@ fn of_peers(status: &NodeStatus) -> Vec<String> {
     }
     problems
 }
+
+/// When a removed node may be stopped. Until then, it may have the only copy of acknowledged writes.
+pub(super) const ONCE_DELIVERED: &str =
+    " (with multi-master data, once its `GET /v1/merged` shows `lag_writes` 0 for a member)";
 
 /// The problem that `id` reports of its disk.
 pub(super) fn disk_of<'a>(status: &'a NodeStatus, id: &NodeId) -> Option<&'a str> {

@@ -2,7 +2,7 @@
 
 use quorate_core::{NodeId, mutant};
 
-use super::advice::ask;
+use super::advice::{ONCE_DELIVERED, ask};
 use super::situation::{Failover, Situation};
 use super::{Level, Verdict};
 
@@ -32,7 +32,7 @@ impl Situation {
             let me = &self.me;
             let api = self.other_api.as_deref().unwrap_or("HOST:PORT");
             let next = format!(
-                "Stop {me} permanently, or add it again: `quoratectl --api {api} add {me}`"
+                "Stop {me} permanently{ONCE_DELIVERED}, or add it again: `quoratectl --api {api} add {me}`"
             );
             let title = format!("{me} was removed from the cluster");
             return Verdict { level: Level::Warning, title, because: Vec::new(), next: vec![next] };
