@@ -77,6 +77,8 @@
 //! - **G4** An acknowledged write is lost only if all disks that had it are lost, or a later write replaces it.
 //! - **G5** A write replaces everything that its master had seen, even if clocks are wrong.
 //! - **G6** A deleted value does not reappear after its tombstone was discarded, even if an old copy of a disk returns.
+//!   The exception is an old copy that first meets an independent master, which never saw the value or its deletion:
+//!   the value may be rescued there, and is then a new write to the masters that deleted it.
 //! - **G7** If two writers had not seen each other's value, the value that was lost is reported.
 //! - **G8** A refused write changes nothing. A write that was not acknowledged in time has an unknown outcome, and is
 //!   reported as such.
