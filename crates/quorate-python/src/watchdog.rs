@@ -4,11 +4,16 @@
 //! interpreter's exit waits for. This needs no help from Python, because Python may never run again.
 
 use std::io::Write as _;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
 use pyo3::prelude::*;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
+use signal_hook::SigId;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::flag::register_usize;
+use signal_hook::low_level::unregister;
 use tokio::time::{sleep, timeout};
 
 use crate::fork_safety::{Owned, Process};
@@ -16,58 +21,59 @@ use crate::state::seconds;
 
 /// Watches one call of `serve`.
 #[pyclass(frozen)]
-pub(crate) struct Watchdog(Owned<watch::Sender<Serving>>);
+pub(crate) struct Watchdog(Owned<Arc<Serving>>);
 
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 struct Serving {
-    /// The signal that Python has handled.
-    signal: Option<i32>,
-    has_returned: bool,
+    /// The number of the signal that has arrived, or 0.
+    signal: Arc<AtomicUsize>,
+    handlers: Vec<SigId>,
+    has_returned: AtomicBool,
 }
 
 #[pymethods]
 impl Watchdog {
-    /// Install Python's handlers first: tokio's handlers call them, and are removed along with them. tokio installs its
-    /// own only once in a process, so later watchdogs depend on `notice`.
+    /// Install Python's handlers first: those of `signal_hook` call them, and are removed along with them. It installs
+    /// its own only once in a process, so later watchdogs depend on `notice`.
     #[new]
     fn new(finish_within: f64) -> PyResult<Self> {
-        let process = Process::current();
-        let _inside = process.runtime.enter();
-        let mut terminate = signal(SignalKind::terminate())?;
-        let mut interrupt = signal(SignalKind::interrupt())?;
-        let (sender, mut serving) = watch::channel(Serving::default());
-        process.runtime.spawn(async move {
-            let signal = tokio::select! {
-                biased;
-                seen = serving.wait_for(|it| it.signal.is_some() || it.has_returned) => {
-                    seen.ok().and_then(|it| it.signal)
-                }
-                _ = terminate.recv() => Some(SignalKind::terminate().as_raw_value()),
-                _ = interrupt.recv() => Some(SignalKind::interrupt().as_raw_value()),
-            };
-            let Some(signal) = signal else { return };
-            sleep(seconds(finish_within) + GRACE).await;
-            if !serving.borrow().has_returned || process.connections.has_stragglers() {
-                exit(128 + signal);
-            }
-        });
-        Ok(Self(Owned::new(sender)))
+        let mut serving = Serving::default();
+        for signal in [SIGTERM, SIGINT] {
+            let flag = Arc::clone(&serving.signal);
+            serving.handlers.push(register_usize(signal, flag, signal.unsigned_abs() as usize)?);
+        }
+        let serving = Arc::new(serving);
+        Process::current().runtime.spawn(Arc::clone(&serving).watch(seconds(finish_within)));
+        Ok(Self(Owned::new(serving)))
     }
 
-    fn notice(&self, signal: i32) {
-        self.update(|serving| serving.signal = Some(signal));
+    fn notice(&self, signal: usize) {
+        // A forked child has no watchdog.
+        if let Ok(serving) = self.0.get() {
+            serving.signal.store(signal, SeqCst);
+        }
     }
 
     fn served(&self) {
-        self.update(|serving| serving.has_returned = true);
+        if let Ok(serving) = self.0.get() {
+            for handler in &serving.handlers {
+                unregister(*handler);
+            }
+            serving.has_returned.store(true, SeqCst);
+        }
     }
 }
 
-impl Watchdog {
-    fn update(&self, change: impl FnOnce(&mut Serving)) {
-        // A forked child has no watchdog.
-        if let Ok(serving) = self.0.get() {
-            serving.send_modify(change);
+impl Serving {
+    /// Polls a flag, because tokio's signals use a pipe that forked children share: one of them could consume the wake-up.
+    async fn watch(self: Arc<Self>, finish_within: Duration) {
+        while self.signal.load(SeqCst) == 0 && !self.has_returned.load(SeqCst) {
+            sleep(POLL).await;
+        }
+        let Ok(signal @ 1..) = i32::try_from(self.signal.load(SeqCst)) else { return };
+        sleep(finish_within + GRACE).await;
+        if !self.has_returned.load(SeqCst) || Process::current().connections.has_stragglers() {
+            exit(128 + signal);
         }
     }
 }
@@ -89,3 +95,6 @@ fn exit(code: i32) -> ! {
 
 /// How long a stuck process lives after the time to finish. It covers an orderly shutdown.
 const GRACE: Duration = Duration::from_secs(10);
+
+/// How often the watchdog checks for a signal.
+const POLL: Duration = Duration::from_millis(250);

@@ -101,6 +101,35 @@ class Process(Case):
         self.assertEqual(await program.line(), "{-15}")
         await self.succeeds(program, signal.SIGTERM)
 
+    async def test_p6_p7_forked_clients_do_not_keep_sigterm_from_ending_a_stuck_parent(self):
+        source = """
+            import multiprocessing, sqlite3
+            forking = multiprocessing.get_context("fork")
+            def child(connected):
+                quorate.sync.connect(bind, timeout=40).get("k")
+                connected.release()
+                time.sleep(600)
+            async def work(run):
+                connected = forking.Semaphore(0)
+                for _ in range(4):
+                    forking.Process(target=child, args=[connected]).start()
+                    connected.acquire()
+                databases = [sqlite3.connect(name, timeout=600) for _ in "12"]
+                databases[0].execute("begin exclusive")
+                print("working")
+                databases[1].execute("begin exclusive")
+            async def main():
+                async with quorate.connect(bind, timeout=40) as cluster:
+                    await cluster.serve(cluster.job(name, work, finish_within=0))"""
+        bind = (await self.node()).info().address
+        # Processes that shared a wake-up would race for it, and one parent might win.
+        parents = [await self.program(source, bind=bind, name=name) for name in "abcd"]
+        for parent in parents:
+            await parent.line()
+        for parent in parents:
+            parent.process.terminate()
+        await until(lambda: all(it.process.returncode == 128 + signal.SIGTERM for it in parents))
+
     async def test_a_relative_data_directory_stays_where_it_is_after_chdir(self):
         source = """
             async def main():
