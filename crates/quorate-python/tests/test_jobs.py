@@ -250,6 +250,16 @@ class HiddenBodies(JobCase):
         self.server.add_check("c", decorated(numbers), every=0.02)
         await until(lambda: "its body has not run" in str(self.server.health()))
 
+    async def test_a_check_fails_with_the_coroutine_that_it_returns(self):
+        async def ping():
+            raise OSError("the database is down")
+
+        async def check():
+            return ping()
+
+        self.server.add_check("c", check, every=0.02)
+        await until(lambda: "the database is down" in str(self.server.health()))
+
     async def test_a_locked_function_fails_only_if_its_body_would_run_later(self):
         async def coroutine():
             return [1]
@@ -289,6 +299,23 @@ class Arguments(JobCase):
             self.assertEqual([await worker.line() for _ in "12"], ["[19800, 'starter']"] * 2)
 
         await self.each_kind(check)
+
+    async def test_a_decorator_may_supply_an_argument(self):
+        def work(run, session):
+            pass
+
+        self.server.job("j", functools.wraps(work)(lambda run: work(run, "session")))
+        self.server.job("j", functools.wraps(work)(lambda *given: work(*given, "session")))
+        self.assertRaisesRegex(TypeError, "callable as", self.server.job, "j", work)
+
+    async def test_a_method_of_a_plain_run_blocks_in_the_thread_that_it_is_passed_to(self):
+        source = """
+            async def swap(run):
+                print(await asyncio.to_thread(run.state.compare_and_swap, "k", "old", "new"))
+            def work(run):
+                asyncio.run(swap(run))
+            serve(every=600)"""
+        self.assertEqual(await (await self.worker("async", source)).line(), "False")
 
     async def test_a_plain_function_may_wrap_an_async_one(self):
         async def write(run, keys):

@@ -68,7 +68,8 @@ def function(name: str, value: Callable[..., object], *parameters: str) -> None:
         raise TypeError(f"{name} must be a function, not {type(value).__name__}")
     refuse_generator(name, value)
     try:
-        inspect.signature(value).bind(*parameters)
+        # A decorator may supply some arguments of the function that it wraps.
+        inspect.signature(value, follow_wrapped=False).bind(*parameters)
     except TypeError:
         raise TypeError(f"{name} must be callable as {name}({', '.join(parameters)})") from None
     except ValueError:

@@ -94,6 +94,9 @@ async def _call(function: Callable[[], object], timeout: float) -> object:
     if inspect.isawaitable(result):
         async with asyncio.timeout(timeout):
             result = await result
+            # An async function may return its last call without awaiting it.
+            while inspect.iscoroutine(result):
+                result = await result
     _deferred.refuse("the function", function, result)
     return result
 

@@ -1,5 +1,6 @@
 """The argument of a plain job function in the asyncio API."""
 
+import functools
 from collections.abc import Coroutine, Generator
 from typing import Any, NoReturn
 
@@ -33,7 +34,15 @@ class _EitherKeys:
     def __getattr__(self, name: str) -> Any:
         if name == "json":
             return _EitherKeys(self._blocking.json, self._awaited.json)
-        return getattr(self._awaited if is_in_event_loop() else self._blocking, name)
+        blocking = getattr(self._blocking, name)
+        awaited = getattr(self._awaited, name)
+
+        # A method may be looked up in one thread and called in another, as by `asyncio.to_thread`.
+        @functools.wraps(blocking)
+        def call(*arguments: object, **named: object) -> Any:
+            return (awaited if is_in_event_loop() else blocking)(*arguments, **named)
+
+        return call
 
     def set(self, key: object, value: object) -> Any:
         if is_in_event_loop():
