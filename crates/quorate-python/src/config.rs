@@ -102,9 +102,11 @@ pub(crate) fn check_environment(variables: Pairs) -> Result<(), Raise> {
     // Ignored variables are logged.
     Process::current();
     match quorate::Config::builder().environment(variables).build() {
-        Err(error @ (ConfigError::UnknownKey { .. } | ConfigError::WrongValue { .. })) => {
-            Err(invalid(&error))
-        }
+        Err(
+            error @ (ConfigError::UnknownKey { .. }
+            | ConfigError::WrongValue { .. }
+            | ConfigError::Syntax(_)),
+        ) => Err(invalid(&error)),
         // The program may still add what is missing.
         _ => Ok(()),
     }

@@ -298,3 +298,7 @@ class Managers(Case):
         await self.succeeds(await self.start(body, **environment))
         misspelled = await self.start("load_user_config()", CLUSTER_SEED_NODE="127.0.0.1:1")
         self.assertIn("did you mean `CLUSTER_SEED_NODES`", (await misspelled.exit())[2])
+
+    async def test_two_empty_lists_of_seeds_are_refused(self):
+        program = await self.start("load_user_config()", CLUSTER_SEED_NODES="", CLUSTER_SEEDS="")
+        self.assertRegex((await program.exit())[2], "ConfigError.*seeds")

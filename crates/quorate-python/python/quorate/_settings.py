@@ -45,9 +45,14 @@ def from_environment() -> dict[str, Any]:
     known = dict(_native.variables())
     # Surrogates stand for bytes that are not UTF-8, which no setting has.
     readable = [it for it in os.environ.items() if not re.search("[\ud800-\udfff]", "".join(it))]
+    if "CLUSTER_SEEDS" in os.environ and "CLUSTER_SEED_NODES" in os.environ:
+        # Rust refuses the pair, so it checks only the one that takes effect.
+        has_nodes = _bare(os.environ["CLUSTER_SEED_NODES"])
+        unused = "CLUSTER_SEEDS" if has_nodes else "CLUSTER_SEED_NODES"
+        readable = [(key, text) for key, text in readable if key != unused]
     _native.check_environment(readable)
     ours = ((key, text) for key, text in readable if key in known or key.startswith(_LONG))
-    bare = ((key, text.strip().strip("\"'")) for key, text in ours)
+    bare = ((key, _bare(text)) for key, text in ours)
     config = {key: _typed(key, text) for key, text in bare if text}
     if "CLUSTER_SEEDS" in config:
         config.setdefault("CLUSTER_SEED_NODES", config.pop("CLUSTER_SEEDS"))
@@ -59,6 +64,10 @@ def with_data_dir(config: Mapping[str, Any]) -> dict[str, Any]:
     if config.get("CLUSTER_EPHEMERAL"):
         return dict(config)
     return {"CLUSTER_DATA_DIR": f"quorate-data/{config.get('CLUSTER_PORT', 7946)}", **config}
+
+
+def _bare(text: str) -> str:
+    return text.strip().strip("\"'")
 
 
 def _text(key: str, value: object) -> str:
