@@ -236,6 +236,27 @@ fn a_key_in_the_terminal_reaches_each_process_once() {
 }
 
 #[test]
+fn a_command_that_lost_its_lock_after_the_last_extension_has_failed() {
+    let (cluster, api) = one_node();
+    let directory = tempfile::tempdir().expect("a directory");
+    let end = directory.path().join("end");
+    let script = format!("while ! test -e {}; do sleep 0.1; done", end.display());
+    let arguments = ["--api", &api, "lock", "x", "--ttl", "3600", "--", "sh", "-c", &script];
+    let mut locked = start(&arguments, &directory.path().join("log"));
+    cluster.until(|| descendants(locked.pid()).first().copied());
+
+    let client = cluster.client(0);
+    let (_, lock) = client.call_with_retry("GET", "/v1/locks/x", None);
+    let body = serde_json::json!({"fencing_token": lock["fencing_token"]});
+    assert_eq!(client.call_with_retry("POST", "/v1/locks/x/release", Some(&body)).0, 200);
+    fs::write(end, "").expect("a file");
+
+    let ended = locked.wait_exit(PATIENCE).and_then(|status| status.code());
+    assert_eq!(ended, Some(1), "{}", locked.log());
+    assert!(locked.log().contains("the lock was lost"), "{}", locked.log());
+}
+
+#[test]
 fn a_command_that_lost_its_lock_has_failed_even_if_nobody_reads_messages() {
     let (mut cluster, api) = one_node();
     let directory = tempfile::tempdir().expect("a directory");

@@ -83,6 +83,17 @@ impl HeldLock<'_> {
         Ok(())
     }
 
+    /// Whether a node reports that the lock has ended before its lease, as after a forced release. This extends the
+    /// lock, because the response to a release can't tell: a retried release finds the lock gone, too.
+    fn has_ended_early(&mut self, lease: &mut Lease) -> bool {
+        let left = lease.until().since(BootClock.now());
+        if !left.is_zero() {
+            // Without a response, the lease still shows that the lock has not expired.
+            let _ = self.extend(lease, left.min(ANSWER_WITHIN));
+        }
+        lease.is_lost()
+    }
+
     fn release(mut self) {
         // If this fails, the lock expires.
         let _ = self.nodes.call(&path(self.name, "release"), &self.body, ANSWER_WITHIN);
@@ -116,6 +127,9 @@ fn hold(
     loop {
         if code.is_none() {
             code = command.code().map_err(failed)?;
+            if code.is_some() && !is_lost {
+                is_lost = lock.has_ended_early(&mut lease);
+            }
         }
         // This is sent one iteration later, when the supervisor knows whether it received the same signal.
         if std::mem::take(&mut is_term_pending) {
