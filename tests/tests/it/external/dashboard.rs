@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use axum::response::Redirect;
+use axum::routing::post;
 use quorate::Node;
 use quorate_tests::{Browser, Cluster, ClusterOptions, skip};
 
@@ -123,6 +125,31 @@ async fn a_web_server_serves_the_page_below_a_path() {
     tokio::spawn(axum::serve(listener, app).into_future());
     for slash in ["", "/"] {
         assert_shows(&program, &format!("http://{path}{slash}"), &["n1 is the leader"]);
+    }
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_response_of_a_proxy_does_not_count_as_success() {
+    const TOKEN: &str = "a-secret-of-the-test";
+    let Some(program) = chromium() else { return };
+    let directory = tempfile::tempdir().expect("a directory");
+    let config = config(&directory).enable_failover().flag("api.insecure", "true").api_token(TOKEN);
+    let node = Node::builder(config.build().expect("valid")).start().await.expect("it starts");
+    let api = quorate_api::router(&node).expect("it is allowed");
+    for proxy in [post(async || Redirect::to("/v1/status")), post(async || "{}")] {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let url = format!("http://{}/", listener.local_addr().expect("it is bound"));
+        let app = axum::Router::new().route("/v1/failover/pause", proxy);
+        tokio::spawn(axum::serve(listener, app.fallback_service(api.clone())).into_future());
+        let mut browser = Browser::open(&program, &url).expect("the browser starts");
+        browser.wait_for("This node needs a token").expect("the page asks");
+        let sign_in = format!("sessionStorage.setItem('quorate:', '{TOKEN}'); location.reload()");
+        browser.evaluate(&sign_in).expect("the script runs");
+        let action = "Pause automatic failover";
+        browser.wait_for(action).expect("the page offers the action");
+        order(&mut browser, action, "pause", TOKEN);
+        browser.wait_for("not from a quorate node").expect("the page claims no success");
     }
     node.shutdown().await;
 }
