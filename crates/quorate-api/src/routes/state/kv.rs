@@ -325,8 +325,18 @@ pub(crate) async fn remove(
 /// ignored, except for a condition, which the caller would rely on.
 fn read_delete_body(app: &App, bytes: &[u8]) -> Result<Option<ConsistencyLevel>, Problem> {
     let fields: Value = serde_json::from_slice(bytes).unwrap_or_default();
-    if fields.get("expected").is_some() || fields.get("expected_revision").is_some() {
-        let detail = "DELETE takes no condition: use POST /v1/kv/KEY/cas with a `value` of null";
+    let conditions = [
+        "expected",
+        "expected_revision",
+        "revision",
+        "lock",
+        "lock_id",
+        "fencing_token",
+        "conditions",
+    ];
+    if conditions.iter().any(|name| fields.get(name).is_some()) {
+        let detail = "DELETE takes no condition: use POST /v1/kv/KEY/cas with a `value` of null, or \
+                      POST /v1/txn to require a lock";
         return Err(Problem::bad_request(app, detail));
     }
     Option::deserialize(&fields["consistency"])
