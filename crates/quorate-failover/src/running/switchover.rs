@@ -64,6 +64,9 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// Moves the role to `to`, or to the best ready node, and makes that node the home. Returns when its
     /// program acts.
     ///
+    /// If `to` holds the role already, it only becomes the home. The result is then the earlier change that made it
+    /// primary, and doesn't show that its program still acts.
+    ///
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel the move.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_tests::{Cluster, ClusterOptions, PATIENCE, binary, wait_until};
 use serde_json::{Value, json};
 
-use crate::common::{exit_of, prepared, ready_cluster, sigterm, single_node, three_nodes};
+use crate::common::{ctl, exit_of, prepared, ready_cluster, sigterm, single_node, three_nodes};
 
 struct Operator {
     api: String,
@@ -484,4 +484,20 @@ fn a_list_continues_after_a_page_that_ends_with_a_binary_key() {
     let keys: Vec<_> = listed.lines().filter_map(|line| line.split('\t').next()).collect();
     assert_eq!(keys, ["base64url:a4A", "base64url:a4E", "kü"]);
     assert_eq!(code, Some(0));
+}
+
+#[test]
+fn a_switchover_to_the_primary_says_that_nothing_moved() {
+    let (cluster, _) = three_nodes(&["--enable", "failover"]);
+    let primary = cluster.until(|| (0..3).find(|node| cluster.client(*node).probe("/primary")));
+    let next = (primary + 1) % 3;
+    let switch_over = || {
+        let (code, said) =
+            ctl(&["--api", cluster.api_address(next), "switchover", cluster.id(next)]);
+        (code == 0).then_some(said)
+    };
+    cluster.until(switch_over);
+    cluster.until(|| cluster.client(next).probe("/primary").then_some(()));
+    let said = cluster.until(switch_over);
+    assert!(said.contains("nothing moved") && !said.contains("can-stop"), "{said}");
 }

@@ -90,6 +90,8 @@ impl Order {
             Self::Pause => "pause",
             Self::Resume => "resume",
         };
+        // If the named node is primary already, the response is the earlier change that made it so.
+        let before = if to.is_some() { api.get("/v1/failover").ok() } else { None };
         let body = to.map_or_else(|| json!({}), |to| json!({"to": to}));
         let done = api.call("POST", &format!("/v1/failover/{name}"), Some(&body), MOVE_MAX)?;
         if api.output.print_json(&done) {
@@ -104,7 +106,10 @@ impl Order {
                 ));
             }
         }
-        if let Some(next) = self.next(api, &done) {
+        if before.is_some_and(|status| has_change(&status, &done)) {
+            let to = done["to"].as_str().unwrap_or_default();
+            print_line(&format!("{to} already had the role, so nothing moved"));
+        } else if let Some(next) = self.next(api, &done) {
             print_wrapped("Next: ", &next);
         }
         Ok(())
@@ -122,6 +127,10 @@ impl Order {
             Self::Failback | Self::Resume => None,
         }
     }
+}
+
+fn has_change(status: &Value, change: &Value) -> bool {
+    status["changes"].as_array().into_iter().flatten().any(|it| it["epoch"] == change["epoch"])
 }
 
 fn print_primary(status: &Value) {
