@@ -62,6 +62,20 @@ fn a_read_moves_on_from_a_proxy_whose_node_is_down() {
 }
 
 #[test]
+fn a_request_moves_on_from_a_node_without_the_feature() {
+    let problem = json!({"code": "feature_disabled", "detail": "failover is off"});
+    let witness = server(move |_| ("503 Unavailable".to_owned(), problem.to_string()));
+    let status = json!({"primary_node": "a1", "meta": {"node": "a1"}});
+    let node = server(move |_| ("200 OK".to_owned(), status.to_string()));
+    for command in ["failover", "switchover"] {
+        let (code, said) = ctl(&["--api", &format!("{witness},{node}"), command]);
+        assert_eq!(code, 0, "{said}");
+        let (code, said) = ctl(&["--api", &witness, command]);
+        assert!(code == 1 && said.contains("failover is off"), "{code}: {said}");
+    }
+}
+
+#[test]
 fn a_backup_moves_on_from_a_node_without_the_data() {
     let witness = server(|request| {
         if request.starts_with("GET /v1/backup") {

@@ -202,6 +202,7 @@ impl Api {
         let addresses: Vec<String> = self.addresses().flat_map(with_ports).collect();
         let current = self.current.load(Ordering::Relaxed);
         let mut first_error = None;
+        let mut disabled = None;
         let end = BootClock.now() + wait;
         let order = (current..addresses.len()).chain(0..current);
         for (index, others) in order.zip((0..addresses.len() as u32).rev()) {
@@ -214,13 +215,14 @@ impl Api {
                 Err(error @ CommandError::Later(_)) => {
                     first_error.get_or_insert(error);
                 }
+                Err(error @ CommandError::Disabled(_)) => disabled = Some(error),
                 answer => {
                     self.current.store(index, Ordering::Relaxed);
                     return answer;
                 }
             }
         }
-        Err(first_error.unwrap_or_else(no_address))
+        Err(disabled.or(first_error).unwrap_or_else(no_address))
     }
 
     /// Sends a request to one node.

@@ -61,6 +61,8 @@ fn error_of(problem: &Value, status: StatusCode) -> CommandError {
         CommandError::Unknown(text)
     } else if problem["code"] == "lock_held" {
         CommandError::Held(text)
+    } else if problem["code"] == "feature_disabled" {
+        CommandError::Disabled(text)
     } else if problem["retry_after_ms"].is_u64() || problem["code"] == "stopping" {
         CommandError::Later(text)
     } else {
