@@ -1,5 +1,7 @@
 //! Warnings about settings that are valid, but probably a mistake.
 
+use quorate_core::bare;
+
 use crate::config::Config;
 use crate::sources::layers::Origin;
 
@@ -53,6 +55,11 @@ impl Config {
                 "health.enabled watches only the nodes, because no checks are set: name your services in \
                  health.checks",
             );
+        }
+        if let (Some(token), Some(read_token)) = (&self.api.token, &self.api.read_token)
+            && bare(token.reveal()) == bare(read_token.reveal())
+        {
+            note("api.read_token equals api.token, so it also allows writes: choose another one");
         }
         notes
     }

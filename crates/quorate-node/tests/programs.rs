@@ -15,6 +15,18 @@ fn both_programs_print_their_version_and_data_formats() {
     recommend_xtask();
 }
 
+#[test]
+fn tokens_that_protect_less_than_they_seem_to_cause_a_warning() {
+    for (token, wanted) in [("", "WARN"), ("a-secret-of-the-test", "also allows writes")] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorated"));
+        command.args(["--check-config", "--data-dir", env!("CARGO_TARGET_TMPDIR")]);
+        command.env("QUORATE__API__TOKEN", token).env("QUORATE__API__READ_TOKEN", token);
+        let output = command.env_remove("QUORATE_LOG").output().unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(said.contains(wanted), "{said}");
+    }
+}
+
 /// Plain `cargo test` covers only the workspace's default members, and would not say so.
 fn recommend_xtask() {
     let note = "\nNOTE: Without `--workspace`, `cargo test` leaves out the simulator and the end-to-end tests.\n      \

@@ -126,7 +126,14 @@ impl Layers {
     ) -> Result<(), ConfigError> {
         // Without seeds each node would be a cluster of its own, so that option refuses an empty value.
         if bare(text).is_empty() && find(name).is_some() && !name.ends_with("seeds") {
-            tracing::info!(variable, "this variable is empty, and counts as not set");
+            if name == "api.token" {
+                tracing::warn!(
+                    "{variable} is empty, and counts as not set: unless api.token is set elsewhere, the API \
+                     needs no authentication"
+                );
+            } else {
+                tracing::info!(variable, "this variable is empty, and counts as not set");
+            }
             return Ok(());
         }
         self.set_text(name, text, origin)
