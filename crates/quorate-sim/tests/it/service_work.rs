@@ -160,3 +160,28 @@ fn a_primary_that_keeps_failing_is_reported_whether_or_not_a_node_has_the_role()
         assert_eq!(notes.all("done").len(), 3);
     }
 }
+
+#[test]
+fn a_node_without_failover_reports_the_problems_that_the_others_see() {
+    let notes = play((1, 80), &[], |me| async move {
+        if me.index() == 2 {
+            let node = node(&me).await?;
+            let summary = summary_at(20_000, &node).await;
+            assert_eq!((summary.level, &*summary.title), (Level::Bad, "No node is primary"));
+            assert_eq!(summary_at(35_000, &node).await.level, Level::Good);
+            assert_warns(&summary_at(55_000, &node).await, "Failover needs attention", "n0");
+            assert_eq!(summary_at(70_000, &node).await.level, Level::Good);
+            note(&me, "done");
+        } else {
+            let node = node_with(&me, Config::builder().enable_failover()).await?;
+            at(21_000).await;
+            tokio::spawn(node.failover().try_run(|_| pending()));
+            at(36_000).await;
+            node.failover().pause().await?;
+            at(56_000).await;
+            node.failover().resume().await?;
+        }
+        pending().await
+    });
+    assert_eq!(notes.all("done").len(), 1);
+}

@@ -84,6 +84,10 @@ impl Situation {
         }
         let mut problems = Vec::new();
         problems.extend(self.failover.as_ref().and_then(Failover::without_primary));
+        if let Some(step) = &self.reported_no_primary {
+            let title = NO_PRIMARY_TITLE.to_owned();
+            problems.push(Problem { level: Level::Bad, title, steps: vec![step.clone()] });
+        }
         problems.extend(self.away());
         problems.extend(self.stopped());
         problems.extend(self.hanging());
@@ -107,6 +111,10 @@ impl Situation {
             problems.push(Problem::warning(title, vec![next]));
         }
         problems.extend(self.failover.as_ref().and_then(Failover::failing_primary));
+        if let Some(step) = &self.reported_failover_problem {
+            problems
+                .push(Problem::warning("Failover needs attention".to_owned(), vec![step.clone()]));
+        }
         if !mutant!("summary-ignores-jobs") {
             problems.extend(self.jobs());
         }
@@ -317,7 +325,7 @@ impl Failover {
         }
         steps.extend(self.command());
         // The role comes and goes with each attempt. A title that did so too would never settle, and so never be logged.
-        let title = if self.keeps_failing { PRIMARY_FAILING } else { "No node is primary" };
+        let title = if self.keeps_failing { PRIMARY_FAILING } else { NO_PRIMARY_TITLE };
         Some(Problem { level: Level::Bad, title: title.to_owned(), steps })
     }
 
@@ -345,6 +353,8 @@ impl Failover {
         format!("{} {ready}", sentence(&self.reason))
     }
 }
+
+const NO_PRIMARY_TITLE: &str = "No node is primary";
 
 const PRIMARY_FAILING: &str = "The work of the primary keeps failing";
 

@@ -75,10 +75,7 @@ impl Cluster {
     pub async fn verdict_within(&self, wait: Duration) -> Verdict {
         let node = self.node.clone();
         let is_unheard = is_unheard(&node, wait.min(READ_MAX)).await;
-        // An error means that failover is off, or that the node is stopping.
-        let failover = node.failover().last_status().await.ok();
-        let is_optional = node.inner.symptoms.is_primary_optional();
-        let failover = failover.filter(|status| !is_optional || status.epoch.0 > 0);
+        let failover = service_work::failover_status(&node).await;
         Situation { is_unheard, ..Situation::of(&node, failover) }.verdict()
     }
 }

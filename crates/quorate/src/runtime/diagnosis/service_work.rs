@@ -21,6 +21,12 @@ impl Cluster {
     }
 }
 
+/// `None` if failover is off or unused, or if the node is stopping.
+pub(super) async fn failover_status(node: &Node) -> Option<FailoverStatus> {
+    let status = node.failover().last_status().await.ok()?;
+    (!node.inner.symptoms.is_primary_optional() || status.epoch.0 > 0).then_some(status)
+}
+
 /// Whether the work of the primary keeps failing, on whichever nodes.
 #[must_use]
 pub fn is_primary_failing(status: &FailoverStatus) -> bool {

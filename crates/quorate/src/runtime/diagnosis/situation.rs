@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use quorate_core::{MemberKind, NodeId, since_1970};
 use quorate_failover::{FailoverState, FailoverStatus};
-use quorate_machine::{LimitUsage, NodeState};
+use quorate_machine::{LimitUsage, NodeState, NodeStatus};
 
-use super::advice::{api_address, disk_of, problems};
+use super::advice::{api_address, ask, disk_of, problems};
 use super::apply_lag::{Lagging, lagging};
 use super::certificate_expiry::renewals;
 use super::impairments::impairments;
 use super::service_work::{is_primary_failing, job_advice, primary_advice};
-use super::warning_tags::HANGS;
+use super::warning_tags::{ATTENTION, FAILOVER, HANGS, NO_PRIMARY};
 use crate::runtime::handles::Node;
 use crate::runtime::inner::RecentRefusal;
 
@@ -62,6 +62,10 @@ pub(super) struct Situation {
     pub(super) impairments: Vec<(String, String)>,
     /// `None` while failover is off.
     pub(super) failover: Option<Failover>,
+    /// If failover is off here, the step after another member has reported that no node is primary.
+    pub(super) reported_no_primary: Option<String>,
+    /// The same for the other problems of failover.
+    pub(super) reported_failover_problem: Option<String>,
     /// Acknowledged writes may be on one disk only.
     pub(super) has_single_copy: bool,
     /// This node may lack the newest writes.
@@ -143,6 +147,7 @@ impl Situation {
         if failover.as_ref().is_some_and(|failover| failover.is_paused && failover.has_primary) {
             advice.push(PAUSED.to_owned());
         }
+        let reported = |problem| failover_report(&status, problem).filter(|_| failover.is_none());
         let data_dir = inner.config.node.data_dir.as_ref();
         Self {
             me: status.node.to_string(),
@@ -178,6 +183,8 @@ impl Situation {
             hanging_voters: members.voters().filter(hangs).count(),
             lagging: lagging(&status),
             impairments: impairments(&status),
+            reported_no_primary: reported(NO_PRIMARY),
+            reported_failover_problem: reported(ATTENTION),
             failover,
             has_single_copy: info.is_single_copy,
             is_behind: status.is_behind && members.has_witness(),
@@ -197,6 +204,16 @@ impl Situation {
             hints: pending_upgrade(node).into_iter().chain(node.cluster().size_advice()).collect(),
         }
     }
+}
+
+/// The next step, if a running member reports `problem` in its tag [`FAILOVER`].
+fn failover_report(status: &NodeStatus, problem: &str) -> Option<String> {
+    let (id, _) = status.neighbours.iter().find(|(id, peer)| {
+        let reports = peer.tags.extra.get(FAILOVER).is_some_and(|value| value == problem);
+        reports && peer.state.is_live() && status.configuration.member(id).is_some()
+    })?;
+    let why = ask(api_address(status, id).as_deref(), "status", &format!("on {id}"));
+    Some(format!("{id} reports a problem with failover. To see why: {why}"))
 }
 
 fn pending_upgrade(node: &Node) -> Option<String> {

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
+use quorate_failover::FailoverState;
 use quorate_machine::internal::CUT_OFF;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_tokio::blocking;
 use tokio::task::JoinHandle;
 
+use super::service_work::{failover_status, is_primary_failing};
+use crate::runtime::handles::Node;
 use crate::runtime::inner::Inner;
 
 /// The tag for a problem of the disk: [`FULL`] or [`HANGS`].
@@ -31,23 +33,30 @@ pub(super) const LACKS: &str = "lacks";
 pub(super) const ENTRIES: &str = "entries";
 pub(super) const MERGED: &str = "merged";
 
+/// The tag of a node that has seen a problem of failover for some seconds, for the nodes without failover. Its value is
+/// [`NO_PRIMARY`], or [`ATTENTION`] if failover is paused, its store doesn't respond, or the primary keeps failing.
+pub(super) const FAILOVER: &str = "failover_problem";
+pub(super) const NO_PRIMARY: &str = "no_primary";
+pub(super) const ATTENTION: &str = "attention";
+
 /// The tag of a node that has begun to stop. Gossip reports it as left only after its drain.
 pub(super) const STOPPING: &str = "stopping";
 
 /// Publishes the warnings as tags until the node stops. `directory` is that of the journal.
-pub(crate) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
+pub(crate) async fn publish(node: Node, directory: Option<PathBuf>) {
+    let inner = &node.inner;
     let mut published: BTreeMap<&str, String> = BTreeMap::new();
     let mut checks = SelfChecks { directory, ..SelfChecks::default() };
     let mut is_stopping = false;
     loop {
-        let warnings = checks.run(&inner).await;
+        let warnings = checks.run(&node).await;
         for name in published.keys().filter(|name| !warnings.contains_key(*name)) {
-            set_tag(&inner, name, None).await;
+            set_tag(inner, name, None).await;
         }
         for (name, value) in
             warnings.iter().filter(|(name, value)| published.get(*name) != Some(value))
         {
-            set_tag(&inner, name, Some(value.clone())).await;
+            set_tag(inner, name, Some(value.clone())).await;
         }
         published = warnings;
         tokio::select! {
@@ -55,7 +64,7 @@ pub(crate) async fn publish(inner: Arc<Inner>, directory: Option<PathBuf>) {
             () = tokio::time::sleep(CHECK_EVERY) => {}
             () = inner.stop.stopping(), if !is_stopping => {
                 is_stopping = true;
-                set_tag(&inner, STOPPING, Some("true".to_owned())).await;
+                set_tag(inner, STOPPING, Some("true".to_owned())).await;
             }
             _ = inner.stop.ended().wait() => return,
         }
@@ -74,11 +83,13 @@ struct SelfChecks {
     merged_wait: DiskWait,
     checks_without_leader: u32,
     checks_without_data: u32,
+    checks_with_failover_problem: u32,
 }
 
 impl SelfChecks {
     /// The warnings, by the names of their tags.
-    async fn run(&mut self, inner: &Inner) -> BTreeMap<&'static str, String> {
+    async fn run(&mut self, node: &Node) -> BTreeMap<&'static str, String> {
+        let inner = &node.inner;
         let date = since_1970();
         let mut warnings = BTreeMap::new();
         for (option, validity) in inner.network.certificates() {
@@ -112,6 +123,15 @@ impl SelfChecks {
         {
             warnings.insert(LACKS, data.to_owned());
         }
+        // A node without a leader reports that instead.
+        let problem = if status.leader.is_some() { failover_problem(node).await } else { None };
+        self.checks_with_failover_problem =
+            if problem.is_some() { self.checks_with_failover_problem + 1 } else { 0 };
+        if let Some(problem) = problem
+            && self.checks_with_failover_problem >= CHECKS_MAX
+        {
+            warnings.insert(FAILOVER, problem.to_owned());
+        }
         let voters = |id: &NodeId| status.configuration.votes(id);
         let cut_off = status.cut_off(BootClock.now()).into_keys().filter(voters);
         let cut_off: Vec<String> = cut_off.take(NAMED_MAX).map(|id| id.to_string()).collect();
@@ -140,6 +160,20 @@ impl SelfChecks {
             self.is_almost_full = answer.unwrap_or_default();
         }
         self.is_almost_full
+    }
+}
+
+/// The value for [`FAILOVER`] at this moment.
+async fn failover_problem(node: &Node) -> Option<&'static str> {
+    let status = failover_status(node).await?;
+    let is_unknown = status.state == FailoverState::Detecting && !status.action_required;
+    // A failing primary comes and goes, which must not change the tag each time.
+    if is_unknown || is_primary_failing(&status) {
+        Some(ATTENTION)
+    } else if status.primary_node.is_none() {
+        Some(NO_PRIMARY)
+    } else {
+        status.is_paused.then_some(ATTENTION)
     }
 }
 

@@ -231,7 +231,7 @@ fn spawn_pollers(node: &Node, master: Option<Part<dyn MasterSource>>, is_record_
 fn spawn_diagnosis(node: &Node, directory: Option<PathBuf>) {
     let inner = &node.inner;
     inner.tasks.spawn("checking that its API is served", unserved_api::warn(inner.clone()));
-    inner.tasks.spawn("publishing its warnings", warning_tags::publish(inner.clone(), directory));
+    inner.tasks.spawn("publishing its warnings", warning_tags::publish(node.clone(), directory));
     #[cfg(feature = "multi-master")]
     crate::runtime::diagnosis::copy_progress::spawn(inner);
     inner.tasks.spawn("monitoring the jobs", service_work::watch_jobs(node.clone()));
