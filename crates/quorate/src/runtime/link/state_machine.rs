@@ -18,7 +18,7 @@ use quorate_raft::{StateMachine, decode, finalization};
 
 use super::embedded::Embedded;
 use crate::runtime::error::{ReadError, WriteError};
-use crate::runtime::inner::{Inner, Number, StateMachineCalls};
+use crate::runtime::inner::{Inner, StateMachineCalls};
 use crate::runtime::upgrades;
 
 /// Why [`apply`](StateMachineHandle::apply) returned no reply, and whether the command took effect.
@@ -114,7 +114,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
         let end = BootClock.now() + self.state.timeout();
         if !inner.published.status().is_member() {
             // Opening the session waits for the join, or says why this node can't join.
-            drop(self.next_number(end).await?);
+            self.open_sessions_until(|| self.calls().newest_session(), end).await?;
         }
         let agreed = upgrades::agree_on(inner, encoded, required, end).await;
         let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
@@ -152,7 +152,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
             command,
         });
         loop {
-            let number = self.next_number(end).await?;
+            let number = self.open_sessions_until(|| self.calls().next_number(), end).await?;
             let command = Command { tag: Some(number.tag), op: op.clone() };
             let reply = match self.state.write_idempotent(command, end).await {
                 Err(WriteError::Failed(Failure::Rejected(Rejection::SessionExpired))) => {
@@ -195,12 +195,16 @@ impl<S: StateMachine> StateMachineHandle<S> {
         Ok(found.unwrap_or_else(|panic| resume_unwind(panic)))
     }
 
-    /// A number for the next command. Opens a session if the others have no number left.
-    async fn next_number(&self, end: Instant) -> Result<Number<'_>, WriteError> {
+    /// Returns what `find` needs from this node's sessions, and opens another one whenever it finds nothing.
+    async fn open_sessions_until<T>(
+        &self,
+        find: impl Fn() -> Option<T> + Send,
+        end: Instant,
+    ) -> Result<T, WriteError> {
         let calls = self.calls();
         let inner = &self.state.link().inner;
-        if let Some(number) = calls.next_number() {
-            return Ok(number);
+        if let Some(found) = find() {
+            return Ok(found);
         }
         // One caller opens a session for all that wait.
         let _opening = tokio::select! {
@@ -214,8 +218,8 @@ impl<S: StateMachine> StateMachineHandle<S> {
             }
         };
         loop {
-            if let Some(number) = calls.next_number() {
-                return Ok(number);
+            if let Some(found) = find() {
+                return Ok(found);
             }
             let op = Op::OpenSession { ttl_ms: millis(SESSION_TTL) };
             match self.state.write_idempotent(Command { tag: None, op }, end).await {

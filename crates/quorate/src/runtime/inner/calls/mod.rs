@@ -25,7 +25,7 @@ use self::operation_stats::{Operation, OperationCounts};
 
 pub use self::operation_stats::{OperationKindStats, OperationStats};
 pub(crate) use self::responses::{Caller, Ready, Responses};
-pub(crate) use self::state_machine_sessions::{Number, StateMachineCalls};
+pub(crate) use self::state_machine_sessions::StateMachineCalls;
 
 /// The queue of the node's loop, and the callers that wait for answers.
 pub(crate) struct Calls {

@@ -33,6 +33,10 @@ impl StateMachineCalls {
         Self { name: name.to_owned(), ..Self::default() }
     }
 
+    pub(crate) fn newest_session(&self) -> Option<SessionId> {
+        self.sessions.lock().last().map(|session| session.id)
+    }
+
     /// An unused number. The first sessions are preferred, so that the others expire after a burst.
     pub(crate) fn next_number(&self) -> Option<Number<'_>> {
         let mut sessions = self.sessions.lock();
