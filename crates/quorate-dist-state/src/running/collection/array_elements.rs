@@ -172,8 +172,8 @@ pub(super) struct Tags<'a> {
     whole: &'a str,
     /// The error from decoding a text as the type of the whole value; empty if there is none.
     error_of: fn(&str) -> String,
-    /// The results so far, by the depth and the name of the field.
-    known: RefCell<BTreeMap<(usize, String), bool>>,
+    /// The results so far, by the depth and the names of the element's first two fields.
+    known: RefCell<BTreeMap<(usize, Vec<String>), bool>>,
 }
 
 impl<'a> Tags<'a> {
@@ -186,25 +186,25 @@ impl<'a> Tags<'a> {
         Self { whole, error_of, known: RefCell::default() }
     }
 
-    /// Tries wrong values in the first field of `element`, which is a slice of the whole value, to learn what serde
-    /// expects there.
+    /// Tries a wrong value in place of `element`, which is a slice of the whole value, and of its first field, to learn
+    /// what serde expects there.
     fn begins_with_tag(&self, element: &str, depth: usize) -> bool {
         let members = members(element);
-        let Some((name, value)) = members.first() else { return false };
+        let Some((_, value)) = members.first() else { return false };
         if !value.starts_with('"') {
             return false;
         }
-        let error_with = |wrong: &str| {
-            let start = value.as_ptr().addr() - self.whole.as_ptr().addr();
+        let error_without = |part: &str| {
+            let start = part.as_ptr().addr() - self.whole.as_ptr().addr();
             let mut trial = self.whole.to_owned();
-            trial.replace_range(start..start + value.len(), wrong);
+            trial.replace_range(start..start + part.len(), "true");
             (self.error_of)(&trial)
         };
-        *self.known.borrow_mut().entry((depth, name.clone())).or_insert_with(|| {
+        let names = members.iter().take(2).map(|(name, _)| name.clone()).collect();
+        *self.known.borrow_mut().entry((depth, names)).or_insert_with(|| {
             // With `#[serde(content)]`, a tag is decoded like a field that holds an enum, which can be an ID.
-            let has_content = matches!(members[..], [_, (_, second)] if second.starts_with('{'));
-            error_with("true").contains("variant identifier")
-                || (has_content && error_with(r#""?""#).starts_with("unknown variant"))
+            error_without(value).contains("variant identifier")
+                || error_without(element).contains("tagged enum")
         })
     }
 }

@@ -35,7 +35,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// # Errors
     ///
     /// [`Rejected`](ErrorKind::Rejected), including when the node in this process has failed, and
-    /// [`LockLost`](ErrorKind::LockLost) in a fenced collection. Outages are retried and logged.
+    /// [`LockLost`](ErrorKind::LockLost) if a fenced collection has to write the key after its lock has ended. Outages
+    /// are retried and logged.
     ///
     /// # Cancel safety
     ///

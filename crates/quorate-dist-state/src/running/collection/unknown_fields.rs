@@ -3,7 +3,7 @@
 //! Three versions of a value are compared: as it is stored, as the type encodes it before the change, and after it. A
 //! field that only the first one has is unknown. Everything is copied as text, so that numbers keep their precision.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -27,11 +27,11 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     {
         return None;
     }
-    let mut unknown = BTreeSet::new();
+    let mut candidates = BTreeSet::new();
     let tags = Tags::of::<T>(versions.after);
     let mut all = Merge::new(&tags, |field| {
-        unknown.insert(field.clone());
-        0
+        candidates.insert(field.clone());
+        Treatment::Drop
     });
     all.value(versions, 0);
     if all.has_unmatched_element {
@@ -39,38 +39,92 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
             "an update drops the unknown fields of an array element that it has replaced, or whose first field has changed or is not unique"
         );
     }
-    if !unknown.is_empty() && !are_ignored::<T>(versions, &tags, |field| unknown.contains(field)) {
-        unknown.retain(|field| are_ignored::<T>(versions, &tags, |other| other == field));
-    }
-    if unknown.is_empty() {
+    if candidates.is_empty() {
         return None;
     }
-    Some(Merge::new(&tags, |field| usize::from(unknown.contains(field))).value(versions, 0))
+    let trials =
+        Trials { versions, tags: &tags, read: read::<T>, expected: read::<T>(versions.after)? };
+    let unknown = trials.ignored_among(Vec::from_iter(candidates));
+    (!unknown.is_empty()).then(|| trials.merged(&unknown, Treatment::Keep))
 }
 
 fn differ_only_in_order(one: &str, other: &str) -> bool {
     one.len() == other.len() && normalised(one.as_bytes()) == normalised(other.as_bytes())
 }
 
-/// The depth and the name of a field, and the known fields beside it, which tell the structs at one depth apart.
-type Field = (usize, String, Vec<String>);
+/// A stored field that the type doesn't write, in all structs that look alike.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+struct Field {
+    depth: usize,
+    name: String,
+    /// The known fields beside it, which tell the structs at one depth apart.
+    siblings: Vec<String>,
+}
 
-/// Whether `T` ignores the fields that are `chosen`. It may also read a field that it doesn't write, through `alias` or
-/// `skip_serializing`. Serde rejects a duplicate of any field that it reads, so one trial has each field twice.
-/// Untagged enums and flattened options swallow that error, so the other trial is the text that would be stored.
-fn are_ignored<T: Serialize + DeserializeOwned>(
-    versions: Versions<'_>,
-    tags: &Tags<'_>,
-    chosen: impl Fn(&Field) -> bool,
-) -> bool {
-    let trial = |copies| {
-        Merge::new(tags, |field| if chosen(field) { copies } else { 0 }).value(versions, 0)
-    };
-    let as_read = |text: &str| -> Option<Value> {
-        normalised(&serde_json::to_vec(&serde_json::from_str::<T>(text).ok()?).ok()?)
-    };
-    let expected = as_read(versions.after);
-    expected.is_some() && [2, 1].into_iter().all(|copies| as_read(&trial(copies)) == expected)
+/// What a merge does with such a field.
+#[derive(Clone, Copy)]
+enum Treatment {
+    Drop,
+    Keep,
+    /// Writes it twice, with values of different types. Serde rejects a duplicate of any field that a struct reads, and a
+    /// map that reads it as a key rejects one of the values, or takes the last.
+    Probe,
+}
+
+/// Finds out which fields a type ignores. It may also read a field that it doesn't write, through `alias` or
+/// `skip_serializing`, or as another spelling of a key.
+struct Trials<'a> {
+    versions: Versions<'a>,
+    tags: &'a Tags<'a>,
+    read: fn(&str) -> Option<Value>,
+    /// What the type reads from the changed value alone.
+    expected: Value,
+}
+
+impl Trials<'_> {
+    /// Each trial decodes the whole value, so this tries groups of the sorted `fields` before single ones.
+    fn ignored_among(&self, fields: Vec<Field>) -> Vec<Field> {
+        if self.are_ignored(&fields) {
+            return fields;
+        }
+        let mut ignored = Vec::new();
+        for namesakes in
+            fields.chunk_by(|one, other| one.depth == other.depth && one.name == other.name)
+        {
+            if self.are_ignored(namesakes) {
+                ignored.extend_from_slice(namesakes);
+            } else if (2..=SHAPES_MAX).contains(&namesakes.len()) {
+                let singles = namesakes.chunks(1).filter(|single| self.are_ignored(single));
+                ignored.extend(singles.flatten().cloned());
+            }
+        }
+        ignored
+    }
+
+    /// Untagged enums and flattened options swallow the error of a probe, so this also tries the text to be stored.
+    fn are_ignored(&self, fields: &[Field]) -> bool {
+        [Treatment::Probe, Treatment::Keep].into_iter().all(|treatment| {
+            (self.read)(&self.merged(fields, treatment)).as_ref() == Some(&self.expected)
+        })
+    }
+
+    /// The changed value, with `treatment` for the sorted `fields`.
+    fn merged(&self, fields: &[Field], treatment: Treatment) -> String {
+        let treat =
+            |field: &Field| fields.binary_search(field).map_or(Treatment::Drop, |_| treatment);
+        Merge::new(self.tags, treat).value(self.versions, 0)
+    }
+}
+
+/// A name that the type reads beside more different siblings than this belongs to one struct with optional fields.
+const SHAPES_MAX: usize = 16;
+
+/// An object with more unknown fields than this is probably a map, so they are tried together.
+const NAMES_MAX: usize = 32;
+
+/// What `T` makes of `text`.
+fn read<T: Serialize + DeserializeOwned>(text: &str) -> Option<Value> {
+    normalised(&serde_json::to_vec(&serde_json::from_str::<T>(text).ok()?).ok()?)
 }
 
 fn normalised(json: &[u8]) -> Option<Value> {
@@ -101,15 +155,14 @@ fn normalise(value: &mut Value) {
 /// One pass over the three versions.
 struct Merge<'a, F> {
     tags: &'a Tags<'a>,
-    /// How many copies of an unknown field the result gets.
-    copies: F,
+    treat: F,
     /// Whether an element with unknown fields is gone, while another one is new and may be the same.
     has_unmatched_element: bool,
 }
 
-impl<'a, F: FnMut(&Field) -> usize> Merge<'a, F> {
-    const fn new(tags: &'a Tags<'a>, copies: F) -> Self {
-        Self { tags, copies, has_unmatched_element: false }
+impl<'a, F: FnMut(&Field) -> Treatment> Merge<'a, F> {
+    const fn new(tags: &'a Tags<'a>, treat: F) -> Self {
+        Self { tags, treat, has_unmatched_element: false }
     }
 
     fn value(&mut self, versions: Versions<'_>, depth: usize) -> String {
@@ -125,15 +178,7 @@ impl<'a, F: FnMut(&Field) -> usize> Merge<'a, F> {
         let stored = fields(versions.stored)?;
         let before = fields(versions.before)?;
         let after = fields(versions.after)?;
-        let field = |name: &str, value: &str| format!("{}:{value}", Value::from(name));
-        let mut unknown = Vec::new();
-        for (name, value) in &stored {
-            if !before.contains_key(name) && !after.contains_key(name) {
-                let copies =
-                    (self.copies)(&(depth, name.clone(), before.keys().cloned().collect()));
-                unknown.extend(std::iter::repeat_n(field(name, value), copies));
-            }
-        }
+        let mut unknown = self.unknown(&stored, &before, &after, depth);
         let mut merged = Vec::new();
         // The order matters to ordered maps, and to enums whose tag must precede the content.
         for (name, after) in &members(versions.after) {
@@ -151,6 +196,33 @@ impl<'a, F: FnMut(&Field) -> usize> Merge<'a, F> {
         }
         merged.append(&mut unknown);
         Some(format!("{{{}}}", merged.join(",")))
+    }
+
+    /// The fields that only `stored` has, as the result gets them.
+    fn unknown(
+        &mut self,
+        stored: &Object<'_>,
+        before: &Object<'_>,
+        after: &Object<'_>,
+        depth: usize,
+    ) -> Vec<String> {
+        let is_known = |name: &str| before.contains_key(name) || after.contains_key(name);
+        let unknown: Vec<_> = stored.iter().filter(|(name, _)| !is_known(name)).collect();
+        let is_map = unknown.len() > NAMES_MAX;
+        let mut texts = Vec::new();
+        for (name, value) in unknown {
+            let identity = if is_map {
+                Field { depth, ..Field::default() }
+            } else {
+                Field { depth, name: name.clone(), siblings: before.keys().cloned().collect() }
+            };
+            match (self.treat)(&identity) {
+                Treatment::Drop => {}
+                Treatment::Keep => texts.push(field(name, value)),
+                Treatment::Probe => texts.extend([field(name, "true"), field(name, r#""?""#)]),
+            }
+        }
+        texts
     }
 
     fn array(&mut self, versions: Versions<'_>, depth: usize) -> Option<String> {
@@ -176,6 +248,12 @@ impl<'a, F: FnMut(&Field) -> usize> Merge<'a, F> {
     }
 }
 
+type Object<'a> = BTreeMap<String, &'a str>;
+
+fn field(name: &str, value: &str) -> String {
+    format!("{}:{value}", Value::from(name))
+}
+
 /// Whether this is the JSON of a typical default.
 fn is_empty(json: &str) -> bool {
     ["null", "false", "0", "0.0", r#""""#, "[]", "{}"].contains(&json)
@@ -183,9 +261,10 @@ fn is_empty(json: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::cell::Cell;
 
     use serde::Deserialize;
+    use serde_json::json;
 
     use super::*;
 
@@ -331,6 +410,82 @@ mod tests {
         let stored = r#"[{"currency":"Euro","sum":1,"limit":9}]"#;
         let pay: fn(&mut Vec<Balance>) = |all| all[0].sum = 2;
         assert_eq!(updated(stored, pay), r#"[{"currency":"Euro","sum":2,"limit":9}]"#);
+    }
+
+    #[test]
+    fn an_enum_in_front_of_one_struct_is_not_a_tag() {
+        #[derive(Serialize, Deserialize)]
+        enum Currency {
+            Euro,
+        }
+        #[derive(Serialize, Deserialize)]
+        struct Balance {
+            currency: Currency,
+            sum: Item,
+        }
+        let stored = r#"[{"currency":"Euro","sum":{"n":1},"limit":9}]"#;
+        let pay: fn(&mut Vec<Balance>) = |all| all[0].sum.n = 2;
+        assert_eq!(updated(stored, pay), r#"[{"currency":"Euro","sum":{"n":2},"limit":9}]"#);
+    }
+
+    #[test]
+    fn a_field_of_another_array_does_not_hide_a_tag_of_the_same_name() {
+        #[derive(Serialize, Deserialize)]
+        #[serde(tag = "name")]
+        enum Member {
+            User { id: u32 },
+        }
+        #[derive(Serialize, Deserialize)]
+        struct Club {
+            a: Vec<Player>,
+            b: Vec<Member>,
+        }
+        let stored =
+            r#"{"a":[{"name":"z","goals":1,"x":1}],"b":[{"name":"User","id":1,"admin":true}]}"#;
+        let change: fn(&mut Club) = |club| {
+            club.a[0].goals = 2;
+            club.b[0] = Member::User { id: 2 };
+        };
+        let expected = r#"{"a":[{"name":"z","goals":2,"x":1}],"b":[{"name":"User","id":2}]}"#;
+        assert_eq!(updated(stored, change), expected);
+    }
+
+    type Hosts = BTreeMap<std::net::Ipv6Addr, Vec<u32>>;
+
+    #[test]
+    fn another_spelling_of_a_map_key_is_not_an_unknown_field() {
+        let reverse: fn(&mut Hosts) = |hosts| hosts.values_mut().next().unwrap().reverse();
+        assert_eq!(updated(r#"{"FD00::1":[1,2]}"#, reverse), r#"{"fd00::1":[2,1]}"#);
+    }
+
+    /// How often an update without a change decodes `stored`.
+    fn decodings<T: Serialize + DeserializeOwned>(stored: &Value) -> u32 {
+        thread_local!(static COUNT: Cell<u32> = const { Cell::new(0) });
+        #[derive(Serialize)]
+        struct Counted<T>(T);
+        impl<'de, T: Deserialize<'de>> Deserialize<'de> for Counted<T> {
+            fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+                COUNT.set(COUNT.get() + 1);
+                T::deserialize(from).map(Self)
+            }
+        }
+        updated::<Counted<T>>(&stored.to_string(), |_| {});
+        COUNT.take()
+    }
+
+    #[test]
+    fn the_number_of_trials_does_not_grow_with_the_data() {
+        #[derive(Serialize, Deserialize)]
+        struct Row {
+            #[serde(skip_serializing_if = "Option::is_none")]
+            note: Option<u32>,
+            #[serde(flatten)]
+            columns: BTreeMap<String, u32>,
+        }
+        let rows = (0..100).map(|n| json!({"note": null, format!("column{n}"): n}));
+        assert!(decodings::<Vec<Row>>(&rows.collect()) < 10);
+        let hosts = (1..100).map(|n| (format!("FD00::{n}"), json!([n])));
+        assert!(decodings::<Hosts>(&hosts.collect()) < 10);
     }
 
     #[test]
