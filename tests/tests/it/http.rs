@@ -54,6 +54,8 @@ fn invalid_requests_get_a_problem_and_keep_the_connection() {
         ("PUT", "/v1/kv/k?consistency=strong", "", r#"{"value":"v","consistency":"eventual"}"#),
         ("DELETE", "/v1/kv/k", "", r#"{"expected":"old"}"#),
         ("DELETE", "/v1/kv/k", "", r#"{"expected_revision":1}"#),
+        ("POST", "/v1/init", "", "a backup"),
+        ("DELETE", "/v1/kv/k", "", r#"{"expected":"old",}"#),
         ("DELETE", "/v1/kv/k", "", r#"{"revision":1}"#),
         ("DELETE", "/v1/kv/k", "", r#"{"lock":"l"}"#),
         ("DELETE", "/v1/kv/k", "", r#"{"fencing_token":1}"#),

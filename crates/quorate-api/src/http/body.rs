@@ -20,6 +20,11 @@ use super::problem::Problem;
 use crate::app::App;
 use crate::request_limits::{BODY_MAX, DEADLINE_MAX};
 
+/// The body of a request that takes none.
+#[derive(Debug, Default, serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NoFields {}
+
 /// Receives the whole body before the handler runs. Returns the permit for its memory.
 ///
 /// If a server answers before it has read the body, the connection closes, and a client that is

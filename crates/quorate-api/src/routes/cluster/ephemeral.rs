@@ -3,17 +3,21 @@
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
+use bytes::Bytes;
 use quorate::InitError;
 use quorate::offline::Backup;
 use quorate_core::ClusterId;
 use serde_json::json;
 
 use crate::app::App;
+use crate::http::body::{self, NoFields};
 use crate::http::meta::ok;
 use crate::http::problem::{Problem, RequestOutcome};
 
 /// `POST /v1/init`
-pub(crate) async fn init(State(app): State<App>) -> Result<Response, Problem> {
+pub(crate) async fn init(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
+    // A backup that was meant for `/v1/restore` must not lead to an empty cluster.
+    let NoFields {} = body::json(&app, &body)?;
     created(&app, app.node.init().await)
 }
 

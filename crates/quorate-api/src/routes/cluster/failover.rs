@@ -7,7 +7,7 @@ use quorate::{FailoverError, FailoverKind, NodeId, Unanswered};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
-use crate::http::body;
+use crate::http::body::{self, NoFields};
 use crate::http::meta::ok;
 use crate::http::problem::{Problem, RequestOutcome};
 
@@ -19,10 +19,6 @@ struct MoveBody {
     /// The reason, for the history.
     reason: Option<String>,
 }
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NoFields {}
 
 #[derive(Debug, Serialize)]
 struct Paused {

@@ -10,11 +10,11 @@ use bytes::Bytes;
 use quorate::Unanswered;
 use quorate::jobs::{JobError, JobStatus, Jobs};
 use quorate_core::reserved_names::JOB_PREFIX;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::locks::held;
 use crate::app::App;
-use crate::http::body;
+use crate::http::body::{self, NoFields};
 use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
 use crate::http::params::{deadline, path};
@@ -31,10 +31,6 @@ struct JobsBody {
 struct NameBody<'a> {
     name: &'a str,
 }
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NoFields {}
 
 /// `GET /v1/jobs`
 pub(crate) async fn list(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {

@@ -324,7 +324,12 @@ pub(crate) async fn remove(
 /// The consistency level in the body of a `DELETE`. Some clients send a body with every request, so anything else is
 /// ignored, except for a condition, which the caller would rely on.
 fn read_delete_body(app: &App, bytes: &[u8]) -> Result<Option<ConsistencyLevel>, Problem> {
-    let fields: Value = serde_json::from_slice(bytes).unwrap_or_default();
+    let fields: Value = match serde_json::from_slice(bytes) {
+        Err(error) if bytes.trim_ascii_start().starts_with(b"{") => {
+            return Err(Problem::bad_request(app, format!("the body is not valid JSON: {error}")));
+        }
+        parsed => parsed.unwrap_or_default(),
+    };
     let conditions = [
         "expected",
         "expected_revision",
