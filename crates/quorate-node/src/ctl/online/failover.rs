@@ -63,10 +63,11 @@ impl Failover {
             return Err(CommandError::Failed("no node is primary".to_owned()));
         };
         if !is_json && texts(&status["secondary_nodes"]).next().is_some() {
+            let home = status["home_node"].as_str().unwrap_or(primary);
             let permanent = api.command("switchover");
             let temporary = api.command("failover trigger");
             let next = format!(
-                "`{permanent}` moves the role permanently, and `{temporary}` until {primary} has been \
+                "`{permanent}` moves the role permanently, and `{temporary}` until {home} has been \
                  healthy for a while."
             );
             print_wrapped("Next: ", &next);
