@@ -187,6 +187,9 @@ impl MultiMaster {
         }
         let part = store.part(after, store.seen(), self.part_bytes);
         self.adopt = part.next.map(|next| (now, Some(next)));
+        if self.adopt.is_none() {
+            self.unclaimed = VersionVector::default();
+        }
         if !part.cells.is_empty() {
             self.apply_and_persist(store.adopt(self.actor, part.cells), out);
             self.schedule_after_change(now, None);

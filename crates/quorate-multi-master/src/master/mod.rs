@@ -67,6 +67,9 @@ pub struct MultiMaster {
     interrupted: Option<Pull>,
     /// When to look for writes of interrupted pulls, and the last key that was looked at.
     adopt: Option<(Instant, Option<Key>)>,
+    /// The highest writes that the journal had beyond `seen`, as after damage. This master may have acknowledged them,
+    /// but no peer pulls them until they are adopted.
+    unclaimed: VersionVector,
     /// Writes that this master lacked, and when to pull them if they have not arrived until then.
     missing: Option<(Instant, VersionVector)>,
     pending: PendingWrites,
@@ -80,6 +83,8 @@ impl MultiMaster {
     #[must_use]
     pub fn new(me: NodeId, actor: Actor, mut store: Store, now: Instant) -> Self {
         store.index();
+        let writes = store.cells().map(|(_, cell)| cell.id);
+        let unclaimed = writes.filter(|id| !store.seen().covers(*id)).collect();
         let others = store.masters().iter().filter(|master| **master != me);
         Self {
             peers: others.map(|id| (id.clone(), Peer::new(actor, now))).collect(),
@@ -94,6 +99,7 @@ impl MultiMaster {
             pull: None,
             interrupted: None,
             adopt: Some((now + ADOPT_AFTER, None)),
+            unclaimed,
             missing: None,
             pending: PendingWrites::default(),
             forget_at: store.has_deletions().then_some(now + FORGET_EVERY),
@@ -155,9 +161,11 @@ impl MultiMaster {
     #[must_use]
     pub fn status(&self) -> Vec<MasterStatus> {
         let others = self.store.masters().iter().filter(|master| **master != self.me);
+        let mut writes = self.store.seen().clone();
+        writes.join(&self.unclaimed);
         let status = |master: &NodeId| {
             let had = self.peers.get(master).and_then(|peer| peer.had.as_ref());
-            let lag = had.map(|had| self.store.seen().count_missing_in(had));
+            let lag = had.map(|had| writes.count_missing_in(had));
             MasterStatus { master: master.clone(), reachable: had.is_some(), lag }
         };
         others.map(status).collect()

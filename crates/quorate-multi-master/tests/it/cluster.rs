@@ -617,7 +617,7 @@ impl Cluster {
 }
 
 /// A store with the same writes that claims to have those in `seen`.
-fn with_claims(store: &Store, seen: &VersionVector) -> Store {
+pub(crate) fn with_claims(store: &Store, seen: &VersionVector) -> Store {
     let cells: Vec<(&Key, &Cell)> = store.cells().collect();
     let received = (cells, seen, 0_u64);
     let received = quorate_tokio::decode(&quorate_tokio::encode(&received).unwrap()).unwrap();

@@ -5,7 +5,7 @@ use quorate_multi_master::ConsistencyLevel::{Eventual, Quorum};
 use quorate_multi_master::{Write, WriteError};
 use quorate_testnet::seeds;
 
-use crate::cluster::{Cluster, Faults};
+use crate::cluster::{Cluster, Faults, with_claims};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -38,6 +38,31 @@ fn g4_a_master_that_is_removed_under_load_delivers_its_writes() {
         cluster.settle();
         cluster.check();
     }
+}
+
+#[test]
+fn g4_the_lag_includes_the_writes_from_a_damaged_journal() {
+    let lag = |cluster: &Cluster| cluster.nodes[0].machine.as_ref().unwrap().status()[0].lag;
+    let mut cluster = Cluster::new(1, 3, Faults::default());
+    cluster.flush();
+    cluster.write(0, set("cart", "v1"), Eventual);
+    cluster.flush();
+    cluster.crash(1);
+    cluster.crash(2);
+    cluster.write(0, set("cart", "v2"), Eventual);
+    cluster.flush();
+    cluster.crash(0);
+    cluster.nodes[0].disk = with_claims(&cluster.nodes[0].disk, cluster.nodes[1].disk.seen());
+    cluster.start(0);
+    cluster.start(1);
+    // The write isn't passed on while master 2 is down.
+    for _ in 0..5 {
+        wait(&mut cluster);
+        assert_eq!(lag(&cluster), Some(1));
+    }
+    cluster.settle();
+    assert_eq!(lag(&cluster), Some(0));
+    assert_cart(&cluster, Some("v2"));
 }
 
 #[test]
