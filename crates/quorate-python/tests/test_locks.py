@@ -101,6 +101,68 @@ class Locks(Case):
         go.set()
         self.assertTrue(await self.is_free(node, DEADLINE))
 
+    async def assert_thread_keeps_lock(self, node, hold, cancellations):
+        """The task `hold(work)` ends when it is cancelled, but "l" is held until `work` returns."""
+        started, go = threading.Event(), threading.Event()
+        task = asyncio.create_task(hold(lambda: started.set() or go.wait()))
+        try:
+            await until(started.is_set)
+            for _ in range(cancellations):
+                task.cancel()
+                self.assertFalse(await self.is_free(node, 0.3))
+            await until(task.done)
+        finally:
+            go.set()
+        self.assertTrue(await self.is_free(node, DEADLINE))
+
+    async def test_p3_a_thread_of_an_outer_lock_keeps_the_inner_one(self):
+        node = await self.node()
+        async with node.lock("outer", ttl=FOREVER) as outer:
+
+            async def hold(work):
+                async with node.lock("l", ttl=FOREVER):
+                    await outer.in_thread(work)
+
+            await self.assert_thread_keeps_lock(node, hold, 1)
+
+    async def test_p3_a_thread_of_an_inner_lock_keeps_the_outer_one(self):
+        node = await self.node()
+
+        async def hold(work):
+            async with node.lock("l", ttl=FOREVER), node.lock("inner", ttl=FOREVER) as inner:
+                await asyncio.shield(inner.in_thread(work))
+
+        await self.assert_thread_keeps_lock(node, hold, 2)
+
+    async def test_p3_a_thread_in_a_subtask_of_a_run_keeps_the_lock_around_it(self):
+        node, runs = await self.node(), asyncio.Queue()
+
+        async def hold(work):
+            async def job(run):
+                runs.put_nowait(asyncio.current_task())
+                async with node.lock("l", ttl=FOREVER):
+                    await asyncio.gather(run.in_thread(work))
+
+            offer = asyncio.create_task(node.job("j", job, every=FOREVER, attempts=1).run())
+            self.addCleanup(offer.cancel)
+            await (await runs.get())
+
+        await self.assert_thread_keeps_lock(node, hold, 1)
+
+    async def test_a_background_thread_keeps_only_its_own_lock(self):
+        node, started, go = await self.node(), threading.Event(), threading.Event()
+        async with node.lock("outer", ttl=FOREVER) as outer:
+            try:
+                async with node.lock("l", ttl=FOREVER):
+                    task = asyncio.create_task(outer.in_thread(lambda: started.set() or go.wait()))
+                    await until(started.is_set)
+                async with node.lock("l", ttl=FOREVER, timeout=DEADLINE):
+                    task.cancel()
+                    await asyncio.wait([task])
+                self.assertTrue(await self.is_free(node, DEADLINE))
+            finally:
+                go.set()
+
     async def test_p3_a_closed_loop_leaves_the_lock_to_its_thread(self):
         node, go = await self.node(), threading.Event()
         self.addCleanup(go.set)

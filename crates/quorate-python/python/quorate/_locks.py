@@ -1,11 +1,13 @@
 """Held locks, and the context manager that acquires them."""
 
 import asyncio
+import contextvars
 import functools
 import inspect
 import os
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Container
+from concurrent.futures import Future
 from datetime import UTC, tzinfo
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar, cast
@@ -23,6 +25,9 @@ from ._runs import is_clean_exit
 P = ParamSpec("P")
 T = TypeVar("T")
 
+#: The locks in whose bodies the calling code is, or was when its task was created.
+_around: contextvars.ContextVar[tuple["Lock", ...]] = contextvars.ContextVar("quorate locks")
+
 
 class Lock(HeldLock):
     """A held lock. Rust extends it, also while Python is busy."""
@@ -30,12 +35,17 @@ class Lock(HeldLock):
     def __init__(self, name: str, loan: _native.Loan, zone: tzinfo = UTC) -> None:
         super().__init__(name, loan, zone)
         self._waiters = 0
-        # The body and its threads. The last of them returns the loan.
+        # The task that runs the body, until the body ends.
+        self._holder: asyncio.Task[Any] | None = None
+        # The body and its threads. The end of a block waits for them.
         self._users = 1
+        # The users as one, and the threads of other locks. The last of them returns the loan.
+        self._keepers = 1
+        self._unused: Future[None] = Future()
         self._counting = threading.Lock()
         self._error: str | None = None
-        # Whether the lock was still held when the loan was returned.
-        self._returned: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        # Whether the lock was still held when its last user left.
+        self._was_held: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
     @cached_property
     def state(self) -> Keys:
@@ -69,13 +79,31 @@ class Lock(HeldLock):
                 raise released(self.name)
             self._users += 1
         call = functools.partial(function, *args, **kwargs)
-        return await _threads.in_thread(lambda: self._call_blocking(call), self._leave)
+        ended: Future[None] = Future()
+        holders = (self._holder, asyncio.current_task())
+
+        def leave() -> None:
+            ended.set_result(None)
+            self._leave()
+
+        try:
+            return await _threads.in_thread(lambda: self._call_blocking(call), leave)
+        except asyncio.CancelledError:
+            # Not earlier, because a background task may be meant to outlive the blocks around it.
+            _keep_locks_of(holders, until=ended)
+            raise
 
     def _call_blocking(self, function: Callable[[], T]) -> T:
         return function()
 
+    def _enter(self) -> None:
+        """The body begins in the calling task."""
+        self._holder = asyncio.current_task()
+        _around.set((*_open_locks(), self))
+
     def _close(self, error: str | None = None) -> None:
         """The body has ended."""
+        self._holder = None
         self._error = error
         self._loan.end()
         self._leave()
@@ -86,8 +114,34 @@ class Lock(HeldLock):
             if self._users:
                 return
         was_held = self.is_held
+        self._let_go()
+        self._unused.set_result(None)
+        _threads.settle_from_any_thread(self._was_held, was_held)
+
+    def _keep(self, until: Future[None]) -> None:
+        with self._counting:
+            if not self._keepers:
+                return
+            self._keepers += 1
+        until.add_done_callback(lambda _: self._let_go())
+
+    def _let_go(self) -> None:
+        with self._counting:
+            self._keepers -= 1
+            if self._keepers:
+                return
         self._loan.finish(self._error)
-        _threads.settle_from_any_thread(self._returned, was_held)
+
+
+def _open_locks() -> tuple[Lock, ...]:
+    return tuple(lock for lock in _around.get(()) if lock._holder)
+
+
+def _keep_locks_of(holders: Container[object], until: Future[None]) -> None:
+    """The caller has stopped waiting for a thread, which still relies on the locks around it."""
+    for lock in _open_locks():
+        if lock._holder in holders:
+            lock._keep(until)
 
 
 class Run(Lock, HeldRun):
@@ -114,6 +168,7 @@ class LockRequest:
 
     async def __aenter__(self) -> Lock:
         lock = await self.acquire()
+        lock._enter()
         if body := asyncio.current_task():
             self._cancellation = Cancellation(body)
         return lock
@@ -155,7 +210,15 @@ class LockRequest:
         """Returns the exception to raise if the lock was lost. Cancelling it changes nothing."""
         assert self._lock
         self._lock._close()
-        was_held = await asyncio.shield(self._lock._returned)
+        _around.set(_open_locks())
+        try:
+            was_held = await asyncio.shield(self._lock._was_held)
+        except asyncio.CancelledError:
+            _keep_locks_of([asyncio.current_task()], until=self._lock._unused)
+            raise
+        if self._lock._keepers:
+            # Waiting could deadlock: the code after this block may be what ends that thread.
+            return None if was_held else loss_of(self._name)
         kind, reason = await asyncio.shield(self._ended)
         if was_held:
             return None
