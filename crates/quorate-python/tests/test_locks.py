@@ -273,6 +273,16 @@ class Jobs(Case):
             )
         self.assertEqual(len(runs), 1, logs.output)
 
+    async def test_what_a_run_has_closed_can_be_opened_again(self):
+        for link in reversed(await self.links()):
+
+            async def work(run, link=link):
+                await link.close()
+
+            await soon(link.serve(link.job(type(link).__name__, work, every=FOREVER)))
+            async with link, link.lock("l", ttl=FOREVER, timeout=DEADLINE) as lock:
+                self.assertFalse(lock.is_ending)
+
     async def test_a_node_stops_although_a_thread_does_not(self):
         node, runs, go = await self.node(), [], threading.Event()
         await self.serve(

@@ -23,12 +23,15 @@ class Client(Keys):
         self._max_stall = None if max_stall is None else seconds("max_stall", max_stall)
         self._native: _native.State | None = None
         self._process: int | None = None
+        self._is_closed_by_run = False
         self._offers: dict[str, _jobs.Offer] = {}
 
     def __await__(self) -> Generator[Any, None, Self]:
         return self.__aenter__().__await__()
 
     async def __aenter__(self) -> Self:
+        if self._is_closed_by_run:
+            await self.close()
         if self._native is None:
             self._native = await self._open()
             self._process = os.getpid()
@@ -45,11 +48,13 @@ class Client(Keys):
         stopped = _bridge.begin(state.stop())
         # The stop waits for the runs, so one of them must not wait for it.
         if any(_runs.is_calling(offer.run) for offer in self._offers.values()):
+            self._is_closed_by_run = True
             return
         try:
             outcome = await stopped
         finally:
             self._native = None
+            self._is_closed_by_run = False
         _bridge.unwrap(outcome)
 
     def watch(self, prefix: Data = "") -> Watch:
