@@ -260,6 +260,16 @@ class HiddenBodies(JobCase):
         self.server.add_check("c", check, every=0.02)
         await until(lambda: "the database is down" in str(self.server.health()))
 
+    async def test_a_check_fails_with_the_future_that_it_returns(self):
+        async def ping():
+            raise OSError("the database is down")
+
+        async def check():
+            return asyncio.gather(ping(), ping())
+
+        self.server.add_check("c", check, every=0.02)
+        await until(lambda: "the database is down" in str(self.server.health()))
+
     async def test_a_locked_function_fails_only_if_its_body_would_run_later(self):
         async def coroutine():
             return [1]

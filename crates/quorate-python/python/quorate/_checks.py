@@ -62,7 +62,12 @@ class Check:
     async def _run_check(self, loan: _native.Loan) -> None:
         finding = ("unhealthy", "it was cancelled")
         try:
-            finding = _finding_of(await _call(self._check, self._timeout))
+            result = await _call(self._check, self._timeout)
+            if asyncio.isfuture(result):
+                async with asyncio.timeout(self._timeout):
+                    # It may be a task that the program still needs.
+                    result = await asyncio.shield(result)
+            finding = _finding_of(result)
         except (Exception, SystemExit) as error:
             if _runs.is_from_signal(error):
                 raise
