@@ -41,6 +41,17 @@ class Data(ManagedCase):
         self.assertEqual(sorted(info["nodes"].values()), ["active", "leader", "unreachable"])
         self.assertFalse(info["is_healthy"])
 
+    async def test_acquire_lock_may_be_called_before_the_loop_runs(self):
+        source = """
+            from quorate import managers
+            managers.configure({"CLUSTER_PORT": port, "CLUSTER_DATA_DIR": "data"})
+            state = managers.DistributedStateManager()
+            run = asyncio.new_event_loop().run_until_complete
+            run(state.enable())
+            print(run(state.release_lock("l", run(state.acquire_lock("l", 600, 40)))))"""
+        program = await self.program(source, port=int(address().partition(":")[2]))
+        self.assertEqual(await self.succeeds(program), "True\n")
+
     async def test_the_address_is_the_one_that_the_node_listens_on(self):
         for config, arguments in [({"CLUSTER_ADDRESS": "127.0.0.2"}, ""), ({}, "'127.0.0.2'")]:
             node = await self.member(**config)

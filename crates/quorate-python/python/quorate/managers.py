@@ -8,6 +8,7 @@ from typing import Any, Self
 
 # Programs also get these names with `from quorate.managers import *`.
 from . import ConfigError, Failed, Leader, LockHeld, LockLost, Merged, Node, Run  # noqa: F401
+from ._blocking import is_in_event_loop
 from ._checks import Check
 from ._log import logger
 from ._managed_node import PATIENCE, ManagedNode
@@ -190,7 +191,8 @@ class DistributedStateManager(_Manager):
         The lock is extended until `release_lock`. If this process dies, it is free after its TTL.
         """
         # Not async, because `wait_for` and `gather` would run it in a task that ends at once.
-        return self._acquire(resource_key, ttl_seconds, timeout_seconds, asyncio.current_task())
+        task = asyncio.current_task() if is_in_event_loop() else None
+        return self._acquire(resource_key, ttl_seconds, timeout_seconds, task)
 
     async def _acquire(self, name: str, ttl: float, timeout: float, task: Any) -> int | None:
         return await _shared.locks.acquire(_shared.data_node, name, ttl, timeout, task)
