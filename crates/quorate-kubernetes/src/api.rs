@@ -166,7 +166,13 @@ impl Api {
         request: http::Request<Vec<u8>>,
     ) -> kube::Result<Response> {
         let in_flight = self.connections.begin();
-        let (head, body) = in_flight.client().send(request.map(Body::from)).await?.into_parts();
+        let response = in_flight.client().send(request.map(Body::from)).await;
+        // An expired certificate gets a 401 from the API server, but fails the TLS handshake with a proxy. A client
+        // whose plugin has failed to deliver a certificate is anonymous, and gets a 403.
+        let (head, body) = response.inspect_err(|_| in_flight.rejected())?.into_parts();
+        if matches!(head.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
+            in_flight.rejected();
+        }
         let body = body.collect_bytes().await?;
         in_flight.answered();
         if head.status.is_success() {

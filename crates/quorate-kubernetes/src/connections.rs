@@ -1,4 +1,4 @@
-//! [`Connections`]: the connection pool, which is replaced after a request has gone unanswered.
+//! [`Connections`]: the connection pool, which is replaced after a request has gone unanswered or was rejected.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
@@ -12,6 +12,7 @@ use quorate_core::{BootClock, Clock as _, Instant};
 ///
 /// When a server or a load balancer vanishes, all pooled connections die silently at once. A renewal has time for only
 /// one retry, which must not take another of them. `kube` cannot empty its pool, so this replaces the whole client.
+/// That is also the only way to load a renewed client certificate.
 pub(crate) struct Connections {
     config: Config,
     current: Arc<Mutex<Arc<Pool>>>,
@@ -19,6 +20,7 @@ pub(crate) struct Connections {
 
 struct Pool {
     client: Client,
+    built_at: Instant,
     is_suspect: AtomicBool,
     replaced: Once,
 }
@@ -41,7 +43,7 @@ impl Connections {
         InFlight { pool: self.current.lock().clone(), waiting_since: Some(BootClock.now()) }
     }
 
-    /// If no client can be built, `old` stays in use until the next unanswered request.
+    /// If no client can be built, `old` stays in use until the next unanswered or rejected request.
     fn replace(&self, old: Client) {
         let config = self.config.clone();
         let current = Arc::clone(&self.current);
@@ -61,7 +63,12 @@ impl Connections {
 
 impl Pool {
     fn shared(client: Client) -> Arc<Self> {
-        Arc::new(Self { client, is_suspect: AtomicBool::new(false), replaced: Once::new() })
+        Arc::new(Self {
+            client,
+            built_at: BootClock.now(),
+            is_suspect: AtomicBool::new(false),
+            replaced: Once::new(),
+        })
     }
 }
 
@@ -74,6 +81,13 @@ pub(crate) struct InFlight {
 impl InFlight {
     pub(crate) fn client(&self) -> &Client {
         &self.pool.client
+    }
+
+    /// Reports a failure that new credentials may fix.
+    pub(crate) fn rejected(&self) {
+        if BootClock.now().since(self.pool.built_at) >= RELOAD_EVERY {
+            self.pool.is_suspect.store(true, Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn answered(mut self) {
@@ -91,3 +105,6 @@ impl Drop for InFlight {
 
 /// A request that is dropped sooner was merely cancelled. The renewal of a lock with a TTL of 1 s waits for 333 ms.
 const SILENCE_MIN: Duration = Duration::from_millis(250);
+
+/// Credentials that stay invalid must not run the credential plugin for every request.
+const RELOAD_EVERY: Duration = Duration::from_secs(5);

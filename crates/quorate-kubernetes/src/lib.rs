@@ -52,6 +52,10 @@
 //! After a request has timed out, the process opens new connections, because the pooled ones may be dead too. With a
 //! credential plugin, it uses the old ones until the plugin has run again.
 //!
+//! When a client certificate expires, a request fails, and the process then reads the certificate's file or runs the
+//! plugin again, at most every 5 s. The kubeconfig itself is read only once, so renewing a certificate that is embedded
+//! in it takes a restart.
+//!
 //! Fencing tokens come from a counter in the Lease `quorate.tokens`. They never fall below the Unix time in microseconds,
 //! so they keep rising in a new namespace or Kubernetes cluster, unless the clocks are set back. **Don't delete these
 //! objects while pods are running**, or a lock could have two holders.

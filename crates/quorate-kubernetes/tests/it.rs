@@ -274,3 +274,51 @@ fn the_retry_of_an_unanswered_request_gets_a_new_connection() {
         assert_eq!(locks.get("key").await, Ok(None));
     });
 }
+
+/// A server that sends `rejection` to the first credentials that it sees, and a client whose plugin issues new ones on
+/// each run. Like a client certificate, a token without an expiry date is loaded only when the client is built.
+#[cfg(unix)]
+async fn mock_with_expired_credentials(rejection: &'static str) -> KubernetesLocks {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        let mut expired = None;
+        while let Ok((mut socket, _)) = listener.accept().await {
+            let mut bytes = [0; 4096];
+            let length = socket.read(&mut bytes).await.unwrap();
+            let request = String::from_utf8_lossy(&bytes[..length]);
+            let Some(token) = request.lines().find(|line| line.contains("Bearer")) else {
+                continue;
+            };
+            let is_expired = expired.get_or_insert_with(|| token.to_owned()) == token;
+            let (head, body) = if is_expired { (rejection, "") } else { NOT_FOUND };
+            let response = format!("HTTP/1.1 {head}\r\nConnection: close\r\n\r\n{body}");
+            let _ = socket.write_all(response.as_bytes()).await;
+        }
+    });
+    let plugin = serde_json::json!({
+        "apiVersion": "client.authentication.k8s.io/v1",
+        "command": "sh",
+        "args": ["-c", r#"printf '{"status":{"token":"%s"}}' $$"#],
+        "interactiveMode": "Never",
+    });
+    let mut config = kube::Config::new(url.parse().unwrap());
+    config.auth_info.exec = Some(serde_json::from_value(plugin).unwrap());
+    KubernetesLocks::with_config(config).unwrap()
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn rejected_credentials_are_loaded_again() {
+    let recovers = async |rejection| {
+        let locks = mock_with_expired_credentials(rejection).await;
+        locks.get("key").await.expect_err(rejection);
+        let accepted = async {
+            while locks.get("key").await.is_err() {
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        timeout(PATIENCE, accepted).await.expect(rejection);
+    };
+    tokio::join!(recovers("401 Unauthorized"), recovers("403 Forbidden"), recovers("broken"));
+}
