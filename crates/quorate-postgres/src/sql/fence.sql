@@ -27,7 +27,10 @@ BEGIN
                 RAISE 'another process now holds the lock %', lock_name USING ERRCODE = 'QR001',
                     HINT = 'If the locks have moved to another store, delete the row of the lock in quorate_fences.';
             ELSIF fence.token = lock_token THEN
-                RETURN;
+                IF store_id IS NULL OR fence.store = store_id THEN RETURN; END IF;
+                -- A fence has stored this token, without knowing its store.
+                UPDATE quorate_fences SET store = store_id WHERE name = lock_name AND token = lock_token AND store IS NULL;
+                IF FOUND THEN RETURN; END IF;
             END IF;
             -- One claim at a time.
             PERFORM pg_advisory_xact_lock(area, -1);
@@ -36,6 +39,8 @@ BEGIN
                 -- Release these locks, and look again.
                 RAISE lock_not_available;
             END IF;
+            -- Waits like the trigger `quorate_drain`, which doesn't fire with `session_replication_role = replica`.
+            PERFORM pg_advisory_xact_lock(area, (fence.token & 2147483647)::int);
             INSERT INTO quorate_fences AS old (name, token, store) VALUES (lock_name, lock_token, store_id)
                 ON CONFLICT (name) DO UPDATE SET token = lock_token, store = coalesce(store_id, old.store)
                 WHERE old.token < lock_token;

@@ -281,3 +281,29 @@ async fn b2_a_claim_ends_another_role_s_transaction_only_if_it_may() {
     }
     stalled.batch_execute("COMMIT").await.expect_err("its connection has ended");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b1_a_claim_shuts_out_an_open_transaction_even_if_triggers_are_off() {
+    let Some(database) = start().await else { return };
+    let store = MemoryLocks::new();
+    let old = database.connect().await;
+    let new = database.connect().await;
+    lock_of(&store, 1).claim(&old).await.unwrap();
+    old.batch_execute("BEGIN; SELECT quorate_fence('x', 1)").await.unwrap();
+    new.batch_execute("SET session_replication_role = replica").await.unwrap();
+    lock_of(&store, 2).claim(&new).await.unwrap();
+    old.batch_execute("COMMIT").await.expect_err("its connection has ended");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claim_after_a_fence_with_the_same_token_records_its_store() {
+    let Some(database) = start().await else { return };
+    let client = database.connect().await;
+    let open = database.connect().await;
+    database.run("SELECT quorate_fence('x', 5)").await;
+    open.batch_execute("BEGIN; SELECT quorate_fence('x', 5)").await.unwrap();
+    lock_of(&MemoryLocks::new(), 5).claim(&client).await.unwrap();
+    open.batch_execute("COMMIT").await.expect("the holder's own transaction continues");
+    let refused = lock_of(&MemoryLocks::new(), 9).claim(&client).await;
+    assert!(matches!(refused, Err(FenceError::OtherStore)), "{refused:?}");
+}
