@@ -13,6 +13,7 @@ use tokio_postgres::config::SslMode;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Socket};
 
+use super::current_server::{CurrentServer, ServerId};
 use super::fault::{Fault, Kind};
 use super::session::Session;
 use super::{connection_string, schema};
@@ -23,6 +24,7 @@ pub(crate) struct Database {
     connect: Arc<dyn Fn() -> BoxFuture<'static, Result<Session, Fault>> + Send + Sync>,
     /// The schema with the tables, once the first connection has created or migrated them.
     schema: Arc<OnceCell<String>>,
+    server: Arc<CurrentServer>,
 }
 
 impl Database {
@@ -68,6 +70,7 @@ impl Database {
             runtime: Handle::current(),
             connect: Arc::new(move || Box::pin(connect())),
             schema: Arc::default(),
+            server: Arc::default(),
         }
     }
 
@@ -75,12 +78,18 @@ impl Database {
         &self.runtime
     }
 
-    /// Opens a connection, and returns it with the schema of the tables. A fault has no effect on the state.
-    pub(super) async fn open(&self) -> Result<(Session, &str), Fault> {
+    /// Whether the newest connection has reached `server`.
+    pub(super) fn is_at(&self, server: ServerId) -> bool {
+        self.server.is(server)
+    }
+
+    /// Opens a connection, and returns it with its server and the schema of the tables. A fault has no effect on the state.
+    pub(super) async fn open(&self) -> Result<(Session, ServerId, &str), Fault> {
         let opening = async {
             let session = (self.connect)().await?;
+            let server = self.server.follow(&session).await?;
             let schema = self.schema.get_or_try_init(|| schema::prepare(&session)).await?;
-            Ok((session, schema.as_str()))
+            Ok((session, server, schema.as_str()))
         };
         opening.await.map_err(|fault: Fault| {
             // Settings that have worked before may work again, for example once a rotated password has arrived.

@@ -3,6 +3,7 @@
 //! A task owns each connection. Callers only hand it statements, so one that gives up cannot affect the others.
 
 mod connection_string;
+mod current_server;
 mod database;
 mod fault;
 mod multiple_hosts;

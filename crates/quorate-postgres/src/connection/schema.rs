@@ -122,7 +122,9 @@ async fn run_setup(session: &Session) -> Result<(), Fault> {
     }
 }
 
-async fn respond<T>(statement: impl Future<Output = Result<T, Error>>) -> Result<T, Fault> {
+pub(super) async fn respond<T>(
+    statement: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Fault> {
     let response = timeout(RESPONSE_WITHIN, statement).await;
     response.map_err(|_| Fault::late(Kind::Unavailable))?.map_err(|error| Fault::of("", &error))
 }

@@ -3,8 +3,9 @@
 //! Statements are never pipelined. PgBouncer 1.18 gives the server connection to another client when a response
 //! ends, even if it has forwarded half of the next statement. That client's bytes then become our parameters.
 //!
-//! A connection is given up only if it breaks, leads to a standby, or returns nothing at all for a while. A statement is
-//! never cancelled: if a commit is waiting for a synchronous standby, that would reveal data that a failover can lose.
+//! A connection is given up only if it breaks, leads to a standby or to another server than the newest connection, or
+//! returns nothing at all for a while. A statement is never cancelled: if a commit is waiting for a synchronous standby,
+//! that would reveal data that a failover can lose.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -58,11 +59,16 @@ impl StatementQueue {
     }
 
     /// Runs statements until `session` must be replaced, or all lanes are dropped.
-    pub(super) async fn serve(&mut self, session: &Session, schema: &str) {
+    pub(super) async fn serve(
+        &mut self,
+        session: &Session,
+        schema: &str,
+        is_current: impl Fn() -> bool,
+    ) {
         let schema = Encoded::text(schema);
         let client = session.client();
         self.heard_at = Instant::now();
-        while self.has_work().await && !client.is_closed() {
+        while self.has_work().await && !client.is_closed() && is_current() {
             let Some(statement) = self.next_to_send() else { continue };
             match self.exchange(client, &statement, &schema).await {
                 Some(Ok(rows)) => statement.answer(Ok(rows)),

@@ -194,3 +194,21 @@ async fn a_watch_that_is_ahead_of_the_database_gets_a_gap() {
     let item = timeout(PATIENCE, state.changes("", Revision(9)).next()).await.unwrap();
     assert_eq!(item.unwrap().unwrap(), Watched::Gap { from: Revision(9), to: Revision(1) });
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b5_reads_follow_writes_to_a_new_primary_while_the_old_one_still_runs() {
+    let Some(old) = Database::start() else { return };
+    let Some(mut new) = postgres().map(Database) else { return };
+    old.state().await;
+    start_standby(&mut new.0, old.0.port);
+    let servers = format!("127.0.0.1:{},127.0.0.1:{}", new.0.port, old.0.port);
+    let state = connect(&format!("postgresql://postgres@{servers}/postgres")).await.unwrap();
+    let state = state.within(PATIENCE);
+    assert_eq!(state.get("order").await, Ok(None));
+
+    // The connection for reads is open, and the one for writes is not.
+    promote_standby(&new.0);
+    state.set("order", "paid").await.unwrap();
+    assert_eq!(new.count("quorate_keys WHERE key = 'order'").await, 1);
+    assert_eq!(state.get("order").await.unwrap().expect("it was written").value, "paid");
+}
