@@ -119,15 +119,15 @@ fn a_service_that_does_not_recover_fails_if_its_progress_is_reset() {
 
 #[test]
 fn the_end_of_the_faults_has_the_simulated_time() {
-    let ticks = |me: Me<[Option<tokio::time::Instant>; 2]>| async move {
+    let ticks = |me: Me<[Option<Instant>; 2]>| async move {
         for _ in 0..1_000 {
-            me.outside().tell(|[last, _]| *last = Some(tokio::time::Instant::now()));
+            me.outside().tell(|[last, _]| *last = Some(Instant::now()));
             sleep(Duration::from_millis(100)).await;
         }
     };
     let hunt = service(1, Default::default, ticks)
         .after_faults(|[last, calm]| {
-            *calm = Some(tokio::time::Instant::now());
+            *calm = Some(Instant::now());
             assert!(*last <= *calm, "the clock has gone back");
         })
         .seeds(0..3);
