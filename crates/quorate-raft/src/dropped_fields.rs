@@ -8,6 +8,9 @@ use rmpv::Value;
 use crate::encoded_state_machine::split_version;
 use crate::unordered_hash::unordered_hash;
 
+/// In a path, this stands for the keys of a map, which can have fields of their own.
+const KEY: &str = "<key>";
+
 /// The path of a field that has data in `stored` and is missing from `recoded`. Fields named in `exempt` are ignored.
 #[must_use]
 pub fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<String> {
@@ -16,7 +19,7 @@ pub fn lost_field(stored: &[u8], recoded: &[u8], exempt: &[String]) -> Option<St
         return None;
     }
     let after = Field::of(&parse(recoded)?, &[]);
-    Field::of(&parse(stored)?, exempt).lost_in(&after)
+    Field::of(&parse(stored)?, exempt).lost_in(&after, false)
 }
 
 /// All values at one path. The items of a list share a path, and so do the values of a map whose keys are no strings.
@@ -49,22 +52,30 @@ impl Field {
                 field.values += 1;
                 field.with_data += usize::from(!is_empty(value));
                 field.count_inner(value, exempt);
+                if key.is_map() || key.is_array() {
+                    let keys = self.inner.entry(KEY.to_owned()).or_default();
+                    keys.values += 1;
+                    keys.count_inner(key, exempt);
+                }
             }
         }
     }
 
     /// The path of an inner field that has lost data because it is missing from `after`, in all maps or in some of them.
-    fn lost_in(&self, after: &Self) -> Option<String> {
+    /// In keys that have merged, even an empty field counts, because `None` and `Some(0)` kept two entries apart.
+    fn lost_in(&self, after: &Self, in_merged_keys: bool) -> Option<String> {
         let missing = Self::default();
         self.inner.iter().find_map(|(name, field)| {
             let kept = after.inner.get(name).unwrap_or(&missing);
             // If a conversion only leaves out whole items, the others still have the field.
             let is_rarer =
                 after.maps.saturating_sub(kept.values) > self.maps.saturating_sub(field.values);
-            if kept.with_data < field.with_data && (kept.values == 0 || is_rarer) {
+            let had_data = in_merged_keys || kept.with_data < field.with_data;
+            if had_data && (kept.values == 0 || is_rarer) {
                 return Some(name.clone());
             }
-            field.lost_in(kept).map(|path| format!("{name}.{path}"))
+            let has_merged = name == KEY && (1..field.values).contains(&kept.values);
+            field.lost_in(kept, in_merged_keys || has_merged).map(|path| format!("{name}.{path}"))
         })
     }
 }

@@ -540,3 +540,30 @@ async fn no_voter_can_stop_while_another_one_drains() {
     until_it_can_stop(false).await;
     assert_eq!(a.status().connected.len(), 2);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_does_not_merge_the_keys_of_a_map() {
+    #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    struct OldKey {
+        item: u8,
+    }
+
+    #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    struct Key {
+        item: u8,
+        site: Option<u8>,
+    }
+
+    for (sites, is_lost) in [(&[Some(1)][..], true), (&[None, Some(0)], true), (&[None], false)] {
+        let directory = tempfile::tempdir().unwrap();
+        let node = start::<Cell<BTreeMap<Key, u8>>>(directory.path(), "a", None).await;
+        let stock = sites.iter().map(|&site| (Key { item: 1, site }, 5)).collect();
+        shop(&node).apply(stock).await.unwrap();
+        node.shutdown().await;
+        let config = member(directory.path(), "a", None);
+        match try_start::<Cell<BTreeMap<OldKey, u8>>>(config).await {
+            Ok(_) => assert!(!is_lost, "{sites:?}"),
+            Err(error) => assert!(is_lost && error.contains("`<key>.site`"), "{error}"),
+        }
+    }
+}
