@@ -567,3 +567,36 @@ async fn a_rollback_does_not_merge_the_keys_of_a_map() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_member_holds_a_command_back_but_a_hanging_one_does_not() {
+    static RELEASED: std::sync::OnceLock<()> = std::sync::OnceLock::new();
+
+    /// Decoding a 7 hangs until it is released.
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    #[serde(from = "u8")]
+    struct Slow(u8);
+
+    impl From<u8> for Slow {
+        fn from(value: u8) -> Self {
+            if value == 7 {
+                RELEASED.wait();
+            }
+            Self(value)
+        }
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let config = |id, seed| with_lasting_leader(member(directory.path(), id, seed));
+    let a = try_start::<Cell<u8>>(config("a", None)).await.unwrap();
+    let _b = try_start::<Cell<u8>>(config("b", Some(a.address()))).await.unwrap();
+    let _c = try_start::<Cell<Slow>>(config("c", Some(a.address()))).await.unwrap();
+    until("three voters", || a.cluster().info().voters == 3).await;
+    shop(&a).apply(1).await.unwrap();
+
+    let while_late = a.machine().within(std::time::Duration::from_secs(1)).apply(7).await;
+    let while_hanging = shop(&a).apply(2).await;
+    RELEASED.set(()).unwrap();
+    assert_eq!(while_late, Err(ApplyError::Failed(Failure::Overloaded)));
+    assert_eq!(while_hanging, Ok(()));
+}

@@ -11,7 +11,7 @@ use quorate_raft::internal::is_same_data;
 use quorate_tokio::Transport;
 use tokio::time::Sleep;
 
-use super::dry_runs::{DryRuns, Echo};
+use super::dry_runs::{DryRuns, Echo, SILENCE_MAX};
 
 /// How long a dry run waits for a member that hangs.
 const ECHO_MAX: Duration = Duration::from_millis(500);
@@ -49,6 +49,7 @@ pub(crate) async fn agree_on(
             .configuration
             .ids()
             .filter(|id| status.connected.contains(*id) && needs_echo(id));
+        let asked_at = BootClock.now();
         let echoes = ask(node, runs, asked, &original, end).await;
         let active = runs.active();
         if required > active && active > 0 {
@@ -78,14 +79,27 @@ pub(crate) async fn agree_on(
         let is_agreed = status.is_member()
             && status.configuration.has_quorum(agrees)
             && (runs.has_had_time_to_connect() || status.configuration.ids().all(agrees));
-        if is_agreed && required <= active.max(1) {
+        // A late or lost echo is no consent. Only a member that already hung before this round is passed over, so that
+        // a stall of this node doesn't count against it.
+        let latest = node.status();
+        let is_echo_due = latest.configuration.ids().any(|id| {
+            latest.connected.contains(id)
+                && !agrees(id)
+                && !runs.trusts(id)
+                && !runs.hangs(id, asked_at)
+        });
+        if is_agreed && !is_echo_due && required <= active.max(1) {
             return Ok(command);
         }
         if node.has_stopped() {
             return Err(Failure::Stopping);
         }
         if BootClock.now() + RETRY_AFTER >= end {
-            return Err(Failure::NoLeader);
+            return Err(if is_agreed && is_echo_due {
+                Failure::Overloaded
+            } else {
+                Failure::NoLeader
+            });
         }
         node.sleep(RETRY_AFTER).await;
     }
@@ -131,19 +145,21 @@ fn ask<'a, N: ThisNode, I: Iterator<Item = &'a NodeId>>(
     command: &[u8],
     end: Instant,
 ) -> impl Future<Output = Vec<(NodeId, Option<Echo>)>> + use<'a, N, I> {
-    let asked: Vec<_> =
-        peers.map(|id| (id.clone(), runs.ask(node.transport(), id, command))).collect();
+    let asked: Vec<_> = peers
+        .map(|id| {
+            let answer = runs.ask(node.transport(), id, command);
+            let now = BootClock.now();
+            let patience = if runs.hangs(id, now) { ECHO_MAX } else { SILENCE_MAX };
+            (id.clone(), answer, end.min(now + patience))
+        })
+        .collect();
     async move {
         let mut echoes = Vec::new();
-        if asked.is_empty() {
-            return echoes;
-        }
-        let mut late = std::pin::pin!(node.sleep(ECHO_MAX.min(end.since(BootClock.now()))));
-        for (id, answer) in asked {
+        for (id, answer, late_at) in asked {
             tokio::select! {
                 biased;
-                Ok(echo) = answer => echoes.push((id, echo)),
-                () = &mut late => {}
+                echo = answer => echoes.extend(echo.ok().map(|echo| (id, echo))),
+                () = node.sleep(late_at.since(BootClock.now())) => {}
             }
         }
         echoes

@@ -26,6 +26,9 @@ const FIRST_ID: u64 = 1 << 63;
 /// How long a node that has just started waits for a member before it assumes that the member is down.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 
+/// How long a member may leave all dry runs unanswered before it is assumed to hang.
+pub(super) const SILENCE_MAX: Duration = Duration::from_millis(1500);
+
 /// A member's response to a dry run.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Echo {
@@ -38,6 +41,13 @@ pub(super) struct Echo {
     pub(super) command: Option<Bytes>,
 }
 
+/// A dry run that has no response yet.
+#[derive(Debug)]
+struct Waiting {
+    peer: NodeId,
+    caller: oneshot::Sender<Option<Echo>>,
+}
+
 /// The dry runs of a node with a state machine.
 #[derive(Debug)]
 pub(crate) struct DryRuns {
@@ -48,7 +58,9 @@ pub(crate) struct DryRuns {
     active: AtomicU32,
     /// The peers that need no dry run on their current connection: they run this build, or a release without dry runs.
     trusted: Mutex<BTreeSet<NodeId>>,
-    waiting: Mutex<BTreeMap<u64, oneshot::Sender<Option<Echo>>>>,
+    waiting: Mutex<BTreeMap<u64, Waiting>>,
+    /// When each peer was first sent a dry run after its last response.
+    silent_since: Mutex<BTreeMap<NodeId, Instant>>,
     next: AtomicU64,
     /// When a command first had the agreement of a quorum.
     first_wait: OnceLock<Instant>,
@@ -67,6 +79,7 @@ impl DryRuns {
             active,
             trusted: Mutex::default(),
             waiting: Mutex::default(),
+            silent_since: Mutex::default(),
             next,
             first_wait: OnceLock::new(),
         }
@@ -87,15 +100,22 @@ impl DryRuns {
         self.trusted.lock().contains(peer)
     }
 
+    /// Whether `peer` had been silent for [`SILENCE_MAX`] by the time `at`, and hasn't responded since.
+    pub(super) fn hangs(&self, peer: &NodeId, at: Instant) -> bool {
+        self.silent_since.lock().get(peer).is_some_and(|since| *since + SILENCE_MAX <= at)
+    }
+
     /// Whether a member that hasn't responded can be assumed to be down. The time counts from the first call.
     pub(super) fn has_had_time_to_connect(&self) -> bool {
         let now = BootClock.now();
         now.since(*self.first_wait.get_or_init(|| now)) >= CONNECT_MAX
     }
 
-    /// The connection to `peer` has changed, so it may run another build now.
+    /// The connection to `peer` has changed, so it may run another build now, and its open dry runs are lost.
     pub(crate) fn forget(&self, peer: &NodeId) {
         self.trusted.lock().remove(peer);
+        self.silent_since.lock().remove(peer);
+        self.waiting.lock().retain(|_, run| run.peer != *peer);
     }
 
     /// Sends `command` to `peer`. The response is `None` if the peer takes no part in dry runs.
@@ -108,9 +128,10 @@ impl DryRuns {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         let mut waiting = self.waiting.lock();
-        waiting.retain(|_, caller| !caller.is_closed());
-        waiting.insert(id, answer);
+        waiting.retain(|_, run| !run.caller.is_closed());
+        waiting.insert(id, Waiting { peer: peer.clone(), caller: answer });
         drop(waiting);
+        self.silent_since.lock().entry(peer.clone()).or_insert_with(|| BootClock.now());
         let name = self.state_machine.name().to_owned();
         let command = [PREFIX, command].concat().into();
         let command =
@@ -135,7 +156,11 @@ impl DryRuns {
                 send(transport, from, &PeerMessage::Answer { id: *id, answer });
             }
             PeerMessage::Answer { id, answer } if *id >= FIRST_ID => {
-                let Some(caller) = self.waiting.lock().remove(id) else { return true };
+                // Even a response that comes too late shows that the peer doesn't hang.
+                self.silent_since.lock().remove(from);
+                let Some(Waiting { caller, .. }) = self.waiting.lock().remove(id) else {
+                    return true;
+                };
                 let echo = match answer {
                     Answer::Written { reply: Reply::StateMachine { answer, .. }, .. } => {
                         quorate_raft::decode::<Echo>(answer).ok()
