@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, Instant, LogId, RawStateMachine, RestoreError};
 use quorate_dist_state::{Limits, OtherStateMachine, StateMachineOp};
-use quorate_raft::internal::{DecodedCommand, Supervision, decode_command};
+use quorate_raft::internal::{DecodedCommand, Supervision, decode_command, with_enough_stack};
 use quorate_raft::{
     EncodedStateMachine, StateMachine, decode, encode, finalization, split_version,
 };
@@ -347,7 +347,7 @@ impl<S: StateMachine> Erased for EncodedStateMachine<S> {
     }
 
     fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError> {
-        encode(&decode::<S::Command>(command)?)
+        encode(&with_enough_stack(command, decode::<S::Command>)?)
     }
 
     fn decode_command(&self, command: &[u8]) -> Result<DecodedCommand<AnyCommand>, RestoreError> {

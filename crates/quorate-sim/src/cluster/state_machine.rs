@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::rc::Rc;
 
 use quorate_core::{Applied, ClusterTime, LogId, RawStateMachine as _};
-use quorate_raft::internal::encode_command;
+use quorate_raft::internal::{encode_command, with_enough_stack};
 use quorate_raft::{EncodedStateMachine, StateMachine, decode, finalization};
 use quorate_sim_engine::Violation;
 use quorate_sim_engine::machine::MachineWorld;
@@ -73,7 +73,7 @@ pub(super) fn check_command<S: StateMachine>(command: &S::Command) -> Result<(),
 
 /// Fails if the caller of a real node would get `UnreadableReply`.
 pub(super) fn check_reply<S: StateMachine>(reply: &[u8]) -> Result<(), String> {
-    let decoded = decode::<S::Reply>(reply);
+    let decoded = with_enough_stack(reply, decode::<S::Reply>);
     decoded.map(drop).map_err(|error| format!("a reply cannot be decoded: {}", error.0))
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate::{Applied, Config, Node, StartError, StateMachine, StopReason};
+use quorate_raft::internal::with_enough_stack;
 use quorate_raft::{decode, encode};
 use serde::{Deserialize, Serialize};
 
@@ -248,7 +249,7 @@ impl<S: StateMachine, New: StateMachine> StateMachine for Checked<S, New> {
 }
 
 fn as_new<New: StateMachine>(state: &impl Serialize) -> Result<New, String> {
-    let decoded = encode(state).and_then(|bytes| decode(&bytes));
+    let decoded = encode(state).and_then(|bytes| with_enough_stack(&bytes, decode));
     decoded.map_err(|error| format!("the new build cannot read the state: {}", error.0))
 }
 

@@ -600,3 +600,18 @@ async fn a_late_member_holds_a_command_back_but_a_hanging_one_does_not() {
     assert_eq!(while_late, Err(ApplyError::Failed(Failure::Overloaded)));
     assert_eq!(while_hanging, Ok(()));
 }
+
+#[test]
+fn a_dry_run_has_enough_stack_for_a_deep_command() {
+    /// Each level is 8 KiB wide.
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct Chain {
+        fields: [[u64; 32]; 32],
+        next: Option<Box<Self>>,
+    }
+
+    let extend = |next, _| Chain { next: Some(Box::new(next)), ..Chain::default() };
+    let command = quorate_raft::encode(&(0..250).fold(Chain::default(), extend)).unwrap();
+    let machine = NamedStateMachine::new("shop", Cell(Chain::default()));
+    assert_eq!(machine.recode(&command).unwrap().len(), command.len());
+}
