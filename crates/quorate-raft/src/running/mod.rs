@@ -69,7 +69,8 @@ pub enum ApplyError {
 
 impl<S: StateMachine> Raft<S> {
     /// Opens the data directory and the port, and runs a node on the current tokio runtime. `state` is the
-    /// state before the first command, the same on all nodes.
+    /// state before the first command, the same on all nodes. It must never change, not even in a later build: it isn't
+    /// stored, so a node without a snapshot replays its log onto the `state` that it is given.
     ///
     /// # Errors
     ///
