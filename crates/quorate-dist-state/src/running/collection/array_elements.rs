@@ -200,11 +200,16 @@ impl<'a> Tags<'a> {
             trial.replace_range(start..start + part.len(), "true");
             (self.error_of)(&trial)
         };
-        let names = members.iter().take(2).map(|(name, _)| name.clone()).collect();
-        *self.known.borrow_mut().entry((depth, names)).or_insert_with(|| {
+        let mut key = (depth, Vec::from_iter(members.iter().take(2).map(|(name, _)| name.clone())));
+        let mut known = self.known.borrow_mut();
+        // With a flattened map, the second name is data, and each element would need its own trial.
+        if known.len() >= INDEXED_NAMES_MAX && !known.contains_key(&key) {
+            key.1.truncate(1);
+        }
+        *known.entry(key).or_insert_with(|| {
             // With `#[serde(content)]`, a tag is decoded like a field that holds an enum, which can be an ID.
             error_without(value).contains("variant identifier")
-                || error_without(element).contains("tagged enum")
+                || error_without(element).contains("adjacently tagged enum")
         })
     }
 }

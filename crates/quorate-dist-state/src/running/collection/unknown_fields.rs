@@ -269,7 +269,10 @@ mod tests {
     use super::*;
 
     /// What an update stores.
-    fn updated<T: Serialize + DeserializeOwned>(stored: &str, change: fn(&mut T)) -> String {
+    fn updated<T: Serialize + DeserializeOwned>(
+        stored: &str,
+        change: impl FnOnce(&mut T),
+    ) -> String {
         let mut value: T = serde_json::from_str(stored).unwrap();
         let before = serde_json::to_string(&value).unwrap();
         change(&mut value);
@@ -360,7 +363,7 @@ mod tests {
             User { id: u32, logins: u32 },
         }
         let stored = r#"[{"type":"User","id":1,"logins":0,"admin":true},{"type":"User","id":2,"logins":0,"admin":false}]"#;
-        let admins = |change| -> Vec<Value> {
+        let admins = |change: fn(&mut Vec<Member>)| -> Vec<Value> {
             let all: Vec<Value> = serde_json::from_str(&updated(stored, change)).unwrap();
             all.iter().map(|member| member["admin"].clone()).collect()
         };
@@ -450,6 +453,17 @@ mod tests {
         assert_eq!(updated(stored, change), expected);
     }
 
+    #[test]
+    fn an_id_inside_an_untagged_enum_is_not_a_tag() {
+        #[derive(Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Team {
+            Many(Vec<Player>),
+        }
+        let score: fn(&mut Team) = |Team::Many(all)| all[0].goals = 2;
+        assert_eq!(players(&updated(PLAYERS, score)), "z2 true, a1 false");
+    }
+
     type Hosts = BTreeMap<std::net::Ipv6Addr, Vec<u32>>;
 
     #[test]
@@ -458,8 +472,8 @@ mod tests {
         assert_eq!(updated(r#"{"FD00::1":[1,2]}"#, reverse), r#"{"fd00::1":[2,1]}"#);
     }
 
-    /// How often an update without a change decodes `stored`.
-    fn decodings<T: Serialize + DeserializeOwned>(stored: &Value) -> u32 {
+    /// How often an update decodes `stored`.
+    fn decodings<T: Serialize + DeserializeOwned>(stored: &Value, change: fn(&mut T)) -> u32 {
         thread_local!(static COUNT: Cell<u32> = const { Cell::new(0) });
         #[derive(Serialize)]
         struct Counted<T>(T);
@@ -469,7 +483,7 @@ mod tests {
                 T::deserialize(from).map(Self)
             }
         }
-        updated::<Counted<T>>(&stored.to_string(), |_| {});
+        updated::<Counted<T>>(&stored.to_string(), |value| change(&mut value.0));
         COUNT.take()
     }
 
@@ -477,15 +491,23 @@ mod tests {
     fn the_number_of_trials_does_not_grow_with_the_data() {
         #[derive(Serialize, Deserialize)]
         struct Row {
+            id: String,
             #[serde(skip_serializing_if = "Option::is_none")]
             note: Option<u32>,
             #[serde(flatten)]
             columns: BTreeMap<String, u32>,
         }
-        let rows = (0..100).map(|n| json!({"note": null, format!("column{n}"): n}));
-        assert!(decodings::<Vec<Row>>(&rows.collect()) < 10);
+        let rows =
+            (0..200).map(|n| json!({"id": "a", "note": null, format!("column{n}"): n})).collect();
+        assert!(decodings::<Vec<Row>>(&rows, |_| {}) < 10);
+        let rename: fn(&mut Vec<Row>) = |rows| {
+            for row in rows {
+                row.id.push('b');
+            }
+        };
+        assert!(decodings(&rows, rename) < 100);
         let hosts = (1..100).map(|n| (format!("FD00::{n}"), json!([n])));
-        assert!(decodings::<Hosts>(&hosts.collect()) < 10);
+        assert!(decodings::<Hosts>(&hosts.collect(), |_| {}) < 10);
     }
 
     #[test]
