@@ -270,6 +270,16 @@ class HiddenBodies(JobCase):
         self.server.add_check("c", check, every=0.02)
         await until(lambda: "the database is down" in str(self.server.health()))
 
+    async def test_a_check_may_return_a_task_that_keeps_running(self):
+        consumer = asyncio.create_task(asyncio.Event().wait())
+        self.addCleanup(consumer.cancel)
+
+        async def check():
+            return consumer
+
+        self.server.add_check("c", check, every=0.02)
+        await until(lambda: self.server.health().components["c"].status == "healthy")
+
     async def test_a_locked_function_fails_only_if_its_body_would_run_later(self):
         async def coroutine():
             return [1]

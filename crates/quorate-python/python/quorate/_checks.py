@@ -63,9 +63,10 @@ class Check:
         finding = ("unhealthy", "it was cancelled")
         try:
             result = await _call(self._check, self._timeout)
-            if asyncio.isfuture(result):
+            # A task may be a long-lived one, as in `return connected and self.consumer`.
+            if asyncio.isfuture(result) and not isinstance(result, asyncio.Task):
                 async with asyncio.timeout(self._timeout):
-                    # It may be a task that the program still needs.
+                    # The program may still need it.
                     result = await asyncio.shield(result)
             finding = _finding_of(result)
         except (Exception, SystemExit) as error:
