@@ -187,7 +187,9 @@ fn unknown_routes_are_not_reported_as_absent_keys() {
         let reply = wire.call("GET", target, "", b"").expect("an answer");
         assert_eq!(reply.problem(), failed(404, "bad_request"), "{target}");
     }
-    let reply = wire.call("DELETE", "/v1/kv/a/b", "", b"").expect("an answer");
+    let reply = wire
+        .call("DELETE", "/v1/kv/a/b", "", br#"{"lock":null,"conditions":[]}"#)
+        .expect("an answer");
     assert_eq!(reply.json()["hint"], "write each / of a key as %2F");
     for method in ["POST", "PATCH", "BREW", "OPTIONS"] {
         let reply = wire.call(method, "/v1/kv/k", "", b"{}").expect("an answer");

@@ -330,16 +330,11 @@ fn read_delete_body(app: &App, bytes: &[u8]) -> Result<Option<ConsistencyLevel>,
         }
         parsed => parsed.unwrap_or_default(),
     };
-    let conditions = [
-        "expected",
-        "expected_revision",
-        "revision",
-        "lock",
-        "lock_id",
-        "fencing_token",
-        "conditions",
-    ];
-    if conditions.iter().any(|name| fields.get(name).is_some()) {
+    // Only an expectation is a condition even if it is null.
+    let expects = ["expected", "expected_revision"].iter().any(|name| fields.get(name).is_some());
+    let is_set = |name: &&str| !fields[name].is_null() && fields[name] != Value::Array(Vec::new());
+    if expects || ["revision", "lock", "lock_id", "fencing_token", "conditions"].iter().any(is_set)
+    {
         let detail = "DELETE takes no condition: use POST /v1/kv/KEY/cas with a `value` of null, or \
                       POST /v1/txn to require a lock";
         return Err(Problem::bad_request(app, detail));
