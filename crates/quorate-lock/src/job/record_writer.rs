@@ -39,6 +39,13 @@ pub(super) struct Stored {
     last_run_key_version: Option<u64>,
 }
 
+/// What a write does if the store refuses it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnRefusal {
+    Retry,
+    Fail,
+}
+
 /// What a write does if the key has a later version than expected.
 #[derive(Clone, Copy)]
 enum OnConflict {
@@ -114,23 +121,22 @@ impl RecordWriter {
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
     ) -> Result<T, RecordError> {
-        self.write(edit, |_| Ok(())).await
+        self.write(edit, OnRefusal::Retry).await
     }
 
-    /// Like [`change`](Self::change), but fails if the record gets too large. Every store accepts a smaller one, so
-    /// a refusal has another cause, such as an API server that has not loaded its permissions yet, and is retried.
+    /// Like [`change`](Self::change), but fails if the record gets too large or the store refuses it.
     #[cfg(feature = "cron")]
     pub(super) async fn try_change<T>(
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
     ) -> Result<T, RecordError> {
-        self.write(edit, check_storable).await
+        self.write(edit, OnRefusal::Fail).await
     }
 
     async fn write<T>(
         &self,
         edit: impl FnOnce(&mut Record) -> T + Send,
-        check: fn(&[u8]) -> Result<(), Unanswered>,
+        on_refusal: OnRefusal,
     ) -> Result<T, RecordError> {
         let mut known = self.known.lock().await;
         let mut record = known.record.clone();
@@ -139,7 +145,9 @@ impl RecordWriter {
             return Ok(result);
         }
         let text = to_json(&record);
-        check(&text)?;
+        if on_refusal == OnRefusal::Fail {
+            check_storable(&text)?;
+        }
         // After a success this key comes first, so that an older release never repeats a run that the record shows as
         // finished. Otherwise it comes last, because a successor takes a key that is ahead of the record for a success.
         // After a crash between these writes, an older release may start the next run early.
@@ -149,7 +157,7 @@ impl RecordWriter {
         }
         let key = reserved_names::job_record(&self.store.job);
         let on_conflict = OnConflict::OverwriteOwnRecord { holder: record.holder };
-        known.version = self.replace(&key, known.version, &text, on_conflict).await?;
+        known.version = self.replace(&key, known.version, &text, on_conflict, on_refusal).await?;
         known.record = record;
         self.write_last_run_key(&mut known, done).await?;
         Ok(result)
@@ -160,7 +168,8 @@ impl RecordWriter {
         let Some(last) = known.last_run_key.filter(|last| last.done != done) else { return Ok(()) };
         let key = reserved_names::job_last_run(&self.store.job);
         let text = done.to_string().into_bytes();
-        let version = self.replace(&key, last.version, &text, OnConflict::Fail).await?;
+        let version =
+            self.replace(&key, last.version, &text, OnConflict::Fail, OnRefusal::Retry).await?;
         known.last_run_key = Some(LastRunKey { done, version });
         Ok(())
     }
@@ -172,11 +181,17 @@ impl RecordWriter {
         mut version: u64,
         text: &[u8],
         on_conflict: OnConflict,
+        on_refusal: OnRefusal,
     ) -> Result<u64, RecordError> {
         let mut retries = self.store.retries();
         loop {
-            let swapped = self.store.service.compare_and_swap(key, version, text.to_vec()).await;
-            let is_swapped = retries.after(swapped).await?;
+            let is_swapped =
+                match self.store.service.compare_and_swap(key, version, text.to_vec()).await {
+                    Err(error @ Unanswered::Refused(_)) if on_refusal == OnRefusal::Fail => {
+                        return Err(error.into());
+                    }
+                    swapped => retries.after(swapped).await?,
+                };
             let (found, found_version) = self.store.read(key).await?;
             // An attempt may have taken effect without a response.
             if found == text {
@@ -196,7 +211,6 @@ impl RecordWriter {
 }
 
 /// Checks that an encoded record fits into the store, and that every release can read it back.
-#[cfg(feature = "cron")]
 fn check_storable(text: &[u8]) -> Result<(), Unanswered> {
     if text.len() > RECORD_BYTES_MAX {
         return Err(Unanswered::Refused("the job's record would exceed 768 KiB".to_owned()));
@@ -208,5 +222,4 @@ fn check_storable(text: &[u8]) -> Result<(), Unanswered> {
 }
 
 /// This leaves room for the history within the 1 MiB that the cluster and Kubernetes allow.
-#[cfg(feature = "cron")]
 const RECORD_BYTES_MAX: usize = 768 << 10;

@@ -160,23 +160,48 @@ impl<S: LockService> Run<S> {
         name: &str,
         value: serde_json::Result<StepResult>,
     ) -> Result<(), RunError> {
-        let error = match value {
-            Ok(value) => {
-                let step = name.to_owned();
-                let add = on_own_run(&self.names, move |run| drop(run.steps.insert(step, value)));
-                let writer = Arc::clone(&self.writer);
-                match in_task(async move { writer.try_change(add).await }).await? {
-                    Err(RecordError::Store(Unanswered::Refused(why))) => why,
-                    added => return added?,
-                }
-            }
-            Err(error) => error.to_string(),
+        if let Ok(value) = &value
+            && self.record_result(name, value.clone()).await?.is_ok()
+        {
+            return Ok(());
+        }
+        self.record_without_result(name).await?;
+        // The store has accepted a write again, so a refusal may have had another cause than the result, such as an API
+        // server that had not loaded its permissions yet.
+        let recorded = match value {
+            Ok(value) => self.record_result(name, value).await?,
+            Err(error) => Err(error.to_string()),
         };
-        tracing::warn!(
-            step = name,
-            error,
-            "cannot store the result of a step, so the run cannot be retried past it"
-        );
+        if let Err(error) = recorded {
+            tracing::warn!(
+                step = name,
+                error,
+                "cannot store the result of a step, so the run cannot be retried past it"
+            );
+        }
+        Ok(())
+    }
+
+    /// The inner error says why the record was refused with this result.
+    async fn record_result(
+        &self,
+        name: &str,
+        value: StepResult,
+    ) -> Result<Result<(), String>, RunError> {
+        let step = name.to_owned();
+        let add = on_own_run(&self.names, move |run| {
+            run.steps_without_result.remove(&step);
+            run.steps.insert(step, value);
+        });
+        let writer = Arc::clone(&self.writer);
+        match in_task(async move { writer.try_change(add).await }).await? {
+            Err(RecordError::Store(Unanswered::Refused(why))) => Ok(Err(why)),
+            added => added?.map(Ok),
+        }
+    }
+
+    /// Waits for as long as the store refuses all writes.
+    async fn record_without_result(&self, name: &str) -> Result<(), RunError> {
         let step = name.to_owned();
         let add = on_own_run(&self.names, move |run| {
             run.steps_without_result.insert(step);
