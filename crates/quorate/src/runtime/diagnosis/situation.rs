@@ -147,7 +147,8 @@ impl Situation {
         if failover.as_ref().is_some_and(|failover| failover.is_paused && failover.has_primary) {
             advice.push(PAUSED.to_owned());
         }
-        let reported = |problem| failover_report(&status, problem).filter(|_| failover.is_none());
+        let reported =
+            |problem| if failover.is_none() { failover_report(&status, problem) } else { None };
         let data_dir = inner.config.node.data_dir.as_ref();
         Self {
             me: status.node.to_string(),
