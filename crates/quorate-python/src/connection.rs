@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::bridge::Call;
 use crate::fork_safety::{Process, lock};
-use crate::value::{CallResult, Value};
+use crate::value::{CallResult, Raise, Value};
 use crate::watchdog::watch_exit;
 
 /// Python's handles and the running locks and jobs share it. A client disconnects when the last of them is gone.
@@ -114,6 +114,15 @@ impl Connection {
     /// Returns when watches should end. A job could take an earlier end for the end of its input.
     pub(crate) async fn drained(&self) {
         raised(&self.is_drained).await;
+    }
+
+    /// The last result of a watch. A run that is left behind still holds its lock, so it would be recorded as finished
+    /// if its loop over the watch ended normally.
+    pub(crate) async fn end_of_watch(&self) -> CallResult {
+        if self.left_behind.is_closed() {
+            return self.end_of_call().await;
+        }
+        Err(Raise("Failed", "the watch was closed while a job was still running".to_owned()))
     }
 
     /// Waits for the jobs, and then stops the node or the client.

@@ -82,6 +82,6 @@ async fn next(connection: &Connection, changes: &mut Changes) -> CallResult {
         Some(_) => {
             return Err(Raise("Failed", "the watch has an unknown kind of change".to_owned()));
         }
-        None => connection.end_of_call().await?,
+        None => connection.end_of_watch().await?,
     })
 }

@@ -9,7 +9,7 @@ from unittest import mock
 
 import quorate
 import quorate.sync
-from support import DEADLINE, IS_FULL_SIZE, Case, address, soon
+from support import DEADLINE, IS_FULL_SIZE, Case, address, soon, until
 
 
 class Blocking(Case):
@@ -322,6 +322,25 @@ class BothApis(Case):
                 self.assertEqual(await soon(readers), [[], "ended"])
             finally:
                 blocking.__exit__()
+
+    async def test_a_run_that_is_left_behind_does_not_see_its_watch_end_normally(self):
+        node, steps = await self.node(), []
+        cluster = quorate.sync.connect(node.info().address, timeout=DEADLINE)
+
+        def work(run):
+            with cluster.watch("approved") as watch:
+                steps.append("waiting")
+                try:
+                    steps.append(next(watch, "ended"))
+                except quorate.Failed:
+                    steps.append("failed")
+                    raise
+
+        await asyncio.to_thread(cluster.job("j", work, every=3600, finish_within=0).start)
+        await until(lambda: steps)
+        await asyncio.to_thread(cluster.close)
+        await until(lambda: len(steps) > 1)
+        self.assertEqual(steps, ["waiting", "failed"])
 
     async def test_their_timeout_limits_connecting(self):
         bind = address()
