@@ -36,6 +36,11 @@ class Keys(Case):
             self.assertFalse(await node.json.compare_and_swap("k", "other", 1))
             self.assertTrue(await node.json.compare_and_swap("k", read, 1))
 
+    async def test_a_json_swap_compares_number_keys_as_text(self):
+        node = await self.node()
+        await node.set("k", '{"2": 0, "10": 0}')
+        self.assertTrue(await node.json.compare_and_swap("k", {2: 0, 10: 0}, 1))
+
     async def test_p3_a_cancelled_read_of_a_watch_loses_no_change(self):
         for link in await self.links():
 

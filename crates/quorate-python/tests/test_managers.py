@@ -299,6 +299,14 @@ class Managers(Case):
         misspelled = await self.start("load_user_config()", CLUSTER_SEED_NODE="127.0.0.1:1")
         self.assertIn("did you mean `CLUSTER_SEED_NODES`", (await misspelled.exit())[2])
 
+    async def test_a_variable_loses_only_a_pair_of_quotes(self):
+        body = """
+            config = load_user_config()
+            assert config["QUORATE__HEALTH__CHECKS"] == "db=exec:test -d '/'", config
+            assert config["CLUSTER_NODE_ID"] == "a", config"""
+        environment = {"QUORATE__HEALTH__CHECKS": "db=exec:test -d '/'", "CLUSTER_NODE_ID": "'a'"}
+        await self.succeeds(await self.start(body, **environment))
+
     async def test_two_empty_lists_of_seeds_are_refused(self):
         program = await self.start("load_user_config()", CLUSTER_SEED_NODES="", CLUSTER_SEEDS="")
         self.assertRegex((await program.exit())[2], "ConfigError.*seeds")

@@ -33,7 +33,8 @@ def encode_optional(value: object) -> bytes | None:
 
 def is_same(stored: bytes | None, value: object) -> bool:
     """Another program may have written the same object with other spacing or order."""
-    return stored is not None and encode(decode(stored)) == encode(value)
+    # Numbers as keys become text, which sorts differently.
+    return stored is not None and encode(decode(stored)) == encode(decode(encode(value)))
 
 
 def _refuse(value: object) -> NoReturn:

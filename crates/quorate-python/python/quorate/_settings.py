@@ -67,7 +67,10 @@ def with_data_dir(config: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _bare(text: str) -> str:
-    return text.strip().strip("\"'")
+    """Removes quotes only as a pair, because a command may end in a quoted argument."""
+    text = text.strip()
+    is_quoted = len(text) > 1 and text[0] == text[-1] and text[0] in "\"'"
+    return text[1:-1] if is_quoted else text
 
 
 def _text(key: str, value: object) -> str:
