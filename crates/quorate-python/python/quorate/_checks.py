@@ -4,6 +4,7 @@ import asyncio
 import contextvars
 import inspect
 from collections.abc import Callable, Sized
+from concurrent.futures import Future
 from types import SimpleNamespace
 
 from . import _arguments, _bridge, _deferred, _native, _runs, _threads
@@ -63,12 +64,7 @@ class Check:
         finding = ("unhealthy", "it was cancelled")
         try:
             result = await _call(self._check, self._timeout)
-            # A task may be a long-lived one, as in `return connected and self.consumer`.
-            if asyncio.isfuture(result) and not isinstance(result, asyncio.Task):
-                async with asyncio.timeout(self._timeout):
-                    # The program may still need it.
-                    result = await asyncio.shield(result)
-            finding = _finding_of(result)
+            finding = _finding_of(await _outcome_of(result, self._timeout))
         except (Exception, SystemExit) as error:
             if _runs.is_from_signal(error):
                 raise
@@ -97,13 +93,24 @@ async def _call(function: Callable[[], object], timeout: float) -> object:
     else:
         # A thread can't be cancelled, so wait for it; Rust notices the timeout by itself.
         result = await _threads.in_thread(function)
-    if inspect.isawaitable(result):
-        async with asyncio.timeout(timeout):
+    async with asyncio.timeout(timeout):
+        if inspect.isawaitable(result) and not asyncio.isfuture(result):
             result = await result
-            # An async function may return its last call without awaiting it.
-            while inspect.iscoroutine(result):
-                result = await result
+        # An async function may return its last call without awaiting it.
+        while inspect.iscoroutine(result):
+            result = await result
     _deferred.refuse("the function", function, result)
+    return result
+
+
+async def _outcome_of(result: object, timeout: float) -> object:
+    """Never cancels a future, because the program may still need it."""
+    if isinstance(result, asyncio.Task | Future):
+        # It may be a long-lived one, as in `return connected and self.consumer`.
+        return result.result() if result.done() else result
+    if asyncio.isfuture(result):
+        async with asyncio.timeout(timeout):
+            return await asyncio.shield(result)
     return result
 
 
