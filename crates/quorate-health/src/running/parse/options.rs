@@ -83,7 +83,16 @@ impl Options {
 
     /// Takes the options of the check from the end of a command, which may itself contain `?`, `&` and `=`.
     fn take_last<'a>(&mut self, command: &'a str) -> Result<&'a str, InvalidCheck> {
-        let mut command = without_quotes(command);
+        let command = self.take_trailing(without_quotes(command))?;
+        // The shell would end the command there, and the rest would be a success.
+        match parameter_outside_quotes(command) {
+            Some(part) => Err(unknown_option(part)),
+            None => Ok(command),
+        }
+    }
+
+    /// Takes the options after the last `?`, or else those that each follow an `&`.
+    fn take_trailing<'a>(&mut self, mut command: &'a str) -> Result<&'a str, InvalidCheck> {
         if let Some((before, query)) = last_unquoted(command, '?')
             && !word_is_url(before)
             && begins_with_option(query)
@@ -103,11 +112,7 @@ impl Options {
             }
             command = before;
         }
-        // The shell would end the command there, and the rest would be a success.
-        match parameter_outside_quotes(command) {
-            Some(part) => Err(unknown_option(part)),
-            None => Ok(without_quotes(command)),
-        }
+        Ok(without_quotes(command))
     }
 
     /// Sets all known options of `query`. Returns the other parts.

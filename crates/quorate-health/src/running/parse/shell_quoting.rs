@@ -58,15 +58,16 @@ pub(super) fn word_is_url(command: &str) -> bool {
     word.contains("://") || has_variable || (has_host && !is_path)
 }
 
-/// The second parameter of a URL without quotes, such as `b=2` in `curl http://HOST/?a=1&b=2`.
+/// A parameter at whose `&` a shell would end the command, such as `b=2` in `curl http://HOST/?a=1&b=2`.
 pub(super) fn parameter_outside_quotes(command: &str) -> Option<&str> {
     command.match_indices('&').find_map(|(at, _)| {
         let before = &command[..at];
         let behind = &command[at + 1..];
         let word = before.rsplit(char::is_whitespace).next()?;
-        let is_url = word.contains("://") && word.contains('?') && !is_quoted(before);
+        // The `&` follows a word directly, and is no part of `&&` or `>&`.
+        let is_in_word = word.ends_with(|c| !"&<>|".contains(c)) && !is_quoted(before);
         let parameter = behind.split(char::is_whitespace).next()?;
         let has_name = parameter.starts_with(char::is_alphabetic) && parameter.contains('=');
-        (is_url && has_name).then_some(parameter)
+        (is_in_word && has_name).then_some(parameter)
     })
 }
