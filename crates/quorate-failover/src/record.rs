@@ -74,6 +74,12 @@ pub struct Candidate {
     pub priority: u8,
     /// Whether the node may take over by itself.
     pub mode: FailoverMode,
+    /// One of its critical checks is degraded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_degraded: bool,
+    /// It reaches the outside store that has this record, but no quorum of its own cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_quorum: bool,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
 }

@@ -45,23 +45,31 @@ impl Holder {
 }
 
 impl View {
-    /// The ready candidates, the best one first: named by an order, last primary, home, priority, name.
+    /// The ready candidates, the best one first: named by an order, last primary, with a quorum, not degraded,
+    /// home, priority, name.
     #[must_use]
     pub fn ranking(&self) -> Vec<NodeId> {
         let record = &self.record;
         let mut nodes: Vec<NodeId> = self.ready.iter().cloned().collect();
         nodes.sort_by_key(|node| {
             let is = |other: Option<&NodeId>| other == Some(node);
-            let priority = record.candidates.get(node).map_or(0, |candidate| candidate.priority);
+            let candidate = record.candidates.get(node);
+            let priority = candidate.map_or(0, |candidate| candidate.priority);
             (
                 !is(record.order.as_ref().map(|order| &order.to)),
                 !is(record.last_primary()),
+                self.lacks_quorum(node),
+                candidate.is_some_and(|candidate| candidate.is_degraded),
                 !is(record.home.as_ref()),
                 Reverse(priority),
                 node.clone(),
             )
         });
         nodes
+    }
+
+    pub(crate) fn lacks_quorum(&self, node: &NodeId) -> bool {
+        self.record.candidates.get(node).is_some_and(|candidate| candidate.lacks_quorum)
     }
 
     /// The best ready candidate except `node`.

@@ -1,9 +1,9 @@
 //! The moves that an agent orders by itself: failback to the home node, which is suspended after too many moves,
-//! and failover from a primary that is unhealthy or stopping.
+//! and failover from a primary that is unhealthy, stopping or partitioned from the quorum.
 
 use quorate_core::{Instant, mutant};
 
-use crate::agent::{Agent, Ready};
+use crate::agent::{Agent, Quorum, Ready};
 use crate::record::{ChangeKind, LaterFields, Order};
 use crate::view::View;
 
@@ -16,6 +16,17 @@ impl Agent {
         }
     }
 
+    /// Notes whether a ready candidate has the quorum that this node lacks.
+    pub(super) fn locate_quorum(&mut self, now: Instant, view: &View) {
+        let is_elsewhere =
+            view.best_except(self.me()).is_some_and(|best| !view.lacks_quorum(&best));
+        match self.quorum {
+            Quorum::Lacking if is_elsewhere => self.quorum = Quorum::Elsewhere(now),
+            Quorum::Elsewhere(_) if !is_elsewhere => self.quorum = Quorum::Lacking,
+            Quorum::Reached | Quorum::Lacking | Quorum::Elsewhere(_) => {}
+        }
+    }
+
     /// The order that this agent issues automatically (rules R3 and R4).
     pub(super) fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
         let policy = &self.config.policy;
@@ -24,7 +35,9 @@ impl Agent {
             return None;
         }
         let (to, kind, reason) = if self.is_primary() {
-            let is_unhealthy = self.unhealthy_since.is_some_and(|at| at + policy.lease() <= now);
+            let has_lasted = |since: Instant| since + policy.lease() <= now;
+            let is_unhealthy = self.unhealthy_since.is_some_and(has_lasted)
+                || matches!(self.quorum, Quorum::Elsewhere(since) if has_lasted(since));
             let reason = match (self.is_stopping, is_unhealthy) {
                 (true, _) => "the node of the primary stopped",
                 (false, true) => "the primary was unhealthy",

@@ -28,6 +28,7 @@ pub struct Agent {
     unhealthy_since: Option<Instant>,
     /// Whether this node is good enough to replace a failed primary, but not a working one.
     is_degraded: bool,
+    quorum: Quorum,
     pub(crate) view: Option<View>,
     pub(crate) seen_at: Option<Instant>,
     /// When to read the view next; `None` while a read is in flight.
@@ -81,6 +82,15 @@ enum Ready {
     Yes(Held),
 }
 
+/// Whether this node reaches a quorum of its cluster. It can lack one only if the locks are in an outside store.
+#[derive(Debug, PartialEq, Eq)]
+enum Quorum {
+    Reached,
+    Lacking,
+    /// It lacks one, and since this moment a ready candidate has one.
+    Elsewhere(Instant),
+}
+
 /// The last change of the record. The next one waits for the response, and then for a newer view.
 #[derive(Debug, PartialEq, Eq)]
 enum Write {
@@ -104,6 +114,7 @@ impl Agent {
             is_stopping: false,
             unhealthy_since: None,
             is_degraded: false,
+            quorum: Quorum::Reached,
             view: None,
             seen_at: None,
             look_at: Some(now),
@@ -167,6 +178,15 @@ impl Agent {
         }
     }
 
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn set_lacks_quorum(&mut self, lacks_quorum: bool) {
+        self.quorum = if lacks_quorum { Quorum::Lacking } else { Quorum::Reached };
+    }
+
+    fn lacks_quorum(&self) -> bool {
+        self.quorum != Quorum::Reached
+    }
+
     /// A tenth of an interval: the pause before a call is repeated, and between two ranks.
     fn step_time(&self) -> Duration {
         self.config.policy.health_check_interval / 10
@@ -227,11 +247,12 @@ impl Agent {
         }
         let is_home = view.record.home.as_ref() == Some(self.me());
         let is_away = is_home && !is_own && view.holder.is_some();
-        if !is_away || self.is_degraded {
+        if !is_away || self.is_degraded || self.lacks_quorum() {
             self.away_since = None;
         } else {
             self.away_since.get_or_insert(now);
         }
+        self.locate_quorum(now, &view);
         self.view = Some(*view);
     }
 
@@ -372,12 +393,20 @@ impl Agent {
         let me = self.me();
         let mut record = view.record.clone();
         if let Phase::Confirming { held, is_recorded: false } = &self.phase {
+            // After the lease, the view may have the epoch of a later primary, which must stay the last one.
+            if held.lease.until() <= now {
+                return None;
+            }
             record.begin(me, held.ticket, view.wall_ms, self.gap(now, &view.record));
             return Some(record);
         }
-        let priority = self.config.priority;
-        let later = LaterFields::new();
-        let own = Candidate { priority, mode: policy.mode(), later };
+        let own = Candidate {
+            priority: self.config.priority,
+            mode: policy.mode(),
+            is_degraded: self.is_degraded,
+            lacks_quorum: self.lacks_quorum(),
+            later: LaterFields::new(),
+        };
         let is_home = self.config.role == FailoverRole::Primary && record.home.is_none();
         let is_known = record.candidates.get(me) == Some(&own) && !is_home;
         if self.config.role != FailoverRole::Standby && !is_known {

@@ -204,6 +204,14 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let _ = self.send(Command::Healthy(is_healthy)).await;
     }
 
+    /// Reports that this node has lost or regained the quorum of its cluster. Without one it ranks last, gets no
+    /// failback, and hands the role to a node that has one.
+    #[doc(hidden)]
+    pub async fn set_lacks_quorum(&self, lacks_quorum: bool) {
+        // An error means that failover has stopped.
+        let _ = self.send(Command::LacksQuorum(lacks_quorum)).await;
+    }
+
     /// Gives up the role and no longer competes for it. Returns when another node can take over: the program has
     /// finished, or has lost the role after 10 s.
     ///

@@ -27,6 +27,7 @@ pub(super) enum Command<S> {
     /// A caller has given up.
     Left,
     Healthy(bool),
+    LacksQuorum(bool),
     /// The state of failover in a view that the caller has just read, or in the last view of the agent.
     Status(Option<Box<View>>, oneshot::Sender<FailoverStatus>),
     /// The caller wants to use the lock service.
@@ -189,6 +190,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 self.fitness.is_reported_healthy = is_healthy;
                 self.update_health();
             }
+            Some(Command::LacksQuorum(lacks_quorum)) => self.agent.set_lacks_quorum(lacks_quorum),
             Some(Command::Status(view, answer)) => {
                 let now = BootClock.now();
                 let mut status = match view {

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use quorate_core::{FencingToken, Instant, check_contract};
 use quorate_failover::{
     Agent, ChangeKind, FailoverMode, FailoverPolicy, FailoverRole, FailoverState, Holder, Input,
-    Lock, PolicyError, Record, View,
+    Lock, Output, PolicyError, Record, View,
 };
 use serde_json::json;
 
@@ -52,6 +52,23 @@ fn p4_a_pause_between_lock_and_record_returns_the_lock() {
     let status = script.agent.status(script.now);
     assert_eq!((status.state, status.action_required), (FailoverState::Detecting, true));
     assert!(status.reason.contains("resume it, or switch over to a"), "{}", status.reason);
+}
+
+#[test]
+fn a_candidate_records_no_epoch_once_its_lease_has_run_out() {
+    for (delay, is_written) in [(SHORT, true), (LEASE, false)] {
+        let mut script = Script::new(FailoverRole::Secondary, View::default());
+        script.run(LEASE);
+        // The agent takes the lock, but its first write fails because the record has changed.
+        script.now += Duration::from_millis(200);
+        let old = script.seen();
+        edit(&mut script, |_, _| {});
+        script.tell(old);
+        assert!(script.view.holder.is_some());
+        script.now += delay;
+        let outputs = script.outputs(script.seen());
+        assert_eq!(outputs.iter().any(|it| matches!(it, Output::Write { .. })), is_written);
+    }
 }
 
 #[test]

@@ -134,6 +134,30 @@ fn critical_checks_decide_whether_a_node_takes_the_role_or_takes_it_back() {
 }
 
 #[test]
+fn a_degraded_node_and_one_without_a_quorum_rank_behind_the_others() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let (begins, mut begun) = mpsc::channel(8);
+        let a = start(&locks, "a", FailoverRole::Primary);
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        b.set_lacks_quorum(true).await;
+        let options = FailoverOptions { role: FailoverRole::Secondary, ..Default::default() };
+        let checks = || CriticalChecks::Degraded;
+        let c = Failover::start_with_checks(locks.clone(), id("c"), options, checks).unwrap();
+        let d = start(&locks, "d", FailoverRole::Secondary);
+        let _programs = [(&a, "a"), (&b, "b"), (&c, "c"), (&d, "d")]
+            .map(|(failover, name)| serve(failover, name, &begins));
+        assert_eq!(begun.recv().await.unwrap(), "a");
+        until(&a, |status| status.secondary_nodes == [id("d"), id("c"), id("b")]).await;
+
+        // The nodes of a healed partition find their leader at slightly different times.
+        a.set_lacks_quorum(true).await;
+        assert!(timeout(Duration::from_millis(1_400), begun.recv()).await.is_err());
+        assert_eq!(timeout(Duration::from_secs(2), begun.recv()).await.unwrap().unwrap(), "d");
+    });
+}
+
+#[test]
 fn a_repeated_failback_moves_nothing() {
     in_simulated_time(async {
         let locks = MemoryLocks::new();

@@ -276,6 +276,35 @@ fn a_primary_that_is_partitioned_from_the_quorum_hands_the_role_over() {
 }
 
 #[test]
+fn without_any_quorum_the_role_stays_until_the_primary_is_unhealthy() {
+    let store = MemoryLocks::new();
+    let faults = [0, 1].map(|seat| (10_000, partition(seat, Direction::Both, 200_000)));
+    let notes = play((1, 120), &faults, move |me| {
+        let store = store.clone();
+        async move {
+            let node = start(&me, Some(store)).await?;
+            at(3_000 + 3_000 * me.index() as u64).await;
+            let failover = node.failover();
+            if me.index() == 0 {
+                tokio::spawn(async move {
+                    at(30_000).await;
+                    failover.set_healthy(false).await;
+                    // The home gets no failback without a quorum.
+                    at(40_000).await;
+                    failover.set_healthy(true).await;
+                });
+            }
+            let work = async |primary: quorate::Lock| {
+                note(&me, "primary");
+                primary.ends().await;
+            };
+            Ok(node.failover().run(work).await?)
+        }
+    });
+    assert!(matches!(notes.all("primary")[..], [(_, 0), (30_000..35_000, 1 | 2)]), "{notes:?}");
+}
+
+#[test]
 fn a_store_that_is_replaced_under_running_nodes_ends_the_role() {
     let store = MemoryLocks::new();
     let notes = play((1, 20), &[], move |me| {

@@ -116,14 +116,20 @@ const STORE_MAX: Duration = Duration::from_secs(5);
 /// A node becomes unhealthy if it has lacked committed entries for a whole lease.
 async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
     let mut is_healthy = false;
+    let mut lacked_quorum = false;
     let lease = failover.lease();
     while !failover.has_ended() {
         let now = BootClock.now();
+        let lacks_quorum = is_outside && inner.published.leaderless_for(now) >= lease * 2;
+        if lacked_quorum != lacks_quorum {
+            lacked_quorum = lacks_quorum;
+            failover.set_lacks_quorum(lacks_quorum).await;
+        }
         let mut has_data = inner.published.lags_for(now) < lease;
         if is_outside && inner.published.status().leader.is_none() {
-            // An outside store is there to keep a primary without a quorum, but a node that has one is the better choice.
-            has_data &= inner.published.leaderless_for(now) < lease * 2;
-            has_data |= !has_alternative(&failover).await;
+            // An outside store is there to keep a primary without a quorum. While another node is the primary, this one
+            // can wait until it is clear that no election will succeed.
+            has_data |= lacks_quorum || !has_other_primary(&failover).await;
         }
         let is_well = has_data && !inner.health.is_unhealthy();
         if is_healthy != is_well {
@@ -148,14 +154,9 @@ fn critical_checks(inner: &Inner) -> CriticalChecks {
     }
 }
 
-/// Whether another node is the primary, or could replace this one as the primary.
-async fn has_alternative(failover: &Failover) -> bool {
-    let Ok(status) = failover.last_status().await else { return false };
-    if status.is_primary {
-        !status.secondary_nodes.is_empty()
-    } else {
-        status.primary_node.is_some()
-    }
+async fn has_other_primary(failover: &Failover) -> bool {
+    let status = failover.last_status().await;
+    status.is_ok_and(|status| !status.is_primary && status.primary_node.is_some())
 }
 
 /// Publishes each change of the primary as an event, and problems in the health summary, until the node stops.
