@@ -87,6 +87,8 @@ impl Changes {
             if has_failed {
                 tokio::time::sleep(RETRY).await;
             }
+            // A reader with a backlog never waits, but its job must still renew its lock and obey commands.
+            tokio::task::coop::consume_budget().await;
             let revision = *until.lock();
             let response = match revision {
                 Some(revision) => source.next_change_until(revision).await?,

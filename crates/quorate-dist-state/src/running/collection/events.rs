@@ -5,9 +5,11 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt as _;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::task::coop::consume_budget;
 
 use super::Collection;
 use super::follower::{Follower, Update};
@@ -44,7 +46,9 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             };
             Some((stream::iter(events), follower))
         });
-        Events(events.flatten().take_until(self.state.lifecycle().watches_end()).fuse().boxed())
+        // A batch of changes is ready at once, so let other tasks run in between.
+        let events = events.flatten().then(|event| consume_budget().map(|()| event));
+        Events(events.take_until(self.state.lifecycle().watches_end()).fuse().boxed())
     }
 }
 

@@ -23,7 +23,7 @@ use crate::running::link::Link;
 /// Reads wait for the first listing, so a new mirror never looks empty. After that they never wait and never touch the
 /// node, and they see each transaction as a whole or not at all. They may be stale: usually by milliseconds, but during
 /// an outage for as long as it lasts, which [`error`](Self::error) reports. Reads fail if waiting won't help, because
-/// the node in this process has stopped or the backend refuses this client. All methods are cancel safe.
+/// the node in this process has stopped or a remote cluster refuses this client. All methods are cancel safe.
 #[derive(Clone)]
 pub struct Mirror<T> {
     cache: watch::Receiver<Cache<T>>,
@@ -157,14 +157,14 @@ fn warn_if_newly_undecodable<T>(values: &Values<T>, key: &str, value: &Result<T,
 }
 
 impl<T: Clone> Mirror<T> {
-    /// The cached value of `key`.
+    /// The cached value of `key`. After the first listing this never yields, so a long loop needs another await.
     ///
     /// # Errors
     ///
     /// - [`Decode`](ErrorKind::Decode) if the stored value is not a `T`.
     /// - [`Unavailable`](ErrorKind::Unavailable) if the first listing does not arrive within the timeout of the
     ///   collection, or the node in this process has stopped.
-    /// - [`Rejected`](ErrorKind::Rejected) if that node has failed, or the backend refuses this client.
+    /// - [`Rejected`](ErrorKind::Rejected) if that node has failed, or a remote cluster refuses this client.
     pub async fn get(&self, key: &str) -> Result<Option<T>, Error> {
         self.read(|values| values.get(key).cloned()).await?.transpose()
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::stream::{self, StreamExt as _};
 use quorate::{ErrorKind, Event};
 use quorate_dist_state::running::{Link, State};
 use quorate_sim::{Direction, Fault};
@@ -50,6 +51,39 @@ fn an_outage_is_reported_and_so_is_its_end() {
     ];
     over_both_links!(&FAULTS, check);
     assert_found("watch-hides-outage", || over_both_links!(&FAULTS, check));
+}
+
+#[test]
+fn a_reader_with_a_backlog_lets_other_tasks_run() {
+    /// tokio's budget allows 128 operations in a row.
+    const BACKLOG: usize = 300;
+
+    /// Whether a task that is ready runs before `reading` ends.
+    async fn yields(reading: impl Future<Output = usize>) -> bool {
+        let other = tokio::spawn(async {});
+        reading.await == BACKLOG && other.is_finished()
+    }
+
+    let notes = play((1, 60), &[], |me| async move {
+        let state = node(&me).await?.state();
+        at([3_000, 100_000, 100_000][me.index()]).await;
+        let numbers = state.collection::<usize>("n/");
+        let mut events = numbers.watch();
+        events.next().await;
+        let watch = state.watch("n/").await?;
+        let changes = state.changes("n/", state.seen());
+        for number in 0..BACKLOG {
+            numbers.set(&number.to_string(), &number).await?;
+        }
+        at(40_000).await;
+        let watch = stream::unfold(watch, |mut watch| async { Some((watch.next().await?, watch)) });
+        assert!(yields(watch.take(BACKLOG).count()).await);
+        assert!(yields(changes.take(BACKLOG).count()).await);
+        assert!(yields(events.take(BACKLOG).count()).await);
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 1);
 }
 
 #[test]

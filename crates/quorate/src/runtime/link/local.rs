@@ -200,6 +200,8 @@ impl Watch {
     /// The next change, or a [`Watched::Gap`] if the reader was too slow. `None` once the node has stopped, or if the
     /// backend cannot watch. This is cancel safe.
     pub async fn next(&mut self) -> Option<Watched> {
+        // A reader with a backlog must still let other tasks run.
+        tokio::task::coop::consume_budget().await;
         let changes = match &mut self.0 {
             BackendWatch::Node(watch) => return watch.next().await,
             BackendWatch::Other(changes) => changes.get_mut(),
