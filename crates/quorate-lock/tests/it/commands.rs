@@ -93,6 +93,36 @@ fn a_step_that_could_not_be_recorded_does_not_run() {
 }
 
 #[test]
+fn concurrent_steps_do_not_outgrow_the_record_and_are_not_repeated() {
+    in_simulated_time(async {
+        let (report, mut reported) = mpsc::unbounded_channel();
+        let job = Job::new(MemoryLocks::new(), "pay").cron("* * * * * *", "UTC");
+        tokio::spawn(job.run(move |run| {
+            let report = report.clone();
+            async move {
+                let mut steps = tokio::task::JoinSet::new();
+                for number in 0..20 {
+                    let run = run.clone();
+                    steps.spawn(async move {
+                        let work = || async {
+                            assert_eq!(run.attempt(), 1);
+                            sleep(SECOND).await;
+                            Ok::<_, RunError>(f64::NAN)
+                        };
+                        run.step(&format!("{number:010000}"), work).await
+                    });
+                }
+                report.send(steps.join_all().await.iter().flatten().count())?;
+                Err("try again".into())
+            }
+        }));
+        for finished in [13, 0] {
+            assert_eq!(timeout(30 * SECOND, reported.recv()).await, Ok(Some(finished)));
+        }
+    });
+}
+
+#[test]
 fn a_periodic_job_that_was_forgotten_begins_at_once() {
     in_simulated_time(async {
         let store = MemoryLocks::new();

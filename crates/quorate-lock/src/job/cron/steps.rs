@@ -98,7 +98,7 @@ impl<S: LockService> Run<S> {
     /// Keep a run below 1,000 steps, and their results small, because each step rewrites the record of all earlier ones.
     /// A step whose result cannot be stored, because it is NaN or the record would exceed 768 KiB, still counts as
     /// finished. This attempt gets the result, but a later one fails at that step. Once the names of such steps take
-    /// another 128 KiB, further steps fail without running.
+    /// another 128 KiB, further steps fail: without running, unless they had already begun.
     ///
     /// # Errors
     ///
@@ -145,7 +145,10 @@ impl<S: LockService> Run<S> {
         if let Some(result) = run.steps.remove(name) {
             return Ok(serde_json::from_str(result.0.get()).map_err(|why| unreadable(&why))?);
         }
-        check_room(&self.job, run, name)?;
+        warn_of_many_steps(&self.job, run);
+        check_room(run, name)?;
+        // Each running step would otherwise keep its own copy.
+        drop(record);
         let result = work().await.map_err(Into::into)?;
         // A later attempt must be able to read the value back, which NaN, for example, does not allow.
         let value = serde_json::value::to_raw_value(&result)
@@ -192,6 +195,7 @@ impl<S: LockService> Run<S> {
         let add = on_own_run(&self.names, move |run| {
             run.steps_without_result.remove(&step);
             run.steps.insert(step, value);
+            Ok(())
         });
         let writer = Arc::clone(&self.writer);
         match in_task(async move { writer.try_change(add).await }).await? {
@@ -204,7 +208,10 @@ impl<S: LockService> Run<S> {
     async fn record_without_result(&self, name: &str) -> Result<(), RunError> {
         let step = name.to_owned();
         let add = on_own_run(&self.names, move |run| {
+            // Concurrent steps may have taken the room. This one then counts as unfinished, as after a crash.
+            check_room(run, &step)?;
             run.steps_without_result.insert(step);
+            Ok(())
         });
         let writer = Arc::clone(&self.writer);
         in_task(async move { writer.change(add).await }).await??
@@ -212,12 +219,12 @@ impl<S: LockService> Run<S> {
 }
 
 /// A change of the record that applies `edit` to the open run, unless the attempt has ended by then.
-fn on_own_run<E: FnOnce(&mut OpenRun)>(
+fn on_own_run<E: FnOnce(&mut OpenRun) -> Result<(), RunError>>(
     names: &Arc<Mutex<StepNames>>,
     edit: E,
 ) -> impl FnOnce(&mut Record) -> Result<(), RunError> + use<E> {
     let names = Arc::clone(names);
-    move |record| own_run(&names, record).map(edit)
+    move |record| own_run(&names, record).and_then(edit)
 }
 
 /// The open run, unless the attempt with these steps has ended.
@@ -241,14 +248,17 @@ async fn in_task<T: Send + 'static>(
     Ok(task.join_next().await.ok_or(HAS_ENDED)??)
 }
 
-/// Fails unless the record has room to note that the step `name` has finished, because the store would refuse that forever.
-fn check_room(job: &str, run: &OpenRun, name: &str) -> Result<(), String> {
+fn warn_of_many_steps(job: &str, run: &OpenRun) {
     if run.steps.len() + run.steps_without_result.len() == STEPS_ADVISED_MAX {
         tracing::warn!(
             job,
             "a run has more than {STEPS_ADVISED_MAX} steps, which makes each of them slow: {ADVICE}"
         );
     }
+}
+
+/// Fails unless the record has room to note that the step `name` has finished, because the store would refuse that forever.
+fn check_room(run: &OpenRun, name: &str) -> Result<(), String> {
     if to_json(&run.steps_without_result).len() + to_json(&name).len() > NAMES_BYTES_MAX {
         return Err(format!("the run has too many steps to record another one: {ADVICE}"));
     }
