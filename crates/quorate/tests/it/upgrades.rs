@@ -596,7 +596,12 @@ async fn a_late_member_holds_a_command_back_but_a_hanging_one_does_not() {
 
     let while_late = a.machine().within(std::time::Duration::from_secs(1)).apply(7).await;
     let while_hanging = shop(&a).apply(2).await;
+    // A slow machine may need several tries.
+    let hurried = a.machine().within(std::time::Duration::from_millis(450));
+    let tries = async { while hurried.apply(3).await.is_err() {} };
+    let in_a_hurry = tokio::time::timeout(PATIENCE, tries).await;
     RELEASED.set(()).unwrap();
+    assert_eq!(in_a_hurry, Ok(()));
     assert_eq!(while_late, Err(ApplyError::Failed(Failure::Overloaded)));
     assert_eq!(while_hanging, Ok(()));
 }

@@ -149,7 +149,9 @@ fn ask<'a, N: ThisNode, I: Iterator<Item = &'a NodeId>>(
         .map(|id| {
             let answer = runs.ask(node.transport(), id, command);
             let now = BootClock.now();
-            let patience = if runs.hangs(id, now) { ECHO_MAX } else { SILENCE_MAX };
+            // The command proceeds without a member that hangs, so it needs the rest of its time.
+            let patience =
+                if runs.hangs(id, now) { ECHO_MAX.min(end.since(now) / 8) } else { SILENCE_MAX };
             (id.clone(), answer, end.min(now + patience))
         })
         .collect();
