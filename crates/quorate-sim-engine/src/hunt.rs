@@ -48,7 +48,7 @@ impl<O> Found<O> {
 ///
 /// # Panics
 ///
-/// If a failing plan does not fail again. Then the world depends on something other than its plan.
+/// If `plans` is empty, or if a failing plan does not fail again because the world depends on something else.
 ///
 /// # Example
 ///
@@ -128,6 +128,7 @@ where
             break;
         }
     }
+    assert!(hunt.runs > 0, "there is no plan, so nothing would be tested");
     hunt
 }
 

@@ -124,6 +124,12 @@ fn seeds(bug: Bug, count: u64) -> Hunt<Ask> {
 }
 
 #[test]
+#[should_panic = "nothing would be tested"]
+fn a_hunt_without_a_plan_does_not_pass() {
+    let _ = seeds(Bug::None, 0);
+}
+
+#[test]
 fn a_correct_machine_passes_under_all_faults() {
     let hunt = seeds(Bug::None, 150);
     assert!(hunt.found.is_none(), "{hunt}");

@@ -32,8 +32,9 @@ struct IdleState {
     waker: Option<Waker>,
 }
 
-/// How far ahead the search for the next timer looks.
-const AHEAD_MAX: Duration = Duration::from_secs(3_600);
+/// How far ahead the search for the next timer looks. A task that another runtime wakes, as through a channel of the
+/// outside world, runs up to this much later.
+const AHEAD_MAX: Duration = Duration::from_millis(100);
 
 impl PausedRuntime {
     /// Starts a runtime at `now`. It calls `thread_started` when a task starts a thread.
@@ -84,8 +85,8 @@ impl PausedRuntime {
         read()
     }
 
-    /// Returns when the next timer is due, at most an hour from now. This moves the clock to that time, so no other
-    /// input may reach the process before then.
+    /// Returns when the next timer is due, at most [`AHEAD_MAX`] from now. This moves the clock to that time, so no
+    /// other input may reach the process before then.
     pub(super) fn next_timer(&self) -> LocalTime {
         self.runtime.block_on(async {
             // An idle, paused runtime moves its clock to the next timer. We notice that before the timer's task runs.

@@ -54,6 +54,17 @@ fn a_panic_in_a_destructor_fails_when_the_service_returns() {
 }
 
 #[test]
+fn a_process_without_timers_is_woken_by_a_channel_of_the_outside_world() {
+    let simulation = service(1, u32::default, |me| async move {
+        let (sender, message) = tokio::sync::oneshot::channel::<()>();
+        me.outside().tell(move |_| drop(sender));
+        let _ = message.await;
+        me.outside().tell(|received| *received += 1);
+    });
+    assert_eq!(failure(simulation.always("none", |received| *received == 0)), "none: 1");
+}
+
+#[test]
 fn a_service_that_fails_at_every_start_does_not_pass() {
     let text = failure(service(2, u32::default, |me| async move {
         me.outside().call(|calls| *calls += 1).await;
