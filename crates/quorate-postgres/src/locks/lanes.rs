@@ -2,6 +2,7 @@
 
 use quorate_core::reserved_names::is_job_or_primary;
 
+use super::read_batching::BatchReader;
 use crate::connection::{Connection, Database, Lane};
 
 #[derive(Debug)]
@@ -9,10 +10,13 @@ pub(super) struct Lanes {
     heartbeats: Lane,
     /// The records and the locks of jobs and failover. It shares the connection of the heartbeats.
     records: Lane,
+    /// The reads of those records and locks, on the same connection.
+    record_reader: BatchReader,
+    job_lock_reader: BatchReader,
     /// The other locks have a connection of their own, on which releases don't queue behind all waiting acquisitions.
     acquisitions: Lane,
     releases: Lane,
-    reads: Lane,
+    lock_reader: BatchReader,
     /// Claims and cleanup, which may take seconds.
     background: Lane,
 }
@@ -24,9 +28,11 @@ impl Lanes {
         Self {
             heartbeats: leases.lane(1),
             records: leases.lane(SLOTS),
+            record_reader: BatchReader::start(database.runtime(), &leases, "quorate_read_records"),
+            job_lock_reader: BatchReader::start(database.runtime(), &leases, "quorate_read_locks"),
             acquisitions: locks.lane(SLOTS),
             releases: locks.lane(SLOTS),
-            reads: locks.lane(SLOTS),
+            lock_reader: BatchReader::start(database.runtime(), &locks, "quorate_read_locks"),
             background: Connection::to(database).lane(SLOTS),
         }
     }
@@ -37,6 +43,10 @@ impl Lanes {
 
     pub(super) const fn records(&self) -> &Lane {
         &self.records
+    }
+
+    pub(super) const fn record_reader(&self) -> &BatchReader {
+        &self.record_reader
     }
 
     pub(super) const fn background(&self) -> &Lane {
@@ -51,8 +61,8 @@ impl Lanes {
         if is_job_or_primary(lock) { &self.records } else { &self.releases }
     }
 
-    pub(super) fn reading(&self, lock: &str) -> &Lane {
-        if is_job_or_primary(lock) { &self.records } else { &self.reads }
+    pub(super) fn reading(&self, lock: &str) -> &BatchReader {
+        if is_job_or_primary(lock) { &self.job_lock_reader } else { &self.lock_reader }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod expiry;
 mod lanes;
+mod read_batching;
 mod renewal_and_waiting;
 
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{Asked, FencingToken, LockService, Unanswered, millis, reserved_names};
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tokio_postgres::config::Host;
 use tokio_postgres::error::SqlState;
@@ -40,6 +41,8 @@ struct Table {
     sweeps: ScanPace,
     runtime: Handle,
     heartbeats: Heartbeats,
+    /// Held during a swap of the index of all jobs.
+    index_turn: Semaphore,
     /// The locks that this process has acquired, by token.
     own: Mutex<BTreeMap<FencingToken, Own>>,
 }
@@ -130,6 +133,7 @@ impl PostgresLocks {
             sweeps: ScanPace::new(SWEEP_EVERY),
             runtime: database.runtime().clone(),
             heartbeats: Heartbeats::default(),
+            index_turn: Semaphore::new(1),
             own: Mutex::default(),
         });
         let (poller, requests) = mpsc::channel(REQUESTS_MAX);
@@ -256,7 +260,7 @@ impl PostgresLocks {
 
     pub(crate) async fn held(&self, name: &str) -> Result<Option<Held>, Fault> {
         let key = escape(name);
-        let rows = self.read_held(&only(&key), None).await?;
+        let rows = self.table.lanes.reading(name).read(only(&key)).await?;
         let held = rows.first().and_then(|row| self.table.held(&key, row));
         Ok(held.filter(|held| !held.left.is_zero()))
     }
@@ -267,39 +271,37 @@ impl PostgresLocks {
         prefix: &str,
         after: &str,
     ) -> Result<(Vec<(String, Held)>, bool), Fault> {
+        let reader = self.table.lanes.reading(prefix);
         let prefix = escape(prefix);
-        let names = prefix.clone()..prefix_end(&prefix);
+        let end = prefix_end(&prefix);
         let mut after = escape(after);
         loop {
-            let rows = self.read_held(&names, Some(&after)).await?;
+            let start = only(&after).end.max(prefix.clone());
+            let rows = reader.read(start..end.clone()).await?;
             let held = rows.iter().filter_map(|row| {
                 Some((unescape(row.get("name")), self.table.held(row.get("name"), row)?))
             });
             let held: Vec<_> = held.filter(|(_, held)| !held.left.is_zero()).collect();
-            match rows.get(PAGE as usize - 1) {
+            match rows.get(PAGE - 1) {
                 Some(last) if held.is_empty() => after = last.get("name"),
                 last => return Ok((held, last.is_some())),
             }
         }
     }
 
-    async fn read_held(
-        &self,
-        names: &Range<String>,
-        after: Option<&str>,
-    ) -> Result<Vec<Row>, Fault> {
-        let params = [param(&names.start), param(&names.end), param(&after), param(&PAGE)];
-        let lane = self.table.lanes.reading(&unescape(&names.start));
-        lane.read("quorate_held", &params).await
-    }
-
     pub(crate) async fn record(&self, key: &str) -> Result<Option<(Vec<u8>, u64)>, Fault> {
-        let statement = "quorate_record";
-        let rows = self.table.lanes.records().read(statement, &[param(&escape(key))]).await?;
-        Ok(rows.first().map(|row| (row.get(0), row.get::<_, i64>(1).unsigned_abs())))
+        let rows = self.table.lanes.record_reader().read(only(&escape(key))).await?;
+        Ok(rows.first().map(|row| (row.get("value"), row.get::<_, i64>("version").unsigned_abs())))
     }
 
     pub(crate) async fn swap(&self, key: &str, version: u64, value: &[u8]) -> Result<bool, Fault> {
+        // New jobs add themselves to the index by the hundred, and retry after a conflict. Of their concurrent swaps only
+        // one can succeed, so the others would just fill the lane.
+        let index_turn =
+            (key == reserved_names::JOB_INDEX).then(|| self.table.index_turn.try_acquire());
+        if let Some(Err(_)) = index_turn {
+            return Ok(false);
+        }
         let key = escape(key);
         let version = bigint(version);
         let params = [param(&key), param(&version), param(&value)];
@@ -449,7 +451,8 @@ fn prefix_end(prefix: &str) -> String {
     char::MAX.into()
 }
 
-const PAGE: i64 = 1_000;
+/// As in `quorate_read_locks`.
+const PAGE: usize = 1_000;
 const REQUESTS_MAX: usize = 4_096;
 const SWEEP_EVERY: Duration = Duration::from_secs(2);
 const CLAIM_MAX: Duration = Duration::from_secs(3);

@@ -96,7 +96,7 @@ END $$;
 -- Fails unless `lock_token` is the newest token of the lock. No higher one counts until the transaction ends.
 CREATE OR REPLACE FUNCTION quorate_fence(lock_name text, lock_token bigint) RETURNS void
 LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
--- Clients read this line, because the script of every release replaces this function: schema version 5
+-- Clients read this line, because the script of every release replaces this function: schema version 6
 BEGIN
     IF pg_try_advisory_xact_lock_shared(
         hashtext('quorate_fences'::regclass::oid || '/' || lock_name), (lock_token & 2147483647)::int

@@ -24,6 +24,7 @@ CREATE OR REPLACE PROCEDURE quorate_acquire(
 DECLARE
     seen quorate_locks;
     is_doubted boolean;
+    is_row_locked boolean;
     new_token bigint;
 BEGIN
     CALL quorate_begin();
@@ -36,12 +37,15 @@ BEGIN
     THEN
         -- First, so that a locked row delays no other lock.
         PERFORM FROM quorate_locks WHERE name = lock_name FOR NO KEY UPDATE;
+        is_row_locked := FOUND;
         PERFORM set_config('lock_timeout', '2s', true);
         -- Orders the tokens, and orders a takeover with the fenced writes of quorate_commit.
         PERFORM pg_advisory_xact_lock('quorate_locks'::regclass::oid::int, -2);
         new_token := quorate_next_token();
         INSERT INTO quorate_locks AS held (name, owner, ttl_ms, token, timed_token, beat, beat_at)
-            VALUES (lock_name, new_owner, new_ttl_ms, new_token, new_token, 0, clock_timestamp())
+            SELECT lock_name, new_owner, new_ttl_ms, new_token, new_token, 0, clock_timestamp()
+            -- Waiting for a row that has appeared meanwhile could deadlock, so the caller tries again instead.
+            WHERE is_row_locked OR NOT EXISTS (SELECT FROM quorate_locks WHERE name = lock_name)
         ON CONFLICT (name) DO UPDATE
             -- Schema version 1 draws its tokens without the advisory lock, so draw again now that the row is locked.
             SET (token, timed_token) = (SELECT drawn, drawn FROM quorate_next_token() AS drawn),

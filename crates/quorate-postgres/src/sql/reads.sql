@@ -106,6 +106,28 @@ BEGIN
     PERFORM quorate_end_read('quorate_locks');
 END $$;
 
+-- A page of held locks for each range of names.
+CREATE OR REPLACE FUNCTION quorate_read_locks(range_starts text[], range_ends text[])
+RETURNS TABLE (place bigint, name text, owner text, ttl_ms bigint, token bigint, beat bigint) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT r.place, held.* FROM unnest(range_starts, range_ends) WITH ORDINALITY AS r (low, high, place),
+        quorate_held(low, high, NULL, 1000) AS held
+    ORDER BY held.name COLLATE "C";
+END $$;
+
+CREATE OR REPLACE FUNCTION quorate_read_records(range_starts text[], range_ends text[])
+RETURNS TABLE (place bigint, value bytea, version bigint) LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    SELECT place, value, version FROM unnest(range_starts, range_ends) WITH ORDINALITY AS r (low, high, place), LATERAL (
+        SELECT value, version FROM quorate_records WHERE name COLLATE "C" >= low AND name COLLATE "C" < high OFFSET 0
+    ) AS matching;
+    PERFORM quorate_end_read('quorate_records');
+END $$;
+
+-- For clients of schema versions up to 5.
 CREATE OR REPLACE FUNCTION quorate_record(record_name text) RETURNS TABLE (value bytea, version bigint)
 LANGUAGE plpgsql STABLE AS $$
 BEGIN

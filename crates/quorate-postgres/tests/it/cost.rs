@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
+use quorate_core::LockService;
+use quorate_core::reserved_names::{JOB_INDEX, job_lock, job_record};
 use quorate_dist_state::{Op, Revision};
 use quorate_postgres::{State, connect};
 use quorate_tests::PATIENCE;
@@ -33,6 +36,37 @@ async fn concurrent_gets_share_statements() {
     gets.join_all().await;
     let statements = proxy.calls("quorate_load");
     assert!(statements < 40, "{statements}");
+}
+
+#[tokio::test]
+async fn jobs_share_their_reads_and_send_one_swap_of_the_index_at_a_time() {
+    let Some(database) = Database::start() else { return };
+    let direct = database.state().await;
+    for job in (0..10).map(|job| job.to_string()) {
+        LockService::try_lock(&direct, &job_lock(&job), &job, HOUR).await.unwrap();
+        LockService::compare_and_swap(&direct, &job_record(&job), 0, job.into()).await.unwrap();
+    }
+    let proxy = Proxy::start(database.0.port).await;
+    let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
+    let locks: &dyn LockService = &state;
+    let reads = (0..100).map(async |number| {
+        let job = number.to_string();
+        let expected = (number < 10).then_some(job.clone());
+        let holder = locks.holder(&job_lock(&job)).await.unwrap();
+        assert_eq!(holder.map(|(owner, _)| owner), expected);
+        assert_eq!(locks.holder(&format!("ready/{job}")).await, Ok(None));
+        let record = locks.get(&job_record(&job)).await.unwrap();
+        assert_eq!(record, expected.map(|job| (job.into(), 1)));
+    });
+    join_all(reads).await;
+    let statements = proxy.calls("quorate_in_schema");
+    assert!(statements < 40, "{statements}");
+
+    for version in 0..2 {
+        let swaps = (0..20).map(|_| locks.compare_and_swap(JOB_INDEX, version, b"[]".to_vec()));
+        assert_eq!(join_all(swaps).await.iter().filter(|it| **it == Ok(true)).count(), 1);
+    }
+    assert_eq!(proxy.calls("quorate_swap"), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

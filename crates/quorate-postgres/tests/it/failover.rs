@@ -107,6 +107,8 @@ async fn every_statement_refuses_a_read_only_server() {
         "SELECT quorate_scan(0, 0, 1, '{}', '{}', '{}', '{}', 1, 1)",
         "SELECT quorate_held('', 'z', NULL, 1)",
         "SELECT quorate_record('')",
+        "SELECT quorate_read_records('{a}', '{z}')",
+        "SELECT quorate_read_locks('{a}', '{z}')",
         "SELECT quorate_overdue_sessions(true)",
         // It would report the holder without writing.
         "CALL quorate_acquire('x', 'other', 1, NULL, NULL)",

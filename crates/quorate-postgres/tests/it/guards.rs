@@ -216,3 +216,31 @@ async fn a_holder_is_refused_while_its_successor_is_claiming() {
     let refused = database.connect().await.batch_execute("SELECT quorate_fence('x', 1)").await;
     assert_eq!(refused.unwrap_err().code().map(|code| code.code()), Some("QR001"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_acquisition_does_not_wait_for_a_row_that_has_appeared_since_it_looked() {
+    let Some(database) = Database::start() else { return };
+    database.state().await;
+    let blocker = database.connect().await;
+    let rival = database.connect().await;
+    let caller = database.connect().await;
+    // On a slow machine, the call's lock timeout may end it before the row is there.
+    until("the call returns while the row is locked", async || {
+        rival.batch_execute("ROLLBACK; DELETE FROM quorate_locks").await.unwrap();
+        block(&blocker, "quorate_locks").await;
+        let interleave = async {
+            let waiting = "SELECT FROM pg_locks WHERE NOT granted";
+            while rival.query(waiting, &[]).await.unwrap().is_empty() {}
+            rival.batch_execute("INSERT INTO quorate_locks VALUES ('x', NULL, 1, 1, -1)").await.unwrap();
+            rival.batch_execute("BEGIN; SELECT FROM quorate_locks FOR UPDATE").await.unwrap();
+            blocker.batch_execute("COMMIT").await.unwrap();
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            called = caller.batch_execute("CALL quorate_acquire('x', 'a', 1, NULL, NULL)") => called.is_ok(),
+            never = interleave => never,
+        }
+    })
+    .await;
+}
