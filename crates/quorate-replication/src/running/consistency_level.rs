@@ -34,7 +34,8 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
     /// # Errors
     ///
     /// [`ProposeError`] tells whether the command may have taken effect. In that case a second call
-    /// may run it twice.
+    /// may run it twice. A `Strong` write is `Indeterminate`, with the state `Committed`, if the log is
+    /// compacted past it before the slowest replica has it.
     ///
     /// # Cancel safety
     ///
