@@ -8,20 +8,27 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 /// For each element of `before`, the stored one from which it was decoded. A set may have changed their order.
-pub(super) fn stored_elements<'a>(stored: &[&'a str], before: &[&'a str]) -> Option<Vec<&'a str>> {
-    let parse = |elements: &[&str]| -> Option<Vec<Value>> {
-        elements.iter().map(|element| serde_json::from_str(element).ok()).collect()
-    };
-    let mut unused = Unused::new(parse(stored)?);
+pub(super) fn stored_elements<'a>(stored: &[&'a str], before: &[&'a str]) -> Vec<&'a str> {
+    let mut unused = Unused::new(stored.iter().map(|element| parse(element)).collect());
     let mut found = Vec::new();
-    for (value, text) in parse(before)?.iter().zip(before) {
+    for text in before {
+        let value = parse(text);
         let has_fields = value.is_object() || value.is_array();
-        found.push(if has_fields { unused.take(value, text) } else { None });
+        found.push(if has_fields { unused.take(&value, text) } else { None });
     }
     let source = |(found, text): (Option<usize>, &&'a str)| {
         found.or_else(|| unused.only_one_like(text)).map_or(*text, |at| stored[at])
     };
-    Some(found.into_iter().zip(before).map(source).collect())
+    found.into_iter().zip(before).map(source).collect()
+}
+
+/// A field that a `Value` can't hold, such as text with a lone surrogate, becomes null.
+fn parse(element: &str) -> Value {
+    serde_json::from_str(element).unwrap_or_else(|_| {
+        let Some(fields) = fields(element) else { return Value::Null };
+        let readable = |(name, text)| (name, serde_json::from_str(text).unwrap_or_default());
+        Value::Object(fields.into_iter().map(readable).collect())
+    })
 }
 
 /// The stored elements that no decoded one has been matched with yet.

@@ -29,6 +29,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// The key disappears 10 s after the process has died. It is withdrawn at once while a critical health check
     /// fails, when a shutdown begins, and when the future is dropped. It is restored if it expires or is deleted, and
     /// it outlasts elections. Writing it with [`set`](Self::set) or [`update`](Self::update) makes it permanent.
+    /// A lock fences only the writes, so drop the future when the lock ends.
     ///
     /// Returns `Ok` after a requested shutdown.
     ///

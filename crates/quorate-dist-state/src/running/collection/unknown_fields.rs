@@ -3,11 +3,13 @@
 //! Three versions of a value are compared: as it is stored, as the type encodes it before the change, and after it. A
 //! field that only the first one has is unknown. Everything is copied as text, so that numbers keep their precision.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use serde_json::value::Index;
 
 use super::array_elements::{Tags, elements, fields, members, origins, stored_elements};
 
@@ -42,8 +44,13 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     if candidates.is_empty() {
         return None;
     }
-    let trials =
-        Trials { versions, tags: &tags, read: read::<T>, expected: read::<T>(versions.after)? };
+    let trials = Trials {
+        versions,
+        tags: &tags,
+        read: read::<T>,
+        expected: read::<T>(versions.after)?,
+        rereads: OnceCell::new(),
+    };
     let unknown = trials.ignored_among(Vec::from_iter(candidates));
     (!unknown.is_empty()).then(|| trials.merged(&unknown, Treatment::Keep))
 }
@@ -79,6 +86,8 @@ struct Trials<'a> {
     read: fn(&str) -> Option<Value>,
     /// What the type reads from the changed value alone.
     expected: Value,
+    /// The other results of reading it again, for a type that writes the time or the order of a hash set into a value.
+    rereads: OnceCell<Vec<Value>>,
 }
 
 impl Trials<'_> {
@@ -104,8 +113,20 @@ impl Trials<'_> {
     /// Untagged enums and flattened options swallow the error of a probe, so this also tries the text to be stored.
     fn are_ignored(&self, fields: &[Field]) -> bool {
         [Treatment::Probe, Treatment::Keep].into_iter().all(|treatment| {
-            (self.read)(&self.merged(fields, treatment)).as_ref() == Some(&self.expected)
+            (self.read)(&self.merged(fields, treatment))
+                .is_some_and(|found| self.is_expected(&found))
         })
+    }
+
+    fn is_expected(&self, found: &Value) -> bool {
+        if *found == self.expected {
+            return true;
+        }
+        let rereads = self.rereads.get_or_init(|| {
+            let all = (0..REREADS).filter_map(|_| (self.read)(self.versions.after));
+            all.filter(|reread| *reread != self.expected).collect()
+        });
+        differs_only_by_chance(found, &self.expected, &Vec::from_iter(rereads))
     }
 
     /// The changed value, with `treatment` for the sorted `fields`.
@@ -119,8 +140,31 @@ impl Trials<'_> {
 /// A name that the type reads beside more different siblings than this belongs to one struct with optional fields.
 const SHAPES_MAX: usize = 16;
 
-/// An object with more unknown fields than this is probably a map, so they are tried together.
+/// An object with more known and more unknown fields than this is probably a map, so they are tried together.
 const NAMES_MAX: usize = 32;
+
+/// The same holds for an object with more unknown fields than this, however few the type knows.
+const FIELDS_MAX: usize = 256;
+
+/// A part that has two encodings, such as a hash set of two words, is missed once in 65,536 updates.
+const REREADS: usize = 16;
+
+/// Whether `found` differs from `expected` only in parts in which one of the `rereads` does, too.
+fn differs_only_by_chance(found: &Value, expected: &Value, rereads: &[&Value]) -> bool {
+    let in_part = |at: &dyn Index| {
+        let parts: Vec<&Value> = rereads.iter().map(|reread| &reread[at]).collect();
+        differs_only_by_chance(&found[at], &expected[at], &parts)
+    };
+    match (found, expected) {
+        (Value::Object(found), Value::Object(expected)) => {
+            found.keys().eq(expected.keys()) && expected.keys().all(|name| in_part(name))
+        }
+        (Value::Array(found), Value::Array(expected)) => {
+            found.len() == expected.len() && (0..expected.len()).all(|at| in_part(&at))
+        }
+        _ => found == expected || rereads.iter().any(|reread| *reread != expected),
+    }
+}
 
 /// What `T` makes of `text`.
 fn read<T: Serialize + DeserializeOwned>(text: &str) -> Option<Value> {
@@ -208,7 +252,7 @@ impl<'a, F: FnMut(&Field) -> Treatment> Merge<'a, F> {
     ) -> Vec<String> {
         let is_known = |name: &str| before.contains_key(name) || after.contains_key(name);
         let unknown: Vec<_> = stored.iter().filter(|(name, _)| !is_known(name)).collect();
-        let is_map = unknown.len() > NAMES_MAX;
+        let is_map = unknown.len() > FIELDS_MAX || unknown.len().min(before.len()) > NAMES_MAX;
         let mut texts = Vec::new();
         for (name, value) in unknown {
             let identity = if is_map {
@@ -228,7 +272,7 @@ impl<'a, F: FnMut(&Field) -> Treatment> Merge<'a, F> {
     fn array(&mut self, versions: Versions<'_>, depth: usize) -> Option<String> {
         let before = elements(versions.before)?;
         let after = elements(versions.after)?;
-        let stored = stored_elements(&elements(versions.stored)?, &before)?;
+        let stored = stored_elements(&elements(versions.stored)?, &before);
         let origins = origins(&before, &after, self.tags, depth);
         if origins.contains(&None) {
             let kept: BTreeSet<usize> = origins.iter().flatten().copied().collect();
@@ -531,6 +575,42 @@ mod tests {
         }
         let stored = r#"{"roles":[1,2,3,4,5,6,7,8,9,10,11,12],"mfa":true}"#;
         assert!(updated::<User>(stored, |_| {}).ends_with(r#"],"mfa":true}"#));
+    }
+
+    #[test]
+    fn a_part_whose_encoding_varies_neither_hides_an_unknown_field_nor_keeps_a_removed_key() {
+        fn next_tick() -> u32 {
+            thread_local!(static TICK: Cell<u32> = const { Cell::new(0) });
+            TICK.replace(TICK.get() + 1)
+        }
+        #[derive(Serialize, Deserialize)]
+        struct Stamped {
+            id: u32,
+            #[serde(skip_deserializing, default = "next_tick")]
+            at: u32,
+            hosts: BTreeMap<std::net::Ipv6Addr, Value>,
+        }
+        let stored = r#"[{"id":1,"at":9,"hosts":{"0::1":1},"new":7}]"#;
+        let expected = r#"[{"id":1,"at":0,"hosts":{},"new":7}]"#;
+        assert_eq!(updated::<Vec<Stamped>>(stored, |all| all[0].hosts.clear()), expected);
+    }
+
+    #[test]
+    fn a_narrow_type_keeps_the_fields_of_a_wide_object() {
+        #[derive(Serialize, Deserialize)]
+        struct Stock {
+            #[serde(alias = "count")]
+            left: u32,
+        }
+        let others = Vec::from_iter((10..99).map(|n| format!(r#""x{n}":{n}"#))).join(",");
+        let stored = format!(r#"{{"count":1,{others}}}"#);
+        assert_eq!(updated::<Stock>(&stored, |_| {}), format!(r#"{{"left":1,{others}}}"#));
+    }
+
+    #[test]
+    fn an_unknown_field_with_half_an_emoji_is_kept_in_an_array() {
+        let stored = r#"[{"n":1,"x":5},{"n":2,"x":"\ud83d"}]"#;
+        assert_eq!(updated::<Vec<Item>>(stored, |_| {}), stored);
     }
 
     #[test]
