@@ -53,7 +53,11 @@ async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrowe
     if let Some(attempts) = attempts {
         job = job.attempts(attempts);
     }
-    let job = job.until(borrower.winds_down());
+    let function = borrower.clone();
+    let job = job.until(borrower.winds_down()).when_ready(move || {
+        let function = function.clone();
+        Box::pin(async move { drop(function.turn().await) })
+    });
     let wait = state.timeout();
     if let Some(cron) = cron {
         let work = |run: quorate_lock::Run<_>| {

@@ -6,10 +6,11 @@ import contextlib
 import functools
 import inspect
 import signal
+from urllib.request import Request
 
 import quorate
 import quorate.sync
-from support import DEADLINE, Case, address, soon, until
+from support import DEADLINE, Case, address, fetch, soon, until
 
 # Each defines `serve(**settings)`, which offers `work` until SIGTERM. `cluster` and `job` are global.
 BLOCKING = """
@@ -98,6 +99,21 @@ class Outcomes(JobCase):
             self.assertEqual(await (await self.worker(kind, source)).line(), "2")
 
         await self.each_kind(check)
+
+    async def test_p4_no_attempt_is_counted_while_a_cancelled_function_is_still_running(self):
+        api = address()
+        self.server = await self.node("operated", api=api, failover=False)
+        source = """
+            def work(run):
+                print("called")
+                input()
+            serve(attempts=1)"""
+        worker = await self.worker("blocking", source)
+        self.assertEqual(await worker.line(), "called")
+        await fetch(Request(f"http://{api}/v1/jobs/blocking/cancel", method="POST"))
+        await worker.logs("its function is still running")
+        worker.go()
+        self.assertEqual(await worker.line(), "called")
 
     async def test_p4_a_timeout_fails_the_run_and_fences_its_function(self):
         source = """

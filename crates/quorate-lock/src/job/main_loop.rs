@@ -10,7 +10,6 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::Instrument as _;
 
-use super::Job;
 use super::clocks::{Clocks, warn_of_fast_holder};
 use super::commands::Commands;
 use super::job_lock::JobLock;
@@ -19,6 +18,7 @@ use super::record::{OpenRun, Outcome, Record};
 use super::record_writer::{RecordError, RecordWriter, Stored};
 use super::rules::{Inherited, Order, Rules, Schedule, Step, obsolete_retry};
 use super::store_retries::{RetryingStore, edit, parse_or_default};
+use super::{Job, Readiness};
 use crate::change_hints::ChangeHints;
 use crate::guard::Lock;
 use crate::work::{Ending, FORGIVE_AFTER, run_attempt};
@@ -39,7 +39,8 @@ where
     F: FnMut(Attempt<S>) -> W + Send,
     W: Future<Output = Result<(), String>> + Send,
 {
-    let Job { service, name, node, ttl, timeout, finish_within, until, .. } = job;
+    let Job { service, name, node, ttl, timeout, finish_within, until, ready, .. } = job;
+    let ready = ready.into_inner().unwrap_or_else(PoisonError::into_inner);
     let default = if rules.is_continuous() { RESTART } else { FINISH_WITHIN };
     let finish_within = finish_within.unwrap_or(default);
     let store = RetryingStore::new(service, &name);
@@ -67,7 +68,7 @@ where
     let ended = tokio::select! {
         biased;
         never = shutdown => never,
-        ended = Box::pin(offer.serve(&mut work)) => ended,
+        ended = Box::pin(offer.serve(&mut work, ready)) => ended,
     };
     match ended {
         Ok(()) if is_signalled => Ok(()),
@@ -89,7 +90,7 @@ struct Offer<S> {
 
 impl<S: LockService + Clone + 'static> Offer<S> {
     /// Competes for the lock, and runs the job whenever it has won, until a shutdown begins.
-    async fn serve<F, W>(&self, work: &mut F) -> Result<(), Unanswered>
+    async fn serve<F, W>(&self, work: &mut F, mut ready: Readiness) -> Result<(), Unanswered>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
@@ -102,6 +103,7 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 if !pause.is_zero() {
                     sleep(pause).await;
                 }
+                ready().await;
                 let owner = owner_name(self.node.as_deref(), instance, number);
                 // Otherwise two broken nodes could pass the job back and forth, past a healthy one that is slower.
                 let head_start = if pause.is_zero() { Duration::ZERO } else { HEAD_START };

@@ -53,9 +53,13 @@ pub struct Job<S> {
     timeout: Option<Duration>,
     attempts: Option<u32>,
     finish_within: Option<Duration>,
-    /// In a mutex only so that a job stays `Sync`.
+    /// These two are in a mutex only so that a job stays `Sync`.
     until: Mutex<Option<BoxFuture<'static, ()>>>,
+    ready: Mutex<Readiness>,
 }
+
+/// Returns a future that completes once the work can be called.
+type Readiness = Box<dyn FnMut() -> BoxFuture<'static, ()> + Send>;
 
 impl<S: fmt::Debug> fmt::Debug for Job<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -81,6 +85,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
             attempts: None,
             finish_within: None,
             until: Mutex::new(None),
+            ready: Mutex::new(Box::new(|| Box::pin(async {}))),
         }
     }
 
@@ -128,6 +133,17 @@ impl<S: LockService + Clone + 'static> Job<S> {
         self.until = Mutex::new(Some(Box::pin(async {
             signal.await;
         })));
+        self
+    }
+
+    /// Competes for the lock only after the future of `ready` has completed, each time. It is for work that may outlast
+    /// its dropped future, and would otherwise use up attempts without being called.
+    #[doc(hidden)]
+    pub fn when_ready(
+        mut self,
+        ready: impl FnMut() -> BoxFuture<'static, ()> + Send + 'static,
+    ) -> Self {
+        self.ready = Mutex::new(Box::new(ready));
         self
     }
 

@@ -95,6 +95,8 @@ impl<S: LockService> Run<S> {
     /// The name identifies the step, so each step of a run needs its own: in a loop, use `pay/{id}` instead of `pay`.
     /// Reusing the name of a finished or running step fails the attempt. A step that failed can be tried again.
     ///
+    /// Results are stored as JSON, so a later attempt gets `None` for `Some(())` or `Some(None)`.
+    ///
     /// Keep a run below 1,000 steps, and their results small, because each step rewrites the record of all earlier ones.
     /// A step whose result cannot be stored, because it is NaN or the record would exceed 768 KiB, still counts as
     /// finished. This attempt gets the result, but a later one fails at that step. Once the names of such steps take
