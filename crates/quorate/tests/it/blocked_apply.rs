@@ -1,9 +1,11 @@
 //! `apply` blocks on one node, as a deadlock or a `println!` into a full pipe would.
 
-use std::sync::{Condvar, Mutex};
+use std::sync::{Condvar, Mutex, OnceLock};
+use std::time::Duration;
 
 use quorate::status::Level;
-use quorate::{Applied, Node, StateMachine};
+use quorate::{Applied, Command, Node, Op, Reply, SessionId, StateMachine};
+use quorate_dist_state::StateMachineOp;
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, member, until, until_advised, with_lasting_leader};
@@ -119,4 +121,51 @@ async fn a_node_whose_state_machine_is_always_busy_is_ready() {
         assert!(began.elapsed() < PATIENCE, "{:?}", node.readiness());
     }
     release_up_to(u64::MAX);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn callers_that_time_out_in_a_queue_do_not_open_a_session_each() {
+    const TIMEOUT: Duration = Duration::from_millis(200);
+    static RESUMED: OnceLock<()> = OnceLock::new();
+
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Stalled;
+
+    impl StateMachine for Stalled {
+        type Command = ();
+        type Reply = ();
+        fn apply(&mut self, _: Applied, (): ()) {
+            RESUMED.wait();
+        }
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let builder = Node::builder(member(directory.path(), "a", None).build().unwrap());
+    let node = builder.state_machine("stalled", Stalled).start().await.unwrap();
+    node.machine().within(PATIENCE).read(|_| ()).await.unwrap();
+    // This command needs no session, and holds up all later ones.
+    let command = quorate_raft::encode(&()).unwrap();
+    let op = Op::StateMachine(StateMachineOp::Apply { name: "stalled".to_owned(), command });
+    let _ = node.state().within(TIMEOUT).write(Command { tag: None, op }).await;
+
+    let began = tokio::time::Instant::now();
+    let mut arrivals = tokio::time::interval(TIMEOUT / 40);
+    let mut calls = tokio::task::JoinSet::new();
+    for _ in 0..40 {
+        arrivals.tick().await;
+        let machine = node.machine().within(TIMEOUT);
+        calls.spawn(async move { machine.apply(()).await });
+    }
+    calls.join_all().await;
+    let allowed = 2 + began.elapsed().as_millis() / (TIMEOUT / 2).as_millis();
+    RESUMED.set(()).unwrap();
+
+    let state = node.state().within(PATIENCE);
+    let mut sessions = 0;
+    for id in 1..100 {
+        let op = Op::CloseSession { session: SessionId(id) };
+        let closed = state.write(Command { tag: None, op }).await.unwrap();
+        sessions += u128::from(closed.reply == Reply::Closed { closed: true });
+    }
+    assert!(sessions <= allowed, "{sessions}");
 }

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
-use quorate_dist_state::running::{State, unexpected};
+use quorate_dist_state::running::{Link as _, State, unexpected};
 use quorate_dist_state::{
     Command, Failure, Op, Ran, Rejection, Reply, StateMachineOp, UnknownOutcome,
 };
 use quorate_machine::NodeMachine;
 use quorate_raft::internal::{encode_and_read_back, with_enough_stack};
 use quorate_raft::{StateMachine, decode, finalization};
+use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::embedded::Embedded;
 use crate::runtime::error::{ReadError, WriteError};
@@ -201,34 +202,67 @@ impl<S: StateMachine> StateMachineHandle<S> {
         find: impl Fn() -> Option<T> + Send,
         end: Instant,
     ) -> Result<T, WriteError> {
-        let calls = self.calls();
-        let inner = &self.state.link().inner;
-        if let Some(found) = find() {
-            return Ok(found);
-        }
-        // One caller opens a session for all that wait.
-        let _opening = tokio::select! {
-            biased;
-            opening = calls.opening() => opening,
-            () = inner.calls.sleep(end.since(BootClock.now())) => {
-                // With a leader, the call has only waited behind too many others.
-                let has_leader = inner.published.status().leader.is_some();
-                let why = if has_leader { Failure::Overloaded } else { Failure::NoQuorum };
-                return Err(WriteError::Failed(why));
-            }
-        };
         loop {
             if let Some(found) = find() {
                 return Ok(found);
             }
-            let op = Op::OpenSession { ttl_ms: millis(SESSION_TTL) };
-            match self.state.write_idempotent(Command { tag: None, op }, end).await {
-                Ok(Ran { reply: Reply::Session { session, .. }, .. }) => calls.opened(session),
-                Ok(ran) => return Err(unexpected(&ran.reply)),
-                // The command itself was not sent yet.
-                Err(WriteError::Unknown(_)) => return Err(WriteError::Failed(Failure::NoQuorum)),
-                Err(error) => return Err(error),
+            // One caller opens a session for all that wait.
+            let turn = tokio::select! {
+                biased;
+                turn = self.calls().opening() => turn,
+                error = self.give_up_at(end) => return Err(error),
+            };
+            if let Some(found) = find() {
+                return Ok(found);
             }
+            self.open_session_in_task(turn, end).await?;
         }
+    }
+
+    /// The task outlasts a caller that is cancelled, or has spent its time in the queue. Otherwise each caller of a long
+    /// queue would open a session and give up before it learns the ID.
+    async fn open_session_in_task(
+        &self,
+        turn: OwnedMutexGuard<()>,
+        end: Instant,
+    ) -> Result<(), WriteError> {
+        let task_end = end.max(BootClock.now() + self.state.timeout() / 10 * 9);
+        let state = self.state.clone();
+        let (caller, opened) = oneshot::channel();
+        self.state.link().spawn(async move {
+            let opened = open_session(&state, task_end).await;
+            // An error means that the caller has given up.
+            let _ = caller.send(opened);
+            drop(turn);
+        });
+        tokio::select! {
+            biased;
+            opened = opened => opened.unwrap_or(Err(WriteError::Failed(Failure::Stopping))),
+            // The task's own error says more, if it comes in time.
+            error = self.give_up_at(end), if end < task_end => Err(error),
+        }
+    }
+
+    /// Returns at `end`, with the error for a call that has no session by then.
+    async fn give_up_at(&self, end: Instant) -> WriteError {
+        let inner = &self.state.link().inner;
+        inner.calls.sleep(end.since(BootClock.now())).await;
+        // With a leader, the call has only waited behind too many others.
+        let has_leader = inner.published.status().leader.is_some();
+        WriteError::Failed(if has_leader { Failure::Overloaded } else { Failure::NoQuorum })
+    }
+}
+
+async fn open_session(state: &State<Embedded>, end: Instant) -> Result<(), WriteError> {
+    let op = Op::OpenSession { ttl_ms: millis(SESSION_TTL) };
+    match state.write_idempotent(Command { tag: None, op }, end).await {
+        Ok(Ran { reply: Reply::Session { session, .. }, .. }) => {
+            state.link().inner.calls.state_machine().opened(session);
+            Ok(())
+        }
+        Ok(ran) => Err(unexpected(&ran.reply)),
+        // The command itself was not sent yet.
+        Err(WriteError::Unknown(_)) => Err(WriteError::Failed(Failure::NoQuorum)),
+        Err(error) => Err(error),
     }
 }

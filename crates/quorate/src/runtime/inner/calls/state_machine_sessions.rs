@@ -4,6 +4,7 @@
 //! log, so a session for each command would make callers take turns behind a slow state machine.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quorate_dist_state::{SEQ_WINDOW, SessionId, Tag};
@@ -14,8 +15,8 @@ pub(crate) struct StateMachineCalls {
     /// The name of the state machine; empty if there is none.
     name: String,
     sessions: Mutex<Vec<OwnSession>>,
-    /// Locked by the caller that opens a session.
-    opening: tokio::sync::Mutex<()>,
+    /// Locked while a session is being opened.
+    opening: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl StateMachineCalls {
@@ -25,8 +26,8 @@ impl StateMachineCalls {
     }
 
     /// Waits until no other caller is opening a session.
-    pub(crate) async fn opening(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.opening.lock().await
+    pub(crate) async fn opening(&self) -> tokio::sync::OwnedMutexGuard<()> {
+        Arc::clone(&self.opening).lock_owned().await
     }
 
     pub(crate) fn new(name: &str) -> Self {
