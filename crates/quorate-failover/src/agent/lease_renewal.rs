@@ -30,8 +30,10 @@ impl Agent {
         if is_held {
             held.lease.renewed(if mutant!("lease-from-answer") { now } else { sent });
             let held = *held;
-            if lock == Lock::Primary && self.is_primary() {
-                out.push(Output::Extended { until: self.until(&held) });
+            match (lock, &mut self.phase) {
+                (Lock::Primary, Phase::Confirming { renewals, .. }) => *renewals += 1,
+                (Lock::Primary, _) => out.push(Output::Extended { until: self.until(&held) }),
+                (Lock::Ready, _) => {}
             }
         } else if lock == Lock::Ready {
             self.ready = Ready::No(now);

@@ -59,7 +59,7 @@ enum Phase {
     /// A request for the lock is in flight.
     Acquiring,
     /// The lock is held, but the program does not act yet.
-    Confirming { held: Held, is_recorded: bool },
+    Confirming { held: Held, is_recorded: bool, renewals: u32 },
     /// The program acts.
     Acting { held: Held, ending_since: Option<Instant> },
     /// The program was told to stop at once, and has not confirmed it yet.
@@ -274,9 +274,11 @@ impl Agent {
         match lock {
             Lock::Primary => {
                 self.phase = match reply.flatten() {
-                    Some(ticket) => {
-                        Phase::Confirming { held: held(ticket, interval / 2), is_recorded: false }
-                    }
+                    Some(ticket) => Phase::Confirming {
+                        held: held(ticket, interval / 2),
+                        is_recorded: false,
+                        renewals: 0,
+                    },
                     None => Phase::Waiting,
                 };
                 self.retry_at = now + retry;
@@ -392,7 +394,7 @@ impl Agent {
         let policy = &self.config.policy;
         let me = self.me();
         let mut record = view.record.clone();
-        if let Phase::Confirming { held, is_recorded: false } = &self.phase {
+        if let Phase::Confirming { held, is_recorded: false, .. } = &self.phase {
             // After the lease, the view may have the epoch of a later primary, which must stay the last one.
             if held.lease.until() <= now {
                 return None;
@@ -459,7 +461,7 @@ impl Machine for Agent {
             }
             Input::Written { epoch, reply } => {
                 self.write = Write::Answered;
-                if let Phase::Confirming { held, is_recorded } = &mut self.phase
+                if let Phase::Confirming { held, is_recorded, .. } = &mut self.phase
                     && reply == Some(true)
                     && epoch == held.ticket
                 {

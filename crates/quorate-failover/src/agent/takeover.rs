@@ -8,6 +8,10 @@ use crate::agent::{Agent, Phase, Ready};
 use crate::io::{Lock, Output};
 use crate::view::View;
 
+/// How often a node renews the lock while it can't record its epoch: up to four leases by default. Unlike time,
+/// renewals don't add up during an outage of the whole store.
+const RENEWALS_MAX: u32 = 24;
+
 impl Agent {
     /// When this node may become primary, without regard to its rank (rule R1).
     pub(super) fn allowed_from(&self) -> Option<Instant> {
@@ -53,7 +57,7 @@ impl Agent {
     /// Lets the program act when the record has the new epoch. If the conditions have changed since
     /// [`take`](Self::take), releases the lock.
     pub(super) fn confirm(&mut self, now: Instant, out: &mut Outbox<Output>) {
-        let Phase::Confirming { held, is_recorded } = &self.phase else { return };
+        let Phase::Confirming { held, is_recorded, renewals } = &self.phase else { return };
         let ticket = held.ticket;
         let until = self.until(held);
         let is_recorded = *is_recorded
@@ -62,6 +66,10 @@ impl Agent {
         let is_allowed = is_recorded || self.allowed_from().is_some_and(|at| at <= now);
         if !self.is_candidate() || !is_allowed {
             self.release(ticket, out);
+        } else if !is_recorded && *renewals >= RENEWALS_MAX {
+            // The locks work for this node but the record doesn't, so let another node try.
+            self.release(ticket, out);
+            self.retry_at = now + self.config.policy.lease() * 2;
         } else if is_recorded && now < until {
             out.push(Output::Begin { ticket, until });
             self.phase = Phase::Acting { held: *held, ending_since: None };

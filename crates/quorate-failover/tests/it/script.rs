@@ -21,6 +21,7 @@ pub(crate) struct Script {
     pub(crate) agent: Agent,
     pub(crate) now: Instant,
     pub(crate) view: View,
+    pub(crate) refuses_writes: bool,
     /// The outputs that are no calls, as text.
     told: Vec<String>,
 }
@@ -28,7 +29,8 @@ pub(crate) struct Script {
 impl Script {
     pub(crate) fn new(role: FailoverRole, view: View) -> Self {
         let agent = Agent::new(config(role), Instant::ZERO);
-        let mut script = Self { agent, now: Instant::ZERO, view, told: Vec::new() };
+        let mut script =
+            Self { agent, now: Instant::ZERO, view, refuses_writes: false, told: Vec::new() };
         script.tell(Input::Wanted(true));
         script
     }
@@ -83,6 +85,9 @@ impl Script {
             Output::Release { lock: Lock::Ready, .. } => {
                 self.view.ready.remove(&node("a"));
                 None
+            }
+            Output::Write { record, .. } if self.refuses_writes => {
+                Some(Input::Written { epoch: record.epoch(), reply: None })
             }
             Output::Write { version, record } => {
                 let is_written = version == self.view.version;

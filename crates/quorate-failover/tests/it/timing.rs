@@ -212,3 +212,24 @@ fn a_candidate_competes_only_once_it_shows_as_ready() {
     script.view.holder = None;
     assert_eq!(attempt(script.outputs(script.seen()), Lock::Primary), None);
 }
+
+#[test]
+fn a_node_that_cannot_write_the_record_leaves_the_lock_to_others_for_two_leases() {
+    let mut script = Script::new(FailoverRole::Secondary, View::default());
+    script.run(LEASE);
+    script.refuses_writes = true;
+    script.run(LEASE * 4);
+    assert!(script.view.holder.is_some());
+    assert_eq!(script.told(), "");
+    for _ in 0..30 {
+        if script.view.holder.is_some() {
+            script.run(LOOK);
+        }
+    }
+    assert_eq!(script.told(), "release");
+    script.refuses_writes = false;
+    script.run(Duration::from_millis(2_900));
+    assert_eq!(script.told(), "");
+    script.run(SHORT);
+    assert_eq!(script.told(), "begin");
+}
