@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::{Config, State};
+use quorate::{Config, ConsistencyLevel, NotReady, ReplicationMode, State};
 use quorate_core::choose_mutant;
 use quorate_sim::service::SimDisk;
 use quorate_sim::{Direction, Fault};
@@ -138,6 +138,26 @@ fn an_outage_does_not_delay_the_next_look_at_the_jobs() {
             assert_eq!(node.cluster().failing_jobs().len(), 1);
             note(&me, "done");
         }
+        Ok(())
+    });
+    notes.time("done");
+}
+
+#[test]
+fn a_master_is_not_ready_while_its_disk_hangs() {
+    let stall = [(8_000, Fault::Stall { target: seat(2), lasting: nanos(20_000) })];
+    let notes = play((1, 40), &stall, |me| async move {
+        let config = Config::builder()
+            .enable_state()
+            .replication(ReplicationMode::MultiMaster, ConsistencyLevel::Eventual);
+        let node = me.node(config.build()?).await?;
+        at([100_000, 100_000, 9_000][me.index()]).await;
+        assert!(node.merged().expect("it is enabled").set("k", "v").await.is_err());
+        at(22_000).await;
+        assert_eq!(node.readiness(), Err(NotReady::Merged));
+        at(35_000).await;
+        assert_eq!(node.readiness(), Ok(()));
+        note(&me, "done");
         Ok(())
     });
     notes.time("done");

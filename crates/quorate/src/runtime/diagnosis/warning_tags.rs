@@ -104,7 +104,9 @@ impl SelfChecks {
         } else if inner.network.has_unusable_api_tls() {
             warnings.insert(BAD_TLS, "api".to_owned());
         }
-        if self.disk_hangs(inner) {
+        let disk_hangs = self.disk_hangs(inner);
+        inner.symptoms.disk().set_hangs(disk_hangs);
+        if disk_hangs {
             warnings.insert(DATA_DIR, HANGS.to_owned());
         } else if self.is_almost_full().await {
             warnings.insert(DATA_DIR, FULL.to_owned());

@@ -19,6 +19,9 @@ impl<S> Node<S> {
     /// [`report_health`](super::Cluster::report_health) has reported a worse one: a degraded leader transfers its leadership to a healthier node.
     /// The other nodes appear as components of the type `Node`. They do not count in the published
     /// status, so that the failure of one node does not degrade all others.
+    ///
+    /// Checks and their recoveries continue after a shutdown for as long as any handle of the node exists, so
+    /// [`remove`](Health::remove) a check before you stop its service.
     #[must_use]
     pub fn health(&self) -> Health {
         self.inner.health.checks().get_or_init(|| start(&self.inner)).clone()

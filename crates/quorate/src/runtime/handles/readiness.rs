@@ -24,7 +24,7 @@ pub enum NotReady {
     /// It lacks committed entries.
     #[error("catching up: committed entries are missing")]
     Behind,
-    /// It takes no writes of multi-master data: it has not reached another master yet, or was removed.
+    /// It takes no writes of multi-master data: it has not reached another master yet, it was removed, or its disk hangs.
     #[error("merged writes are refused now")]
     Merged,
     /// A critical component of the service is unhealthy, or was not checked yet.
@@ -121,7 +121,7 @@ impl Inner {
     /// `None` if this node has no multi-master data.
     #[cfg(feature = "multi-master")]
     fn takes_merged_writes(&self) -> Option<bool> {
-        self.merged.get().map(|data| data.merged().is_ready())
+        self.merged.get().map(|data| data.merged().is_ready() && !self.symptoms.disk().hangs())
     }
 
     #[cfg(not(feature = "multi-master"))]

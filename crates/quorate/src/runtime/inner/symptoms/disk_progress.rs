@@ -1,6 +1,6 @@
 //! Notices that the disk of this node hangs.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use quorate_core::Token;
 
@@ -9,6 +9,8 @@ use quorate_core::Token;
 pub(crate) struct DiskProgress {
     submitted: AtomicU64,
     finished: AtomicU64,
+    /// Whether this journal, or that of the multi-master data, has been stuck for several checks.
+    hangs: AtomicBool,
 }
 
 impl DiskProgress {
@@ -18,6 +20,15 @@ impl DiskProgress {
 
     pub(crate) fn finish(&self, token: Token) {
         self.finished.store(token.0, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_hangs(&self, hangs: bool) {
+        self.hangs.store(hangs, Ordering::Relaxed);
+    }
+
+    #[cfg(feature = "multi-master")]
+    pub(crate) fn hangs(&self) -> bool {
+        self.hangs.load(Ordering::Relaxed)
     }
 
     /// The last finished record, if later ones wait. It stays the same while the disk hangs.
