@@ -17,6 +17,9 @@ use super::replicas::compared_by;
 /// which is upgraded to its `VERSION` as in a new cluster. A command that real nodes would always refuse fails the run,
 /// and so does a reply that can't be decoded.
 ///
+/// All replicas start from one upgraded state and share the real clock, so this misses a nondeterministic `upgrade` and
+/// an `apply` that reads the date. `cluster::upgrade` can find both, unless the date comes from `std::time`.
+///
 /// # Example
 ///
 /// ```

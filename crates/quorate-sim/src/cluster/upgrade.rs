@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate::{Applied, Config, Node, StartError, StateMachine, StopReason};
 use quorate_raft::internal::with_enough_stack;
-use quorate_raft::{decode, encode};
+use quorate_raft::{EncodedStateMachine, decode, encode};
 use serde::{Deserialize, Serialize};
 
 use super::state_machine::{check_command, check_reply};
@@ -238,6 +238,7 @@ impl<S: StateMachine, New: StateMachine> StateMachine for Checked<S, New> {
         AUDIT.with_borrow_mut(|audit| {
             let encoded = encode(&reply).unwrap_or_default();
             audit.note(check_reply::<S>(&encoded));
+            audit.note(check_snapshot(&self.0));
             audit.applied(at.id.index.0, encoded, state, self.0.digest());
         });
         reply
@@ -246,6 +247,12 @@ impl<S: StateMachine, New: StateMachine> StateMachine for Checked<S, New> {
     fn digest(&self) -> u64 {
         self.0.digest()
     }
+}
+
+/// Fails if a real node would keep its log instead of saving `state`.
+fn check_snapshot<S: StateMachine>(state: &S) -> Result<(), String> {
+    let saved = EncodedStateMachine::encode_and_read_back(&EncodedStateMachine::new(state.clone()));
+    saved.map(drop).map_err(|error| format!("the state cannot be saved: {}", error.0))
 }
 
 fn as_new<New: StateMachine>(state: &impl Serialize) -> Result<New, String> {

@@ -31,6 +31,7 @@ const OTHER_REPLY: u8 = 2;
 const USED_FIELD: u8 = 3;
 const UNGATED_DIGEST: u8 = 4;
 const UNREACHABLE_VERSION: u8 = 5;
+const UNSAVABLE_MIGRATION: u8 = 6;
 
 /// Every variant has new fields, which only [`USED_FIELD`] fills before the upgrade is finalized.
 #[derive(Clone, Serialize, Deserialize)]
@@ -40,6 +41,8 @@ struct New<const CHANGE: u8> {
     fee: u32,
     #[serde(default)]
     tips: u32,
+    #[serde(default)]
+    migrated: Option<()>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -55,6 +58,7 @@ impl<const CHANGE: u8> StateMachine for New<CHANGE> {
     type Reply = u32;
     fn upgrade(&mut self, _: u32) {
         self.fee = 1;
+        self.migrated = (CHANGE == UNSAVABLE_MIGRATION && self.sum > 0).then_some(());
     }
     fn required_version(pay: &PayAndTip) -> u32 {
         if CHANGE == UNREACHABLE_VERSION {
@@ -106,4 +110,10 @@ fn a_digest_that_changes_before_the_upgrade_is_reported() {
 fn a_command_that_no_upgrade_allows_is_reported() {
     let found = violation::<UNREACHABLE_VERSION>(0..3).unwrap();
     assert!(found.contains("needs version 3"), "{found}");
+}
+
+#[test]
+fn a_migration_to_a_state_that_cannot_be_saved_is_reported() {
+    let found = violation::<UNSAVABLE_MIGRATION>(0..3).unwrap();
+    assert!(found.contains("the state cannot be saved"), "{found}");
 }
