@@ -20,7 +20,9 @@ BEGIN
     LOOP
         BEGIN
             SELECT * INTO fence FROM quorate_fences WHERE name = lock_name;
-            IF fence.store <> store_id THEN
+            IF area <> hashtext('quorate_fences'::regclass::oid || '/' || lock_name) THEN
+                RAISE serialization_failure USING MESSAGE = 'the table quorate_fences was replaced during the claim';
+            ELSIF fence.store <> store_id THEN
                 RAISE 'the tokens of the lock % come from another store', lock_name USING ERRCODE = 'QR002',
                     HINT = 'Once the old store is gone, delete the row of the lock in quorate_fences.';
             ELSIF fence.token > lock_token OR NOT is_marked THEN
@@ -98,6 +100,8 @@ CREATE OR REPLACE FUNCTION quorate_fence(lock_name text, lock_token bigint) RETU
 LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 -- Clients read this line, because the script of every release replaces this function: schema version 6
 BEGIN
+    -- A restore replaces the table, and with it the key of the advisory lock.
+    LOCK TABLE quorate_fences IN ACCESS SHARE MODE;
     IF pg_try_advisory_xact_lock_shared(
         hashtext('quorate_fences'::regclass::oid || '/' || lock_name), (lock_token & 2147483647)::int
     ) THEN

@@ -22,7 +22,8 @@ CREATE OR REPLACE PROCEDURE quorate_acquire(
 ) LANGUAGE plpgsql AS $$
 #variable_conflict use_column
 DECLARE
-    seen quorate_locks;
+    -- With the table's type, a new connection would wait for the table before it has a lock timeout.
+    seen record;
     is_doubted boolean;
     is_row_locked boolean;
     new_token bigint;

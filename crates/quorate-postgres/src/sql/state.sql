@@ -10,6 +10,7 @@ CREATE OR REPLACE PROCEDURE quorate_commit(
 ) LANGUAGE plpgsql AS $$
 DECLARE
     provisional CONSTANT bigint := 4611686018427387904;
+    commits CONSTANT oid := 'quorate_commits'::regclass;
     shift bigint;
     since timestamptz := clock_timestamp() - waited_ms * interval '1 ms';
 BEGIN
@@ -19,7 +20,7 @@ BEGIN
         PERFORM pg_advisory_xact_lock_shared('quorate_locks'::regclass::oid::int, -2);
     END IF;
     -- Commits are serial, so revisions become visible in order and a watch misses none.
-    PERFORM pg_advisory_xact_lock('quorate_commits'::regclass::oid::int, -2);
+    PERFORM pg_advisory_xact_lock(commits::int, -2);
     SELECT array_agg(key) INTO stale_keys FROM (
         SELECT key FROM unnest(read_keys, read_revisions) AS r (key, revision)
         WHERE coalesce((SELECT mod_revision FROM quorate_keys k WHERE k.key = r.key), 0) <> r.revision
@@ -27,6 +28,10 @@ BEGIN
         SELECT key FROM quorate_turns WHERE key = ANY (keys)
             AND writer <> writer_id AND (waiting_since < since OR waited_ms = 0) AND until > clock_timestamp()
     ) AS stale;
+    -- That may have waited for a restore, which replaces the tables and with them the keys of the advisory locks.
+    IF commits <> 'quorate_commits'::regclass THEN
+        RAISE serialization_failure USING MESSAGE = 'the tables were replaced during the commit';
+    END IF;
     -- The writer that has waited longest goes next, however slow its connection is.
     IF waited_ms > 0 THEN
         DELETE FROM quorate_turns WHERE key = ANY (read_keys) AND writer = writer_id AND stale_keys IS NULL;

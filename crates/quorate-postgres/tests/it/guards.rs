@@ -1,6 +1,7 @@
 //! The conditions in the SQL that a client reaches only in a race, called directly.
 
 use quorate_postgres::SETUP;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 use crate::database::{Database, block, until};
@@ -240,6 +241,67 @@ async fn an_acquisition_does_not_wait_for_a_row_that_has_appeared_since_it_looke
             biased;
             called = caller.batch_execute("CALL quorate_acquire('x', 'a', 1, NULL, NULL)") => called.is_ok(),
             never = interleave => never,
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b1_a_transaction_whose_fence_has_waited_for_a_restore_is_fenced_off() {
+    let Some((database, restorer)) = start().await else { return };
+    let old = database.connect().await;
+    old.batch_execute("SELECT quorate_fence('x', 7)").await.unwrap();
+    let replace = "BEGIN; CREATE TABLE restored (LIKE quorate_fences INCLUDING ALL); \
+                   INSERT INTO restored TABLE quorate_fences; DROP TABLE quorate_fences; \
+                   ALTER TABLE restored RENAME TO quorate_fences";
+    restorer.batch_execute(replace).await.unwrap();
+    let finish = async {
+        until("the fence waits", async || database.count("pg_locks WHERE NOT granted").await == 1)
+            .await;
+        restorer.batch_execute("COMMIT").await
+    };
+    tokio::try_join!(old.batch_execute("BEGIN; SELECT quorate_fence('x', 7)"), finish).unwrap();
+    database.run("SELECT quorate_claim('x', 8, NULL, 60000)").await;
+    assert!(old.batch_execute("COMMIT").await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_calls_of_a_job_do_not_wait_for_locked_tables_without_limit() {
+    let Some((database, restorer)) = start().await else { return };
+    restorer.batch_execute("BEGIN; LOCK quorate_locks, quorate_records").await.unwrap();
+    for call in [
+        "SELECT quorate_read_records('{a}', '{z}')",
+        "SELECT quorate_read_locks('{a}', '{z}')",
+        "CALL quorate_acquire('x', 'other', 1, NULL, NULL)",
+    ] {
+        let client = database.connect().await;
+        client.batch_execute("SET statement_timeout = '60s'").await.unwrap();
+        let error = client.batch_execute(call).await.unwrap_err();
+        assert_eq!(error.code(), Some(&SqlState::LOCK_NOT_AVAILABLE), "{call}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_that_has_waited_for_a_restore_fails() {
+    let Some((database, restorer)) = start().await else { return };
+    let writer = database.connect().await;
+    let replace = "BEGIN; LOCK quorate_keys; CREATE TABLE restored (LIKE quorate_commits INCLUDING ALL); \
+                   DROP TABLE quorate_commits; ALTER TABLE restored RENAME TO quorate_commits";
+    let commit = format!("CALL quorate_commit({} 1, 0)", "'{}', ".repeat(15));
+    // On a slow machine, the commit's lock timeout may end it first.
+    until("the commit notices", async || {
+        restorer.batch_execute(replace).await.unwrap();
+        let finish = async {
+            while database.count("pg_locks WHERE NOT granted").await == 0 {}
+            restorer.batch_execute("COMMIT").await.unwrap();
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            committed = writer.batch_execute(&commit) => {
+                committed.unwrap_err().code() == Some(&SqlState::T_R_SERIALIZATION_FAILURE)
+            }
+            never = finish => never,
         }
     })
     .await;
