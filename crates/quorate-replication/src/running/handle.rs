@@ -121,7 +121,7 @@ impl<S: 'static, L: Leadership> Running<S, L> {
         self.shared.disk
     }
 
-    /// The leader that this node knows.
+    /// The leader that this node knows. A named master stays the leader while it is down.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.shared.leader.borrow().clone()
