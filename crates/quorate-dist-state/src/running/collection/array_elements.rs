@@ -10,11 +10,12 @@ use serde_json::value::RawValue;
 /// For each element of `before`, the stored one from which it was decoded. A set may have changed their order.
 pub(super) fn stored_elements<'a>(stored: &[&'a str], before: &[&'a str]) -> Vec<&'a str> {
     let mut unused = Unused::new(stored.iter().map(|element| parse(element)).collect());
-    let mut found = Vec::new();
-    for text in before {
+    let mut found = unused.take_by_unique_id(before);
+    for (found, text) in found.iter_mut().zip(before).filter(|(found, _)| found.is_none()) {
         let value = parse(text);
-        let has_fields = value.is_object() || value.is_array();
-        found.push(if has_fields { unused.take(&value, text) } else { None });
+        if value.is_object() || value.is_array() {
+            *found = unused.take(&value, text);
+        }
     }
     let source = |(found, text): (Option<usize>, &&'a str)| {
         found.or_else(|| unused.only_one_like(text)).map_or(*text, |at| stored[at])
@@ -44,6 +45,25 @@ impl Unused {
         Self { indexes: (0..values.len()).collect(), values, by_field: BTreeMap::new() }
     }
 
+    /// Takes the elements whose first field is unique on both sides, before a vaguer match can.
+    fn take_by_unique_id(&mut self, known: &[&str]) -> Vec<Option<usize>> {
+        let mut by_id: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        for (at, text) in known.iter().enumerate() {
+            by_id.entry(self.index_first_field(text)).or_default().push(at);
+        }
+        let mut found = vec![None; known.len()];
+        for alike in by_id.into_values() {
+            if let [at] = alike[..]
+                && let Some(stored) = self.only_one_like(known[at])
+                && agree(&self.values[stored], &parse(known[at]))
+            {
+                self.remove(stored);
+                found[at] = Some(stored);
+            }
+        }
+        found
+    }
+
     /// Takes the first element that agrees with `known`, whose JSON is `text`.
     fn take(&mut self, known: &Value, text: &str) -> Option<usize> {
         let first_field = self.index_first_field(text);
@@ -52,6 +72,11 @@ impl Unused {
         let next = self.indexes.first().into_iter();
         let mut candidates = next.chain(alike.into_iter().flatten()).chain(&self.indexes).copied();
         let at = candidates.find(|at| agree(&self.values[*at], known))?;
+        self.remove(at);
+        Some(at)
+    }
+
+    fn remove(&mut self, at: usize) {
         self.indexes.remove(&at);
         for (name, by_value) in &mut self.by_field {
             let value = self.values[at].get(name).map(Value::to_string);
@@ -59,7 +84,6 @@ impl Unused {
                 alike.remove(&at);
             }
         }
-        Some(at)
     }
 
     /// A type may write a known field differently from how it is stored. Then only the first field can tell.
@@ -90,6 +114,9 @@ const INDEXED_NAMES_MAX: usize = 32;
 
 /// Whether `known` may be what a type has made of `stored`: they differ in no field that both have.
 fn agree(stored: &Value, known: &Value) -> bool {
+    if variant(stored).zip(variant(known)).is_some_and(|(stored, known)| stored != known) {
+        return false;
+    }
     match (stored, known) {
         (Value::Object(stored), Value::Object(known)) => known
             .iter()
@@ -107,6 +134,12 @@ fn agree(stored: &Value, known: &Value) -> bool {
         }
         _ => stored == known,
     }
+}
+
+/// The name of the variant, if `value` looks like an enum in serde's default form.
+fn variant(value: &Value) -> Option<&String> {
+    let (name, content) = value.as_object().filter(|fields| fields.len() == 1)?.iter().next()?;
+    content.is_object().then_some(name)
 }
 
 /// For each element of `after`, the index that it had in `before`; `None` for a new one.
@@ -240,4 +273,31 @@ pub(super) fn fields(json: &str) -> Option<BTreeMap<String, &str>> {
 pub(super) fn elements(json: &str) -> Option<Vec<&str>> {
     let elements: Vec<&RawValue> = serde_json::from_str(json).ok()?;
     Some(elements.into_iter().map(RawValue::get).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reordered_set_is_matched_by_variant_and_by_exact_id() {
+        for (stored, before) in [
+            (
+                [r#"{"User":{"id":1,"x":5}}"#, r#"{"Group":{"id":2,"x":6}}"#],
+                [r#"{"Group":{"id":2}}"#, r#"{"User":{"id":1}}"#],
+            ),
+            (
+                [r#"{"id":{"shop":1},"x":5}"#, r#"{"id":{"shop":1,"user":7},"x":6}"#],
+                [r#"{"id":{"shop":1,"user":7}}"#, r#"{"id":{"shop":1}}"#],
+            ),
+        ] {
+            assert_eq!(stored_elements(&stored, &before), [stored[1], stored[0]]);
+        }
+    }
+
+    #[test]
+    fn a_defaulted_first_field_does_not_reorder_a_list() {
+        let stored = [r#"{"x":5}"#, r#"{"n":0,"x":6}"#];
+        assert_eq!(stored_elements(&stored, &[r#"{"n":0}"#; 2]), stored);
+    }
 }
