@@ -64,6 +64,11 @@ async fn postgres_answers() {
     expect(check, full, Degraded, "no more connections allowed").await;
     expect(check, postgres_error("08P01"), Unhealthy, "the message (08P01)").await;
     expect(check, b"E\0\0\0\x21SFATAL\0C08P01\0MSSL required\0\0", Healthy, "").await;
+    for refusal in ["login rejected", "no such user", "no such database: postgres"] {
+        let fields = format!("SFATAL\0C08P01\0M{refusal}\0\0");
+        let error = [&[b'E', 0, 0, 0, fields.len() as u8 + 4], fields.as_bytes()].concat();
+        expect(check, error, Healthy, "").await;
+    }
     expect(check, postgres_error("28000"), Healthy, "").await;
     expect(check, postgres_error("3D000"), Healthy, "").await;
     expect(check, postgres_error("58030"), Unhealthy, "the message (58030)").await;

@@ -67,7 +67,8 @@ pub(super) fn parameter_outside_quotes(command: &str) -> Option<&str> {
         // The `&` follows a word directly, and is no part of `&&` or `>&`.
         let is_in_word = word.ends_with(|c| !"&<>|".contains(c)) && !is_quoted(before);
         let parameter = behind.split(char::is_whitespace).next()?;
-        let has_name = parameter.starts_with(char::is_alphabetic) && parameter.contains('=');
+        let has_name = parameter.starts_with(|c: char| c.is_alphabetic() || c == '_')
+            && parameter.contains('=');
         (is_in_word && has_name).then_some(parameter)
     })
 }

@@ -264,6 +264,7 @@ fn a_typed_text_that_cannot_work_is_refused_with_the_fix() {
         ("a=exec:curl http://h/?a=1&b=2", "an argument with `?` or `&` in quotes"),
         ("a=exec:curl http://h/?a=1&b=2 || exit 2", "an argument with `?` or `&` in quotes"),
         ("a=exec:curl http://h/?a=1&b=2 || exit 2?critical=true", "`b` is not an option"),
+        ("a=exec:curl http://h/?a=1&_t=2", "`_t` is not an option"),
         ("a=exec:curl $URL?a=1&b=2 || exit 2", "`b` is not an option"),
         ("a=exec:false || exit 2?every=1&critical=true?timeout=1", "with `?` or `&` in quotes"),
         ("a=exec:pgrep -f app-?name=web", "an argument with `?` or `&` in quotes"),

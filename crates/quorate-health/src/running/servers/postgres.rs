@@ -68,10 +68,18 @@ fn refused(body: &[u8]) -> Finding {
         "08P01" if message.contains("(max_") => Finding::degraded(message),
         // The server works, but refuses the user or has no such database.
         _ if code.starts_with("28") || code == "3D000" => Finding::healthy(),
-        "08P01" if PGBOUNCER_REFUSALS.contains(&&*message) => Finding::healthy(),
+        "08P01" if PGBOUNCER_REFUSALS.iter().any(|text| message.starts_with(text)) => {
+            Finding::healthy()
+        }
         _ => Finding::unhealthy(format!("{message} ({code})")),
     }
 }
 
-/// How a working PgBouncer refuses the check's user, or its unencrypted connection.
-const PGBOUNCER_REFUSALS: [&str; 2] = ["\"trust\" authentication failed", "SSL required"];
+/// How a working PgBouncer refuses the check's user or database, or its unencrypted connection.
+const PGBOUNCER_REFUSALS: [&str; 5] = [
+    "\"trust\" authentication failed",
+    "login rejected",
+    "no such user",
+    "no such database",
+    "SSL required",
+];
