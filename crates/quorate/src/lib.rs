@@ -195,6 +195,7 @@ pub use runtime::{
 };
 
 #[doc(hidden)]
+#[cfg(feature = "tokio")]
 pub use runtime::LoadProgress;
 
 // Programs may still use the root paths of the following items. rustdoc ignores `doc(hidden)` on a glob import from a
