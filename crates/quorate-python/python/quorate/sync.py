@@ -84,7 +84,10 @@ class Client(Keys):
         return Job(settings, work, self._connection)
 
     def serve(self, *jobs: Job) -> None:
-        """Offers the jobs until SIGTERM or Ctrl-C, and then lets their current runs finish."""
+        """Offers the jobs until SIGTERM or Ctrl-C, and then lets their current runs finish.
+
+        Calling `stop` on one of them ends them all.
+        """
         _sync_jobs.serve(self._connection(), jobs)
 
 
