@@ -1,11 +1,15 @@
 -- Tokens are at least the server time in milliseconds, so a standby that has missed some does not issue them again.
 CREATE OR REPLACE FUNCTION quorate_next_token() RETURNS bigint LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
 DECLARE
-    now_ms bigint := extract(epoch FROM clock_timestamp()) * 1000;
+    lowest bigint := extract(epoch FROM clock_timestamp()) * 1000;
     token bigint := nextval('quorate_tokens');
 BEGIN
+    -- Tokens that are a year ahead were taken over from a cluster. Only the time in microseconds keeps up with those.
+    IF token > lowest + 365 * 86400000::bigint THEN
+        lowest := extract(epoch FROM clock_timestamp()) * 1000000;
+    END IF;
     -- The margin covers the tokens that an older release draws meanwhile, without the advisory lock.
-    RETURN CASE WHEN token >= now_ms THEN token ELSE setval('quorate_tokens', now_ms + 100) END;
+    RETURN CASE WHEN token >= lowest THEN token ELSE setval('quorate_tokens', lowest + 100) END;
 END $$;
 
 -- How many seconds ago a TTL ended that began at `since`, by the server's clock.

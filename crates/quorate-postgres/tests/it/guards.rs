@@ -306,3 +306,15 @@ async fn a_commit_that_has_waited_for_a_restore_fails() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tokens_that_continue_those_of_a_cluster_are_not_issued_twice_after_lost_commits() {
+    let Some((_database, client)) = start().await else { return };
+    let mut tokens: Vec<i64> = Vec::new();
+    for _ in 0..2 {
+        // An ephemeral cluster began to count at the time in microseconds, in 2020.
+        client.batch_execute("SELECT setval('quorate_tokens', 1600000000000000)").await.unwrap();
+        tokens.push(client.query_one("SELECT quorate_next_token()", &[]).await.unwrap().get(0));
+    }
+    assert!(tokens[0] < tokens[1], "{tokens:?}");
+}
