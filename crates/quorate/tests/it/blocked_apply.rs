@@ -4,7 +4,9 @@ use std::sync::{Condvar, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate::status::Level;
-use quorate::{Applied, Command, Node, Op, Reply, SessionId, StateMachine};
+use quorate::{
+    Applied, Command, Failure, Node, Op, Reply, SessionId, StateMachine, StopReason, WriteError,
+};
 use quorate_dist_state::StateMachineOp;
 use serde::{Deserialize, Serialize};
 
@@ -168,4 +170,37 @@ async fn callers_that_time_out_in_a_queue_do_not_open_a_session_each() {
         sessions += u128::from(closed.reply == Reply::Closed { closed: true });
     }
     assert!(sessions <= allowed, "{sessions}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_panic_of_the_last_command_is_not_a_clean_stop() {
+    static BEGAN: OnceLock<()> = OnceLock::new();
+    static STOPPING: OnceLock<()> = OnceLock::new();
+
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Doomed;
+
+    impl StateMachine for Doomed {
+        type Command = ();
+        type Reply = ();
+        fn apply(&mut self, _: Applied, (): ()) {
+            BEGAN.get_or_init(|| ());
+            STOPPING.wait();
+            panic!("too late");
+        }
+    }
+
+    let directory = tempfile::tempdir().unwrap();
+    let builder = Node::builder(member(directory.path(), "a", None).build().unwrap());
+    let node = builder.state_machine("doomed", Doomed).start().await.unwrap();
+    let machine = node.machine().within(PATIENCE);
+    tokio::spawn(async move { machine.apply(()).await });
+    until("the command runs", || BEGAN.get().is_some()).await;
+    node.stop();
+    // Writes are refused once the loop only waits for the command.
+    let state = node.state().within(Duration::from_millis(20));
+    while state.set("k", "v").await != Err(WriteError::Failed(Failure::Stopping)) {}
+    STOPPING.set(()).unwrap();
+    let reason = node.stopped().await;
+    assert!(matches!(reason, StopReason::StateMachinePanicked(_)), "{reason:?}");
 }

@@ -88,9 +88,16 @@ pub(super) async fn run(
     }
     let reason = close_journal(performer, reason, has_snapshot).await;
     inner.stop.release_ports().await;
-    // The last writes may have failed.
+    // The last writes or commands may have failed.
     inner.end(match (reason, stop_receiver.try_recv()) {
-        (StopReason::Asked, Ok(why @ (StopReason::Storage(_) | StopReason::DiskFull))) => why,
+        (
+            StopReason::Asked,
+            Ok(
+                why @ (StopReason::Storage(_)
+                | StopReason::DiskFull
+                | StopReason::StateMachinePanicked(_)),
+            ),
+        ) => why,
         (reason, _) => reason,
     });
 }

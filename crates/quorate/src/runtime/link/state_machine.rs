@@ -102,7 +102,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future does not cancel the command.
+    /// If the future is dropped, the command may or may not take effect.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
         let required = S::required_version(&command);
         let inner = &*self.state.link().inner;
@@ -131,7 +131,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future does not cancel the upgrade.
+    /// If the future is dropped, the upgrade may or may not take effect.
     pub async fn finalize_upgrade(&self) -> Result<u32, ApplyError> {
         let inner = &*self.state.link().inner;
         let end = BootClock.now() + self.state.timeout();
