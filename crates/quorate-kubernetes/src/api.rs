@@ -207,7 +207,7 @@ pub(crate) fn failure(status: &Status) -> Unanswered {
     let text = format!("Kubernetes: {} ({})", status.message.trim(), status.code);
     match status.code {
         403 => Unanswered::Refused(format!(
-            "{text}. Grant the permissions in `quorate_kubernetes::RBAC`"
+            "{text}. If a permission is missing, grant those in `quorate_kubernetes::RBAC`"
         )),
         400 | 401 | 404 | 413 | 422 => Unanswered::Refused(text),
         _ => Unanswered::Unknown(text),
