@@ -21,7 +21,9 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     };
     let mut suite = Suite::begin();
     let example_programs = Run::xtask("example programs", &["outside", "--programs"]);
-    for check in [format(), ruff(), mypy(), clippy(), clippy_with_srv(), example_programs] {
+    let bare =
+        Run::cargo("no default features", &["check"], &["-p=quorate", "--no-default-features"]);
+    for check in [format(), ruff(), mypy(), clippy(), clippy_with_srv(), bare, example_programs] {
         if !check.name.contains(only) {
             continue;
         }
