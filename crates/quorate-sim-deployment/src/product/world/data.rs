@@ -138,7 +138,8 @@ impl Data {
         }
         self.longest_pause = self.longest_pause.max(now - began);
         if now - began > PAUSE_MAX {
-            let detail = format_args!("a transaction took {:.1?}", now - began);
+            let took = now - began;
+            let detail = format_args!("a transaction took {took:.1?}");
             findings.violate(Invariant::FreeStops, "writes go on", detail);
         }
     }

@@ -254,7 +254,8 @@ impl World {
                 works.wrote_at(cluster, name)
             };
             if must_work && progressed_at < since {
-                let detail = format_args!("{} stands still", name.as_str());
+                let job = name.as_str();
+                let detail = format_args!("{job} stands still");
                 findings.violate(Invariant::TrueStatus, ALL_IS_WELL, detail);
             }
         }
