@@ -10,11 +10,22 @@ use serde_json::value::RawValue;
 /// For each element of `before`, the stored one from which it was decoded. A set may have changed their order.
 pub(super) fn stored_elements<'a>(stored: &[&'a str], before: &[&'a str]) -> Vec<&'a str> {
     let mut unused = Unused::new(stored.iter().map(|element| parse(element)).collect());
-    let mut found = unused.take_by_unique_id(before);
-    for (found, text) in found.iter_mut().zip(before).filter(|(found, _)| found.is_none()) {
-        let value = parse(text);
-        if value.is_object() || value.is_array() {
-            *found = unused.take(&value, text);
+    let mut decoded = Unused::new(before.iter().map(|element| parse(element)).collect());
+    let mut found = vec![None; before.len()];
+    // A first field that is unique on both sides decides before a vaguer match can.
+    for (at, text) in before.iter().enumerate() {
+        if decoded.only_one_like(text).is_some()
+            && let Some(source) = unused.only_one_like(text)
+            && agree(&unused.values[source], &decoded.values[at])
+        {
+            unused.remove(source);
+            found[at] = Some(source);
+        }
+    }
+    let variants: BTreeSet<&String> = decoded.values.iter().filter_map(variant).collect();
+    for (at, value) in decoded.values.iter().enumerate() {
+        if found[at].is_none() && (value.is_object() || value.is_array()) {
+            found[at] = unused.take(value, before[at], &variants);
         }
     }
     let source = |(found, text): (Option<usize>, &&'a str)| {
@@ -32,7 +43,7 @@ fn parse(element: &str) -> Value {
     })
 }
 
-/// The stored elements that no decoded one has been matched with yet.
+/// The elements of one version of an array that have no counterpart yet.
 struct Unused {
     values: Vec<Value>,
     indexes: BTreeSet<usize>,
@@ -45,33 +56,18 @@ impl Unused {
         Self { indexes: (0..values.len()).collect(), values, by_field: BTreeMap::new() }
     }
 
-    /// Takes the elements whose first field is unique on both sides, before a vaguer match can.
-    fn take_by_unique_id(&mut self, known: &[&str]) -> Vec<Option<usize>> {
-        let mut by_id: BTreeMap<_, Vec<usize>> = BTreeMap::new();
-        for (at, text) in known.iter().enumerate() {
-            by_id.entry(self.index_first_field(text)).or_default().push(at);
-        }
-        let mut found = vec![None; known.len()];
-        for alike in by_id.into_values() {
-            if let [at] = alike[..]
-                && let Some(stored) = self.only_one_like(known[at])
-                && agree(&self.values[stored], &parse(known[at]))
-            {
-                self.remove(stored);
-                found[at] = Some(stored);
-            }
-        }
-        found
-    }
-
-    /// Takes the first element that agrees with `known`, whose JSON is `text`.
-    fn take(&mut self, known: &Value, text: &str) -> Option<usize> {
+    /// Takes the first element that agrees with `known`, whose JSON is `text`, and isn't another of the `variants`.
+    fn take(&mut self, known: &Value, text: &str, variants: &BTreeSet<&String>) -> Option<usize> {
+        let is_other_variant = |stored: &Value| {
+            variant(stored).is_some_and(|name| variants.contains(name) && known.get(name).is_none())
+        };
         let first_field = self.index_first_field(text);
         let alike = first_field.and_then(|(name, value)| self.by_field.get(&name)?.get(&value));
         // The next element is the usual match, and the index keeps a set in another order from taking quadratic time.
         let next = self.indexes.first().into_iter();
         let mut candidates = next.chain(alike.into_iter().flatten()).chain(&self.indexes).copied();
-        let at = candidates.find(|at| agree(&self.values[*at], known))?;
+        let at = candidates
+            .find(|at| !is_other_variant(&self.values[*at]) && agree(&self.values[*at], known))?;
         self.remove(at);
         Some(at)
     }
@@ -114,9 +110,6 @@ const INDEXED_NAMES_MAX: usize = 32;
 
 /// Whether `known` may be what a type has made of `stored`: they differ in no field that both have.
 fn agree(stored: &Value, known: &Value) -> bool {
-    if variant(stored).zip(variant(known)).is_some_and(|(stored, known)| stored != known) {
-        return false;
-    }
     match (stored, known) {
         (Value::Object(stored), Value::Object(known)) => known
             .iter()
@@ -296,8 +289,13 @@ mod tests {
     }
 
     #[test]
-    fn a_defaulted_first_field_does_not_reorder_a_list() {
-        let stored = [r#"{"x":5}"#, r#"{"n":0,"x":6}"#];
-        assert_eq!(stored_elements(&stored, &[r#"{"n":0}"#; 2]), stored);
+    fn defaulted_fields_do_not_reorder_a_list() {
+        for (stored, before) in [
+            ([r#"{"x":5}"#, r#"{"n":0,"x":6}"#], [r#"{"n":0}"#; 2]),
+            ([r#"{"x":5}"#, r#"{"tag":1,"n":0,"x":6}"#], [r#"{"n":0}"#, r#"{"tag":1,"n":0}"#]),
+            ([r#"{"x":{"a":1}}"#, "{}"], [r#"{"labels":{}}"#; 2]),
+        ] {
+            assert_eq!(stored_elements(&stored, &before), stored);
+        }
     }
 }
