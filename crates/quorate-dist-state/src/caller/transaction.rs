@@ -89,7 +89,7 @@ impl<S: Commands> Transaction<S> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future does not cancel the transaction.
+    /// If the future is dropped, the transaction may or may not take effect.
     pub async fn commit(self) -> Result<Committed, S::Error> {
         let Self { state, conditions, then, otherwise, .. } = self;
         match state.execute(Op::Txn { conditions, then, otherwise }).await? {

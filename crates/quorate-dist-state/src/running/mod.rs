@@ -69,7 +69,7 @@ use crate::protocol::request::{Query, ReadLevel};
 /// Any node accepts any call and forwards it to the leader. Every call ends by its deadline.
 ///
 /// Unless a method says otherwise, reads fail as [`get`](Self::get) does and are cancel safe. Writes fail as
-/// [`set`](Self::set) does, and dropping their future does not cancel them.
+/// [`set`](Self::set) does, and may or may not take effect if their future is dropped.
 #[derive(Clone)]
 pub struct State<L> {
     link: L,

@@ -28,7 +28,7 @@ impl<L: Link> State<L> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future does not cancel the write.
+    /// If the future is dropped, the write may or may not take effect.
     pub async fn set<M>(
         &self,
         key: impl IntoKey<M> + Send,
