@@ -199,7 +199,9 @@ async fn a_panic_of_the_last_command_is_not_a_clean_stop() {
     node.stop();
     // Writes are refused once the loop only waits for the command.
     let state = node.state().within(Duration::from_millis(20));
-    while state.set("k", "v").await != Err(WriteError::Failed(Failure::Stopping)) {}
+    let refused =
+        async { while state.set("k", "v").await != Err(WriteError::Failed(Failure::Stopping)) {} };
+    tokio::time::timeout(PATIENCE, refused).await.unwrap();
     STOPPING.set(()).unwrap();
     let reason = node.stopped().await;
     assert!(matches!(reason, StopReason::StateMachinePanicked(_)), "{reason:?}");
