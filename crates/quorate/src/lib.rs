@@ -194,8 +194,8 @@ pub use runtime::{
     connect,
 };
 
-#[doc(hidden)]
 #[cfg(feature = "tokio")]
+#[doc(hidden)]
 pub use runtime::LoadProgress;
 
 // Programs may still use the root paths of the following items. rustdoc ignores `doc(hidden)` on a glob import from a
