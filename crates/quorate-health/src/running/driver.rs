@@ -7,7 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{Instant, Machine as _, Outbox, Rng};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, OnceCell, watch};
+use tokio::task::JoinSet;
 use tokio::time;
 
 use super::Check;
@@ -39,6 +40,14 @@ struct RunningCheck {
     /// Locked during a run. A run that blocks its thread outlives its timeout, and the next run
     /// waits for it.
     busy: Arc<tokio::sync::Mutex<()>>,
+    /// The result of the latest run; empty while that run is in progress.
+    latest: Mutex<Arc<OnceCell<Finding>>>,
+}
+
+impl RunningCheck {
+    fn new(check: Check) -> Self {
+        Self { check, busy: Arc::default(), latest: Mutex::default() }
+    }
 }
 
 /// Starts a driver without checks.
@@ -85,7 +94,7 @@ impl Driver {
     pub(super) fn add(self: &Arc<Self>, check: Check) {
         let component = check.name.clone();
         let settings = check.settings.clone();
-        let check = Arc::new(RunningCheck { check, busy: Arc::default() });
+        let check = Arc::new(RunningCheck::new(check));
         let mut state = self.state.lock();
         state.checks.insert(component.clone(), check);
         self.apply_to(&mut state, Some(Input::Add { component, settings }));
@@ -160,7 +169,7 @@ impl Driver {
             Output::Recover(run) => {
                 let Some(check) = find(&run) else { return };
                 self.runtime.spawn(async move {
-                    let ended = match recover(&check).await {
+                    let ended = match recover(&check, &driver).await {
                         Ok(()) => Input::Recovered { run },
                         Err(error) => Input::RecoveryFailed { run, error },
                     };
@@ -187,37 +196,107 @@ fn report(driver: &Weak<Driver>, input: Input) {
     }
 }
 
-/// Runs a check in a task of its own, so that a panic or a blocked thread ends only that task.
+/// Runs a check, or joins the run in progress. Otherwise the runs of a recovery and the scheduled ones would use up each
+/// other's timeouts.
 async fn examine(running: &RunningCheck) -> Finding {
+    let run = {
+        let mut latest = running.latest.lock();
+        if latest.initialized() {
+            *latest = Arc::default();
+        }
+        latest.clone()
+    };
+    run.get_or_init(|| run_check(running)).await.clone()
+}
+
+/// Runs a check in a task of its own, so that a panic or a blocked thread ends only that task. The task is aborted at the
+/// timeout, and when this future is dropped.
+async fn run_check(running: &RunningCheck) -> Finding {
     let busy = running.busy.clone();
     let checker = running.check.checker.clone();
-    let mut task = tokio::spawn(async move {
+    let mut task = JoinSet::new();
+    task.spawn(async move {
         let _busy = busy.lock_owned().await;
         checker.check().await
     });
     let timeout = running.check.settings.timeout;
-    match time::timeout(timeout, &mut task).await {
-        Ok(Ok(finding)) => finding,
-        Ok(Err(error)) => Finding::unhealthy(format!("the check itself failed: {error}")),
-        Err(_) => {
-            task.abort();
-            Finding::unhealthy(format!("no response within {timeout:?}"))
-        }
+    match time::timeout(timeout, task.join_next()).await.ok().flatten() {
+        Some(Ok(finding)) => finding,
+        Some(Err(error)) => Finding::unhealthy(format!("the check itself failed: {error}")),
+        None => Finding::unhealthy(format!("no response within {timeout:?}")),
     }
 }
 
-async fn recover(running: &RunningCheck) -> Result<(), String> {
+/// Whether a recovery has helped. The status counts too, so that one failed run doesn't kill a repaired server.
+async fn works(running: &RunningCheck, driver: &Weak<Driver>) -> bool {
+    let is_up = |status| matches!(status, HealthStatus::Healthy | HealthStatus::Degraded);
+    if is_up(examine(running).await.status) {
+        return true;
+    }
+    let Some(driver) = driver.upgrade() else { return false };
+    let component = driver.read(|monitor| monitor.component(&running.check.name));
+    component.is_some_and(|component| is_up(component.status))
+}
+
+async fn recover(running: &RunningCheck, driver: &Weak<Driver>) -> Result<(), String> {
     let Check { name, recovery, .. } = &running.check;
     let Some(recovery) = recovery else { return Ok(()) };
     tracing::warn!(component = %name, "recovering");
-    let works = || async {
-        let status = examine(running).await.status;
-        matches!(status, HealthStatus::Healthy | HealthStatus::Degraded)
-    };
-    let result = recovery.run(works).await;
+    let result = recovery.run(|| works(running, driver)).await;
     if let Err(reason) = &result {
         let command = recovery.shared();
         tracing::warn!(component = %name, command = command.as_deref(), reason, "a recovery failed");
     }
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use super::*;
+    use crate::ComponentType;
+
+    /// A check with a timeout of 5 s, and the number of seconds that its next runs take.
+    fn slow_check(seconds: u64) -> (Check, Arc<AtomicU64>) {
+        let seconds = Arc::new(AtomicU64::new(seconds));
+        let shared = seconds.clone();
+        let check = Check::call("service", ComponentType::Service, move || {
+            let time = Duration::from_secs(shared.load(Ordering::Relaxed));
+            async move {
+                time::sleep(time).await;
+                Finding::new(HealthStatus::Healthy, "")
+            }
+        });
+        (check.timeout(Duration::from_secs(5)), seconds)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn overlapping_runs_of_a_slow_check_both_pass() {
+        let running = RunningCheck::new(slow_check(4).0);
+        let (first, second) = tokio::join!(examine(&running), examine(&running));
+        assert_eq!([first.status, second.status], [HealthStatus::Healthy; 2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hanging_run_that_a_recovery_drops_does_not_block_later_runs() {
+        let (check, seconds) = slow_check(3_600);
+        let running = RunningCheck::new(check);
+        time::timeout(Duration::from_secs(1), examine(&running)).await.unwrap_err();
+        seconds.store(0, Ordering::Relaxed);
+        assert_eq!(examine(&running).await.status, HealthStatus::Healthy);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_healthy_component_works_until_enough_runs_have_failed() {
+        let (check, seconds) = slow_check(0);
+        let driver = start();
+        driver.add(check.every(Duration::from_secs(10)));
+        let running = driver.state.lock().checks["service"].clone();
+        time::sleep(Duration::from_secs(60)).await;
+        seconds.store(3_600, Ordering::Relaxed);
+        assert!(works(&running, &Arc::downgrade(&driver)).await);
+        time::sleep(Duration::from_secs(60)).await;
+        assert!(!works(&running, &Arc::downgrade(&driver)).await);
+    }
 }
