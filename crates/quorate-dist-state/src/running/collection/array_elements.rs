@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -29,7 +30,8 @@ pub(super) fn stored_elements<'a>(stored: &[&'a str], before: &[&'a str]) -> Vec
         }
     }
     let source = |(found, text): (Option<usize>, &&'a str)| {
-        found.or_else(|| unused.only_one_like(text)).map_or(*text, |at| stored[at])
+        let found = found.or_else(|| unused.only_one_like(text));
+        found.or_else(|| unused.only_one_with_first_two_fields(text)).map_or(*text, |at| stored[at])
     };
     found.into_iter().zip(before).map(source).collect()
 }
@@ -87,6 +89,16 @@ impl Unused {
         let (name, value) = self.index_first_field(text)?;
         let alike = self.by_field.get(&name)?.get(&value)?;
         if alike.len() == 1 { alike.first().copied() } else { None }
+    }
+
+    /// The first field may be the tag of an enum, which many elements share.
+    fn only_one_with_first_two_fields(&mut self, text: &str) -> Option<usize> {
+        let (tag_name, tag) = self.index_first_field(text)?;
+        let (id_name, id) = members(text).into_iter().nth(1)?;
+        let id: Value = serde_json::from_str(id).ok()?;
+        let same_tag = self.by_field.get(&tag_name)?.get(&tag)?.iter().copied();
+        let mut alike = same_tag.filter(|at| self.values[*at].get(&id_name) == Some(&id));
+        alike.next().filter(|_| alike.next().is_none())
     }
 
     /// Returns the keys of the first field of `text` in `by_field`. Maps have other names in each element, so only a few
@@ -203,47 +215,64 @@ struct Unmatched {
 /// Finds out which fields of a changed value are the tags of enums, because JSON doesn't show that.
 pub(super) struct Tags<'a> {
     whole: &'a str,
-    /// The error from decoding a text as the type of the whole value; empty if there is none.
-    error_of: fn(&str) -> String,
+    /// Decodes a text as the type of the whole value, and encodes it again.
+    round_trip: fn(&str) -> serde_json::Result<String>,
     /// The results so far, by the depth and the names of the element's first two fields.
     known: RefCell<BTreeMap<(usize, Vec<String>), bool>>,
 }
 
 impl<'a> Tags<'a> {
     /// `whole` is an encoded `T`.
-    pub(super) fn of<T: DeserializeOwned>(whole: &'a str) -> Self {
-        let error_of = |text: &str| match serde_json::from_str::<T>(text) {
-            Ok(_) => String::new(),
-            Err(error) => error.to_string(),
-        };
-        Self { whole, error_of, known: RefCell::default() }
+    pub(super) fn of<T: Serialize + DeserializeOwned>(whole: &'a str) -> Self {
+        let round_trip = |text: &str| serde_json::to_string(&serde_json::from_str::<T>(text)?);
+        Self { whole, round_trip, known: RefCell::default() }
     }
 
-    /// Tries a wrong value in place of `element`, which is a slice of the whole value, and of its first field, to learn
-    /// what serde expects there.
+    /// `element` is a slice of the whole value.
     fn begins_with_tag(&self, element: &str, depth: usize) -> bool {
         let members = members(element);
         let Some((_, value)) = members.first() else { return false };
         if !value.starts_with('"') {
             return false;
         }
-        let error_without = |part: &str| {
-            let start = part.as_ptr().addr() - self.whole.as_ptr().addr();
-            let mut trial = self.whole.to_owned();
-            trial.replace_range(start..start + part.len(), "true");
-            (self.error_of)(&trial)
-        };
         let mut key = (depth, Vec::from_iter(members.iter().take(2).map(|(name, _)| name.clone())));
         let mut known = self.known.borrow_mut();
         // With a flattened map, the second name is data, and each element would need its own trial.
         if known.len() >= INDEXED_NAMES_MAX && !known.contains_key(&key) {
             key.1.truncate(1);
         }
-        *known.entry(key).or_insert_with(|| {
+        *known.entry(key).or_insert_with(|| self.is_tag(value, element))
+    }
+
+    /// Tries wrong values in place of `element` and of its first field `value`, to learn what serde expects there.
+    fn is_tag(&self, value: &str, element: &str) -> bool {
+        let error_without = |part| self.try_with(part, "true").err().map(|error| error.to_string());
+        match error_without(value).filter(|error| !error.contains("untagged enum")) {
+            Some(error) if error.contains("variant identifier") => true,
             // With `#[serde(content)]`, a tag is decoded like a field that holds an enum, which can be an ID.
-            error_without(value).contains("variant identifier")
-                || error_without(element).contains("adjacently tagged enum")
-        })
+            Some(_) => {
+                error_without(element).is_some_and(|it| it.contains("adjacently tagged enum"))
+            }
+            // An untagged enum or a flattened option around the array has swallowed the error.
+            None => !self.accepts_other_last_digit(value),
+        }
+    }
+
+    /// A text, a UUID or an address does, but the name of a variant doesn't.
+    fn accepts_other_last_digit(&self, value: &str) -> bool {
+        let mut other: String = serde_json::from_str(value).unwrap_or_default();
+        let digit = if other.pop() == Some('1') { '2' } else { '1' };
+        other.push(digit);
+        let other = Value::from(other).to_string();
+        self.try_with(value, &other).is_ok_and(|encoded| encoded.contains(&other))
+    }
+
+    /// The round trip of the whole value, with `replacement` in place of its slice `part`.
+    fn try_with(&self, part: &str, replacement: &str) -> serde_json::Result<String> {
+        let start = part.as_ptr().addr() - self.whole.as_ptr().addr();
+        let mut trial = self.whole.to_owned();
+        trial.replace_range(start..start + part.len(), replacement);
+        (self.round_trip)(&trial)
     }
 }
 

@@ -566,6 +566,45 @@ mod tests {
         assert_eq!(updated::<Vec<Host>>(stored, |_| {}), expected);
     }
 
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Device {
+        Host { id: u32, ip: std::net::Ipv6Addr },
+    }
+
+    #[test]
+    fn a_tagged_element_keeps_its_fields_although_its_type_rewrites_a_known_one() {
+        let stored = r#"[{"type":"Host","id":1,"ip":"0::1","x":7},{"type":"Host","id":2,"ip":"0::1","x":8}]"#;
+        assert_eq!(updated::<Vec<Device>>(stored, |_| {}), stored.replace("0::1", "::1"));
+    }
+
+    #[test]
+    fn a_tag_is_told_from_an_id_below_a_type_that_swallows_errors() {
+        #[derive(Serialize, Deserialize)]
+        struct Lists {
+            devices: Vec<Device>,
+            players: Vec<Player>,
+        }
+        #[derive(Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Untagged {
+            Only(Lists),
+        }
+        #[derive(Serialize, Deserialize)]
+        struct Flattened {
+            #[serde(flatten)]
+            lists: Option<Lists>,
+        }
+        fn change(lists: &mut Lists) {
+            lists.devices[0] = Device::Host { id: 2, ip: std::net::Ipv6Addr::LOCALHOST };
+            lists.players[0].goals = 2;
+        }
+        let stored = r#"{"devices":[{"type":"Host","id":1,"ip":"::1","x":7}],"players":[{"name":"a","goals":1,"x":8}]}"#;
+        let expected = r#"{"devices":[{"type":"Host","id":2,"ip":"::1"}],"players":[{"name":"a","goals":2,"x":8}]}"#;
+        assert_eq!(updated::<Untagged>(stored, |Untagged::Only(lists)| change(lists)), expected);
+        assert_eq!(updated::<Flattened>(stored, |it| change(it.lists.as_mut().unwrap())), expected);
+    }
+
     #[test]
     #[expect(clippy::disallowed_types, reason = "users have such types")]
     fn the_order_of_a_hash_set_does_not_matter() {
