@@ -41,6 +41,8 @@ pub struct Agent {
     order_id: Option<u64>,
     /// When `order_id` last changed.
     order_since: Instant,
+    /// When this agent last saw a pause end.
+    resumed_at: Instant,
     /// The start of the wait for a failback: this node is the home and ready, but another one is primary.
     away_since: Option<Instant>,
     /// The number of the last attempt to acquire the lock.
@@ -122,6 +124,7 @@ impl Agent {
             deserted_since: None,
             order_id: None,
             order_since: now,
+            resumed_at: now,
             away_since: None,
             attempt: 0,
             retry_at: now,
@@ -244,6 +247,9 @@ impl Agent {
         if order_id != self.order_id {
             self.order_id = order_id;
             self.order_since = now;
+        }
+        if !view.record.paused && self.view.as_ref().is_some_and(|last| last.record.paused) {
+            self.resumed_at = now;
         }
         let is_home = view.record.home.as_ref() == Some(self.me());
         let is_away = is_home && !is_own && view.holder.is_some();

@@ -28,11 +28,15 @@ impl Agent {
         if !is_last && !self.is_automatic(record) {
             return None;
         }
-        if order.is_some() {
-            return Some(free.max(self.order_since) + lease);
-        }
-        let is_first = record.changes.is_empty();
-        Some(if is_first && !is_last { free + lease } else { free })
+        let from = if order.is_some() {
+            free.max(self.order_since) + lease
+        } else if record.changes.is_empty() && !is_last {
+            free + lease
+        } else {
+            free
+        };
+        // Otherwise the delays of all ranks would have passed during the pause.
+        Some(from.max(self.resumed_at))
     }
 
     /// How long better candidates may try before this node.

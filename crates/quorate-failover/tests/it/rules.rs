@@ -55,6 +55,25 @@ fn p4_a_pause_between_lock_and_record_returns_the_lock() {
 }
 
 #[test]
+fn a_better_candidate_gets_its_head_start_after_a_pause() {
+    let mut view = View::default();
+    view.record.pause();
+    let mut script = Script::new(FailoverRole::Secondary, view);
+    script.run(LEASE * 3);
+    edit(&mut script, |record, _| {
+        let mut better = record.candidates[&node("a")].clone();
+        better.priority = 200;
+        record.candidates.insert(node("b"), better);
+        record.paused = false;
+    });
+    script.view.ready.insert(node("b"));
+    script.tell(script.seen());
+    assert_eq!(script.told(), "");
+    script.run(SHORT);
+    assert_eq!(script.told(), "begin");
+}
+
+#[test]
 fn a_candidate_records_no_epoch_once_its_lease_has_run_out() {
     for (delay, is_written) in [(SHORT, true), (LEASE, false)] {
         let mut script = Script::new(FailoverRole::Secondary, View::default());
