@@ -500,4 +500,9 @@ fn a_switchover_to_the_primary_says_that_nothing_moved() {
     cluster.until(|| cluster.client(next).probe("/primary").then_some(()));
     let said = cluster.until(switch_over);
     assert!(said.contains("nothing moved") && !said.contains("can-stop"), "{said}");
+    let said = cluster.until(|| {
+        let (code, said) = ctl(&["--api", cluster.api_address(next), "failback"]);
+        (code == 0).then_some(said)
+    });
+    assert!(said.contains("nothing moved"), "{said}");
 }

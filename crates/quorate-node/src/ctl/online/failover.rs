@@ -91,8 +91,9 @@ impl Order {
             Self::Pause => "pause",
             Self::Resume => "resume",
         };
-        // If the named node is primary already, the response is the earlier change that made it so.
-        let before = if to.is_some() { api.get("/v1/failover").ok() } else { None };
+        // If the target is primary already, the response is the earlier change that made it so.
+        let has_target = to.is_some() || matches!(self, Self::Failback);
+        let before = if has_target { api.get("/v1/failover").ok() } else { None };
         let body = to.map_or_else(|| json!({}), |to| json!({"to": to}));
         let done = api.call("POST", &format!("/v1/failover/{name}"), Some(&body), MOVE_MAX)?;
         if api.output.print_json(&done) {
