@@ -4,8 +4,8 @@ use std::error::Error;
 use std::time::Duration;
 
 use futures_util::Stream;
-use http::StatusCode;
 use http::header::RETRY_AFTER;
+use http::{HeaderMap, StatusCode};
 use kube::api::{
     DeleteParams, GetParams, ListParams, ObjectList, PostParams, Preconditions, WatchParams,
 };
@@ -179,10 +179,7 @@ impl Api {
             return Ok(Ok(body.into()));
         }
         if head.status == StatusCode::TOO_MANY_REQUESTS {
-            let seconds =
-                head.headers.get(RETRY_AFTER).and_then(|it| it.to_str().ok()?.parse().ok());
-            let pause = Duration::from_secs(seconds.unwrap_or(1).clamp(1, THROTTLE_SECONDS_MAX));
-            *throttle.lock() = BootClock.now() + pause;
+            *throttle.lock() = BootClock.now() + throttle_pause(&head.headers, &body);
         }
         // A proxy in between may respond with anything.
         let text = || Status::failure(&String::from_utf8_lossy(&body[..body.len().min(200)]), "");
@@ -190,6 +187,19 @@ impl Api {
         Ok(Err(status.with_code(head.status.as_u16())))
     }
 }
+
+/// How long to send nothing after a 429.
+fn throttle_pause(headers: &HeaderMap, body: &[u8]) -> Duration {
+    // A server that is shutting down asks for 5 s, but it also closes the connection, and the next one may reach
+    // another server.
+    if String::from_utf8_lossy(body).contains("shutting down") {
+        return RECONNECT_PAUSE;
+    }
+    let seconds = headers.get(RETRY_AFTER).and_then(|it| it.to_str().ok()?.parse().ok());
+    Duration::from_secs(seconds.unwrap_or(1).clamp(1, THROTTLE_SECONDS_MAX))
+}
+
+const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Unanswered> {
     serde_json::from_slice(body).map_err(|error| Unanswered::Unknown(describe(&error)))

@@ -63,8 +63,9 @@
 //! # Out of scope
 //!
 //! Kubernetes can't fence your writes, so pass the token to the system that you write to, and have it reject lower ones.
-//! Each acquisition costs five requests and each renewal two, which suits dozens of locks rather than thousands. The
-//! Lease of a process that crashed stays until its lock is used again.
+//! Each acquisition costs five requests and each renewal two, which suits dozens of locks rather than thousands. All
+//! acquisitions share the token counter, so jobs that start together take turns. The Lease of a process that crashed
+//! stays until its lock is used again.
 //!
 //! # Sources
 //!

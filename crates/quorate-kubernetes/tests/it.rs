@@ -142,6 +142,18 @@ fn a_throttled_request_is_repeated_after_the_time_that_the_server_names() {
     });
 }
 
+#[test]
+fn a_server_that_is_shutting_down_does_not_hold_up_the_next_connection() {
+    without_stalls(async {
+        let (locks, _) = mock(|_, number| match number {
+            0 => ("429 Too Many Requests\r\nRetry-After: 60", "apiserver is shutting down"),
+            _ => NOT_FOUND,
+        })
+        .await;
+        assert_eq!(locks.get("key").await, Ok(None));
+    });
+}
+
 /// A server that has just started throttles lists until it has filled its cache.
 #[tokio::test]
 async fn a_throttled_list_does_not_hold_up_other_requests() {
