@@ -273,6 +273,12 @@ mod tests {
     }
 
     #[test]
+    fn a_backslash_at_the_end_of_a_line_is_part_of_the_password() {
+        let password = password_in("*:*:*:*:secret\\\n", &Options::new(), None);
+        assert_eq!(password.as_deref(), Some(r"secret\"));
+    }
+
+    #[test]
     fn an_error_names_the_mistake_and_never_the_password() {
         for (text, mistake) in [
             ("mysql://shop:secret@db", "postgresql://"),

@@ -35,7 +35,7 @@ pub(super) fn password_in(file: &str, options: &Options, login: Option<&str>) ->
         while let Some(next) = chars.next() {
             match next {
                 ':' => fields.push(String::new()),
-                '\\' => fields.last_mut()?.push(chars.next()?),
+                '\\' => fields.last_mut()?.push(chars.next().unwrap_or('\\')),
                 next => fields.last_mut()?.push(next),
             }
         }
