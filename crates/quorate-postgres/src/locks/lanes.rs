@@ -2,7 +2,7 @@
 
 use quorate_core::reserved_names::is_job_or_primary;
 
-use super::read_batching::BatchReader;
+use super::read_batching::{BatchReader, start_reader};
 use crate::connection::{Connection, Database, Lane};
 
 #[derive(Debug)]
@@ -28,11 +28,11 @@ impl Lanes {
         Self {
             heartbeats: leases.lane(1),
             records: leases.lane(SLOTS),
-            record_reader: BatchReader::start(database.runtime(), &leases, "quorate_read_records"),
-            job_lock_reader: BatchReader::start(database.runtime(), &leases, "quorate_read_locks"),
+            record_reader: start_reader(database.runtime(), &leases, "quorate_read_records"),
+            job_lock_reader: start_reader(database.runtime(), &leases, "quorate_read_locks"),
             acquisitions: locks.lane(SLOTS),
             releases: locks.lane(SLOTS),
-            lock_reader: BatchReader::start(database.runtime(), &locks, "quorate_read_locks"),
+            lock_reader: start_reader(database.runtime(), &locks, "quorate_read_locks"),
             background: Connection::to(database).lane(SLOTS),
         }
     }

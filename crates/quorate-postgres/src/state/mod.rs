@@ -25,7 +25,7 @@ use quorate_dist_state::{
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use self::get_batching::Getter;
+use self::get_batching::{Getter, start_getter};
 use self::rows::{Commit, limits};
 use self::watches::{Watch, Watches};
 use self::write_batching::Writer;
@@ -58,7 +58,7 @@ impl Postgres {
         let shared = Arc::new(Shared {
             runtime: runtime.clone(),
             locks: PostgresLocks::new(&database),
-            getter: Getter::start(runtime, &reads),
+            getter: start_getter(runtime, &reads),
             ranges: reads.lane(RANGES_MAX),
             writer: Writer::start(&database),
             watches: Watches::start(runtime, &reads),

@@ -34,12 +34,12 @@ impl Shared {
     }
 
     pub(super) async fn revision(&self) -> Result<Revision, Fault> {
-        let (_, head) = self.getter.get(None).await?;
+        let (_, head) = self.getter.read(None).await?;
         Ok(self.read_at(head))
     }
 
     async fn get(&self, key: &Bytes) -> Result<(Found, Revision), Fault> {
-        let (item, head) = self.getter.get(Some(key.clone())).await?;
+        let (item, head) = self.getter.read(Some(key.clone())).await?;
         Ok((Found::Item(item), self.read_at(head)))
     }
 
