@@ -104,6 +104,9 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                     sleep(pause).await;
                 }
                 ready().await;
+                if number == 0 {
+                    self.check_name().await?;
+                }
                 let owner = owner_name(self.node.as_deref(), instance, number);
                 // Otherwise two broken nodes could pass the job back and forth, past a healthy one that is slower.
                 let head_start = if pause.is_zero() { Duration::ZERO } else { HEAD_START };
@@ -135,6 +138,13 @@ impl<S: LockService + Clone + 'static> Offer<S> {
             };
         }
         Ok(())
+    }
+
+    /// Fails if the store refuses the job's longest key. Later refusals are retried, so the job would never run.
+    async fn check_name(&self) -> Result<(), Unanswered> {
+        // A store of its own, so that a refusal of the lock still counts as that of the first call.
+        let store = RetryingStore::new(self.store.service.clone(), &self.store.job);
+        store.read(&reserved_names::job_commands(&store.job)).await.map(drop)
     }
 
     async fn stopping(&self) {

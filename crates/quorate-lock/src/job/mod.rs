@@ -178,8 +178,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
     ///
     /// # Errors
     ///
-    /// [`Unanswered::Refused`] if the service refuses the very first call, or with the cause if the node of this process
-    /// has failed. All other errors of the service are logged and retried.
+    /// [`Unanswered::Refused`] if the service refuses the job's name or its first try for the lock, or with the cause if the
+    /// node of this process has failed. All other errors of the service are logged and retried.
     ///
     /// # Cancel safety
     ///

@@ -46,7 +46,7 @@ enum OnRefusal {
     Fail,
 }
 
-/// What a write does if the key has a later version than expected.
+/// What a write does if the key has another version than expected.
 #[derive(Clone, Copy)]
 enum OnConflict {
     Fail,
@@ -70,7 +70,7 @@ impl OnConflict {
 /// Why the holder cannot continue.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RecordError {
-    #[error("another node has changed the job's record")]
+    #[error("another node or a restore has changed the job's record")]
     Conflict,
     #[error("the job's record is damaged or from a later release: {0}")]
     Unreadable(#[from] serde_json::Error),
@@ -156,7 +156,12 @@ impl RecordWriter {
             self.write_last_run_key(&mut known, done).await?;
         }
         let key = reserved_names::job_record(&self.store.job);
-        let on_conflict = OnConflict::OverwriteOwnRecord { holder: record.holder };
+        let on_conflict = if known.last_run_key.is_some() {
+            // A periodic job cancels no writes, so the store must have gone back in time, and the last-run key with it.
+            OnConflict::Fail
+        } else {
+            OnConflict::OverwriteOwnRecord { holder: record.holder }
+        };
         known.version = self.replace(&key, known.version, &text, on_conflict, on_refusal).await?;
         known.record = record;
         self.write_last_run_key(&mut known, done).await?;

@@ -1,6 +1,6 @@
 //! Jobs over a store that fails some calls and serves the others.
 
-use std::future::pending;
+use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,14 +37,24 @@ fn a_job_whose_keys_are_too_long_does_not_hide_the_others() {
     in_simulated_time(async {
         let long = "x".repeat(200);
         let key_max = reserved_names::job_lock(&long).len();
-        let store = FaultyStore { key_max, ..FaultyStore::new(MemoryLocks::new()) };
+        let locks = MemoryLocks::new();
         for name in ["import", &long] {
-            tokio::spawn(Job::new(store.clone(), name).run(|_| pending()));
+            tokio::spawn(Job::new(locks.clone(), name).run(|_| pending()));
         }
         sleep(SECOND).await;
-        let jobs = Jobs::new(store);
+        let jobs = Jobs::new(FaultyStore { key_max, ..FaultyStore::new(locks) });
         assert_eq!(jobs.list().await.unwrap().len(), 2);
         assert!(jobs.get(&long).await.unwrap_err().to_string().contains("too long"));
+    });
+}
+
+#[test]
+fn a_job_is_refused_if_its_name_fits_the_lock_but_not_all_keys() {
+    in_simulated_time(async {
+        let key_max = reserved_names::job_record("import").len();
+        let store = FaultyStore { key_max, ..FaultyStore::new(MemoryLocks::new()) };
+        let ended = timeout(60 * SECOND, Job::new(store, "import").run(|_| pending())).await;
+        assert!(ended.unwrap().unwrap_err().to_string().contains("too long"));
     });
 }
 
@@ -60,5 +70,36 @@ fn a_job_that_has_lost_its_lock_stops_at_once_although_it_is_not_registered_yet(
         let (_, token) = locks.holder(&lock).await.unwrap().unwrap();
         locks.release(&lock, token).await.unwrap();
         assert!(timeout(30 * SECOND, running).await.is_ok());
+    });
+}
+
+#[test]
+fn a_periodic_run_that_fails_after_a_restore_is_no_success() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let mut runs = 0;
+        tokio::spawn(Job::new(locks.clone(), "import").every(60 * SECOND).try_run(move |_| {
+            runs += 1;
+            ready(if runs <= 2 { Ok(()) } else { Err("broken".into()) })
+        }));
+        sleep(30 * SECOND).await;
+        let mut backup = Vec::new();
+        for key in [reserved_names::job_record("import"), reserved_names::job_last_run("import")] {
+            let (value, _) = locks.get(&key).await.unwrap().unwrap();
+            backup.push((key, value));
+        }
+
+        sleep(60 * SECOND).await;
+        let jobs = Jobs::new(locks.clone());
+        let last_success = async || jobs.get("import").await.unwrap().last.unwrap().ended_ms;
+        let second_run_ended = last_success().await;
+        for (key, value) in backup {
+            let (_, version) = locks.get(&key).await.unwrap().unwrap();
+            assert!(locks.compare_and_swap(&key, version, value).await.unwrap());
+        }
+
+        sleep(60 * SECOND).await;
+        assert!(jobs.get("import").await.unwrap().failed_attempts > 0);
+        assert!(last_success().await <= second_run_ended);
     });
 }
