@@ -154,11 +154,16 @@ impl Monitor {
     }
 
     fn add(&mut self, now: Instant, name: Arc<str>, settings: Settings) {
-        self.remove(&name);
         let interval = settings.interval;
         let component = Component::new(&name, settings, now);
+        // A component that replaces another one must not reset the limit of their recovery.
+        let limit =
+            component.recovery.as_ref().and_then(|recovery| self.recoveries.remove(recovery));
+        self.remove(&name);
         if let Some(recovery) = component.recovery.clone() {
-            self.recoveries.entry(recovery).or_default().add_component(now, interval);
+            let mut limit = limit.unwrap_or_default();
+            limit.add_component(now, interval);
+            self.recoveries.insert(recovery, limit);
         }
         if let Some(due) = component.deadline() {
             self.deadlines.insert((due, name.clone()));

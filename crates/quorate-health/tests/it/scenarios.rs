@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_core::Instant;
 use quorate_health::{ComponentType, HealthStatus, Settings};
 
-use crate::world::{Step, World, recovering};
+use crate::world::{NAME, Step, World, recovering};
 
 use HealthStatus::{Degraded, Healthy, Unhealthy, Unknown};
 
@@ -209,4 +209,15 @@ fn a_run_that_never_ends_restarts_the_process_only_if_the_component_is_alive() {
         world.check(Healthy);
         assert_eq!(world.status(), Healthy);
     }
+}
+
+#[test]
+fn replacing_a_check_does_not_start_a_second_recovery() {
+    let mut world = World::new(recovering());
+    world.fail_until_recovery();
+    world.add(NAME, recovering());
+    for _ in 0..10 {
+        world.check(Unhealthy);
+    }
+    assert_eq!(world.recoveries.len(), 1);
 }
