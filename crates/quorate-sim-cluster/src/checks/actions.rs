@@ -84,7 +84,7 @@ impl Checks {
                 self.check_new_format(seat, format, lacking, mark)
             }
             NodeAction::Installed => {
-                self.states.loaded(seat);
+                self.states.installed(seat);
                 mark("snapshot installed");
                 Ok(())
             }

@@ -14,6 +14,8 @@ use crate::node::program::NodeProgram;
 pub(super) struct States {
     /// Nodes with a state that a fault corrupted in memory.
     diverging: SeatSet,
+    /// Nodes that have installed the snapshot of another node in their current step.
+    installing: SeatSet,
     /// The index since which the state of each node is known to differ.
     diverged_at: BTreeMap<Seat, LogIndex>,
     /// The state digest in each committed entry that has one, by the index of the entry.
@@ -27,6 +29,11 @@ impl States {
     /// compare this state only with digests that it applies from now on.
     pub(super) fn loaded(&mut self, seat: Seat) {
         self.diverged_at.remove(&seat);
+    }
+
+    pub(super) fn installed(&mut self, seat: Seat) {
+        self.loaded(seat);
+        self.installing = self.installing.with(seat);
     }
 }
 
@@ -85,6 +92,7 @@ impl Checks {
         mark: &mut impl FnMut(&'static str),
     ) -> Result<(), Violation> {
         let states = &mut self.states;
+        let has_installed = std::mem::take(&mut states.installing).contains(seat);
         let violation = match compared {
             Ok(()) => {
                 states.diverged_at.remove(&seat);
@@ -95,7 +103,7 @@ impl Checks {
             }
             Err(violation) => violation,
         };
-        if !states.diverging.contains(seat) {
+        if has_installed || !states.diverging.contains(seat) {
             // The node restored a snapshot of a corrupted state before any node could detect that.
             mark("a diverged state was copied");
             self.atlas.go_beyond();
