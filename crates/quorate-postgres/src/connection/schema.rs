@@ -135,7 +135,7 @@ fn is_blocked(fault: &Fault) -> bool {
 }
 
 /// The version that `sql/fence.sql` names.
-const VERSION: i32 = 6;
+const VERSION: i32 = 7;
 
 /// Functions that still pin the former name of a renamed schema count as version 1, so that they are replaced.
 const LOCATE: &str = "

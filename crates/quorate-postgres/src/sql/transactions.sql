@@ -21,13 +21,20 @@ BEGIN
 END $$;
 
 -- All our reads end with this. One that has waited for a restore would see the new tables as empty, because they are
--- newer than its snapshot.
+-- newer than its snapshot. Row security without a policy hides all rows, too.
 CREATE OR REPLACE FUNCTION quorate_end_read(table_name text) RETURNS void LANGUAGE plpgsql STABLE AS $$
 BEGIN
     PERFORM quorate_require_primary();
     PERFORM FROM pg_class WHERE oid = to_regclass(table_name) AND relfilenode = pg_relation_filenode(oid);
     IF NOT FOUND THEN
         RAISE serialization_failure USING MESSAGE = format('the table %s was replaced during the read', table_name);
+    END IF;
+    IF row_security_active(table_name) THEN
+        PERFORM FROM pg_policy WHERE polrelid = to_regclass(table_name);
+        IF NOT FOUND THEN
+            RAISE 'row security hides all rows of the table %', table_name
+                USING ERRCODE = 'QR005', HINT = 'Disable it on the quorate_* tables, or give this role BYPASSRLS.';
+        END IF;
     END IF;
 END $$;
 

@@ -197,7 +197,9 @@ impl Shared {
         call: &TakeLock,
         owner: &str,
     ) -> Result<Result<TakenLock, Held>, Fault> {
-        loop {
+        let began = Instant::now();
+        // If no response is fast enough for the TTL, the wait must get a chance to notice that its caller has gone.
+        while began.elapsed() < ATTEMPT_MAX {
             let sent = BootClock.now();
             let (held, is_new) = self.locks.acquire(&call.name, owner, call.ttl).await?;
             if held.owner != owner {
@@ -219,6 +221,7 @@ impl Shared {
                 return taken(sent);
             }
         }
+        Err(Fault::late(Kind::Unknown))
     }
 
     /// Releases the lock `name` if `owner` holds it.

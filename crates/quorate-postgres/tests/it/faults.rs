@@ -90,6 +90,37 @@ async fn a_distant_process_gets_its_turn_on_a_hot_key() {
     assert!(near.try_join_next().is_none());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancelled_call_stops_renewing_a_lock_whose_ttl_is_too_short_for_the_network() {
+    const TTL: Duration = Duration::from_millis(600);
+    let Some(database) = Database::start() else { return };
+    let near = database.state().await.within(PATIENCE);
+    let proxy = Proxy::start(database.0.port).await;
+    let distant = connect(&proxy.address).await.unwrap().within(Duration::from_secs(3_600));
+    // A lease is fresh only for a third of its TTL.
+    proxy.traffic().delay = Duration::from_millis(210);
+    let is_renewed = async || database.count("quorate_locks WHERE beat > 2").await == 1;
+    tokio::select! {
+        biased;
+        _ = distant.lock("a", TTL) => panic!("no lease can be fresh"),
+        () = until("the lock is renewed", is_renewed) => {}
+    }
+    drop(near.lock("a", PATIENCE).await.unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn row_security_without_a_policy_is_an_error_and_not_an_empty_state() {
+    let Some(database) = Database::start() else { return };
+    database.state().await.set("a", "").await.unwrap();
+    database.run("CREATE ROLE shop LOGIN; GRANT ALL ON ALL TABLES IN SCHEMA public TO shop").await;
+    let state = connect(&database.address("shop")).await.unwrap().within(PATIENCE);
+    database.run("ALTER TABLE quorate_keys ENABLE ROW LEVEL SECURITY").await;
+    let error = state.get("a").await.unwrap_err().to_string();
+    assert!(error.contains("row security"), "{error}");
+    database.run("CREATE POLICY service ON quorate_keys TO shop USING (true)").await;
+    assert!(state.get("a").await.unwrap().is_some());
+}
+
 /// Makes the server report what it does for a full disk, which it cannot have without the right to mount one.
 const FILL_DISK: &str = "
     CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full USING MESSAGE = 'No space left'; END $$;
