@@ -43,6 +43,9 @@
 //! This backend has no fenced writes, so it can't stop a holder that was paused from writing after its lock has
 //! expired. Pass the lock's fencing token to the system that you write to, and have that system reject lower tokens.
 //!
+//! All addresses must belong to one etcd cluster, and this crate doesn't check that. If one of them leads to another
+//! cluster, for example to a member that lost its disk and bootstrapped alone, a lock can have a holder in each.
+//!
 //! TLS and password authentication for etcd are not supported.
 //!
 //! # Sources
