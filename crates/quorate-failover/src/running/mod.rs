@@ -196,12 +196,21 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// Reports whether this node is healthy and has caught up. At the start it is. An unhealthy node does
     /// not become primary. An unhealthy primary is replaced after one lease if another node is ready.
     ///
+    /// A quorate node also judges its own lag and critical checks, and is healthy only if both reports say so.
+    ///
     /// # Cancel safety
     ///
     /// If the future is dropped, the report may be lost.
     pub async fn set_healthy(&self, is_healthy: bool) {
         // An error means that failover has stopped.
         let _ = self.send(Command::Healthy(is_healthy)).await;
+    }
+
+    /// The report of a quorate node, which is kept apart from the program's so that neither overwrites the other.
+    #[doc(hidden)]
+    pub async fn set_node_healthy(&self, is_healthy: bool) {
+        // An error means that failover has stopped.
+        let _ = self.send(Command::NodeHealthy(is_healthy)).await;
     }
 
     /// Reports that this node has lost or regained the quorum of its cluster. Without one it ranks last, gets no

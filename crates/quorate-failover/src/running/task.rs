@@ -27,6 +27,7 @@ pub(super) enum Command<S> {
     /// A caller has given up.
     Left,
     Healthy(bool),
+    NodeHealthy(bool),
     LacksQuorum(bool),
     /// The state of failover in a view that the caller has just read, or in the last view of the agent.
     Status(Option<Box<View>>, oneshot::Sender<FailoverStatus>),
@@ -188,6 +189,10 @@ impl<S: LockService + Clone + 'static> Task<S> {
             }
             Some(Command::Healthy(is_healthy)) => {
                 self.fitness.is_reported_healthy = is_healthy;
+                self.update_health();
+            }
+            Some(Command::NodeHealthy(is_healthy)) => {
+                self.fitness.is_node_healthy = is_healthy;
                 self.update_health();
             }
             Some(Command::LacksQuorum(lacks_quorum)) => self.agent.set_lacks_quorum(lacks_quorum),

@@ -28,6 +28,25 @@ fn a_leader_that_stops_receiving_does_not_cost_another_node_its_role() {
 }
 
 #[test]
+fn a_node_that_has_caught_up_does_not_overrule_a_program_that_is_warming_up() {
+    let notes = play((1, 15), &[], |me| async move {
+        let node = me.node(Config::builder().enable_failover().build()?).await?;
+        let failover = node.failover();
+        failover.set_healthy(false).await;
+        let warm_up = async {
+            sleep(Duration::from_secs(10)).await;
+            failover.set_healthy(true).await;
+        };
+        let program = failover.run(|primary| {
+            note(&me, "begins");
+            async move { primary.ends().await }
+        });
+        Ok(tokio::join!(warm_up, program).1?)
+    });
+    assert!(notes.time("begins") >= 10_000, "{notes:?}");
+}
+
+#[test]
 fn another_node_takes_over_from_a_program_that_returns_after_a_while() {
     let notes = play((1, 20), &[], |me| async move {
         let role = if me.index() == 0 { FailoverRole::Primary } else { FailoverRole::Secondary };

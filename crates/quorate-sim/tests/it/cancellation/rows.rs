@@ -363,6 +363,12 @@ fn failover<L: TestLink>() -> Vec<Row<L>> {
             pair.a.set_healthy(false).await;
             pair.ends_with("b", 2).await;
         },
+        "Failover::set_node_healthy" => {
+            let pair = t.pair().await;
+            t.attempt(pair.a.set_node_healthy(false)).await;
+            pair.a.set_node_healthy(false).await;
+            pair.ends_with("b", 2).await;
+        },
         "Failover::set_lacks_quorum" => {
             let pair = t.pair().await;
             t.attempt(pair.a.set_lacks_quorum(true)).await;

@@ -61,7 +61,7 @@ pub(crate) async fn start(
     let failover = Failover::start_with_checks(state, inner.me.clone(), options, checks)
         .map_err(ConfigError::Failover)?;
     // A new node must catch up before it can become primary.
-    failover.set_healthy(false).await;
+    failover.set_node_healthy(false).await;
     let health = report_health(inner.clone(), failover.clone(), is_outside);
     inner.tasks.spawn("reporting its health to failover", health);
     let moves = report_moves(inner.clone(), failover.clone(), is_outside);
@@ -134,7 +134,7 @@ async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) 
         let is_well = has_data && !inner.health.is_unhealthy();
         if is_healthy != is_well {
             is_healthy = is_well;
-            failover.set_healthy(is_healthy).await;
+            failover.set_node_healthy(is_healthy).await;
         }
         tokio::select! {
             biased;
