@@ -189,4 +189,4 @@ const RELEASE_MAX: Duration = Duration::from_secs(1);
 /// drain timeout.
 const STOPPING_LOCK_WAIT_MAX: Duration = Duration::from_secs(10);
 
-const WATCH_END_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const WATCH_END_PAUSE: Duration = Duration::from_millis(100);

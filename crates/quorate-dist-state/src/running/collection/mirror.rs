@@ -9,12 +9,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::yield_now;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::Collection;
 use super::follower::{Follower, Update, Values, apply};
 use crate::running::error::{Error, ErrorKind};
-use crate::running::lifecycle::Lifecycle;
+use crate::running::lifecycle::{Lifecycle, WATCH_END_PAUSE};
 use crate::running::link::Link;
 
 /// A local cache of a collection, which a background task keeps up to date: see [`Collection::mirror`]. Clones share
@@ -29,6 +29,8 @@ pub struct Mirror<T> {
     cache: watch::Receiver<Cache<T>>,
     wait: Duration,
     lifecycle: Lifecycle,
+    /// When a call of `changed` began the pause before it reports the shutdown. A cancelled call must not restart it.
+    pause_began: Option<Instant>,
 }
 
 struct Cache<T> {
@@ -46,7 +48,8 @@ impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static, L: Link> C
     pub fn mirror(&self) -> Mirror<T> {
         let (sender, cache) = watch::channel(Cache { values: None, error: None, has_ended: false });
         self.state.link.spawn(follow(self.clone(), CacheWriter { sender, why_ended: None }));
-        Mirror { cache, wait: self.state.wait, lifecycle: self.state.lifecycle().clone() }
+        let lifecycle = self.state.lifecycle().clone();
+        Mirror { cache, wait: self.state.wait, lifecycle, pause_began: None }
     }
 }
 
@@ -204,6 +207,12 @@ impl<T: Clone> Mirror<T> {
     /// `while mirror.changed().await.is_ok()` therefore ends with the service.
     pub async fn changed(&mut self) -> Result<(), Error> {
         let shutting_down = || Error::new(ErrorKind::Unavailable, "this process is shutting down");
+        if self.pause_began.take_if(|began| began.elapsed() >= WATCH_END_PAUSE).is_some() {
+            return Err(shutting_down());
+        }
+        if self.lifecycle.is_draining() {
+            self.pause_began.get_or_insert_with(Instant::now);
+        }
         tokio::select! {
             biased;
             () = self.lifecycle.watches_end() => Err(shutting_down()),
@@ -235,5 +244,23 @@ impl<T> fmt::Debug for Mirror<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let keys = self.cache.borrow().values.as_ref().map(BTreeMap::len);
         f.debug_struct("Mirror").field("keys", &keys).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_loop_that_keeps_cancelling_its_wait_learns_of_the_shutdown() {
+        let lifecycle = Lifecycle::default();
+        lifecycle.drain_after_work(Duration::ZERO).await;
+        let (_sender, cache) =
+            watch::channel(Cache { values: None, error: None, has_ended: false });
+        let mut mirror =
+            Mirror::<u32> { cache, wait: Duration::ZERO, lifecycle, pause_began: None };
+        let tick = Duration::from_millis(20);
+        let busy = async { while timeout(tick, mirror.changed()).await.is_err() {} };
+        timeout(Duration::from_secs(1), busy).await.unwrap();
     }
 }
