@@ -254,14 +254,17 @@ impl<'a> Tags<'a> {
                 error_without(element).is_some_and(|it| it.contains("adjacently tagged enum"))
             }
             // An untagged enum or a flattened option around the array has swallowed the error.
-            None => !self.accepts_other_last_digit(value),
+            None => !self.looks_like_id(value),
         }
     }
 
-    /// A text, a UUID or an address does, but the name of a variant doesn't.
-    fn accepts_other_last_digit(&self, value: &str) -> bool {
+    /// A date begins with a digit, and free text, a UUID or an address may end in any. The name of a variant rarely does.
+    fn looks_like_id(&self, value: &str) -> bool {
         let mut other: String = serde_json::from_str(value).unwrap_or_default();
-        let digit = if other.pop() == Some('1') { '2' } else { '1' };
+        if other.starts_with(|first: char| first.is_ascii_digit()) {
+            return true;
+        }
+        let digit = if other.pop() == Some('9') { '8' } else { '9' };
         other.push(digit);
         let other = Value::from(other).to_string();
         self.try_with(value, &other).is_ok_and(|encoded| encoded.contains(&other))

@@ -606,6 +606,23 @@ mod tests {
     }
 
     #[test]
+    fn an_id_that_takes_only_some_last_digits_is_no_tag() {
+        #[derive(Serialize, Deserialize)]
+        struct Host {
+            ip: std::net::Ipv4Addr,
+            load: u32,
+        }
+        #[derive(Serialize, Deserialize)]
+        #[serde(untagged)]
+        enum Untagged {
+            Only(Vec<Host>),
+        }
+        let stored = r#"[{"ip":"127.0.0.254","load":1,"x":7}]"#;
+        let expected = r#"[{"ip":"127.0.0.254","load":2,"x":7}]"#;
+        assert_eq!(updated::<Untagged>(stored, |Untagged::Only(all)| all[0].load = 2), expected);
+    }
+
+    #[test]
     #[expect(clippy::disallowed_types, reason = "users have such types")]
     fn the_order_of_a_hash_set_does_not_matter() {
         #[derive(Serialize, Deserialize)]
