@@ -103,7 +103,8 @@ impl Checks {
             }
             Err(violation) => violation,
         };
-        if has_installed || !states.diverging.contains(seat) {
+        let has_other_source = states.diverging != SeatSet::only(seat);
+        if (has_installed && has_other_source) || !states.diverging.contains(seat) {
             // The node restored a snapshot of a corrupted state before any node could detect that.
             mark("a diverged state was copied");
             self.atlas.go_beyond();

@@ -66,3 +66,10 @@ fn comparing_states_finds_a_diverged_replica() {
     // Half of the seeds compare the states of replicas.
     assert!(found >= 8 && passed_on <= 3, "{found} found, {passed_on} passed on");
 }
+
+/// In this run, a node recovers from its own corruption and later installs the corrupted snapshot of another.
+#[test]
+fn a_copied_corruption_is_not_blamed_on_an_earlier_one() {
+    let profile = Profile::long();
+    assert!(tell(&run_plan(&profile.plan(1_798_733_823), &profile)));
+}
