@@ -95,6 +95,8 @@ impl<S: LockService> Jobs<S> {
 
     /// Retries a waiting run at once, or else asks for one extra run, even while the job is paused. The extra run follows
     /// a run that is under way, and any that is due by then. Pending requests for an extra run merge.
+    ///
+    /// An extra run repeats all steps under new idempotency keys, even if the last run has given up halfway.
     pub async fn run_now(&self, name: &str) -> Result<(), JobError> {
         let waiting = waiting_run(self.get(name).await?);
         let id = entropy();

@@ -173,7 +173,9 @@ pub(super) fn job_advice(job: &FailingJob) -> (String, String) {
     let (what, step) = match job.problem {
         JobProblem::GaveUp => (
             "has given up",
-            format!("Fix that, and run it again: `quoratectl jobs run {argument}`"),
+            format!(
+                "Fix that, and start a new run, which repeats all steps: `quoratectl jobs run {argument}`"
+            ),
         ),
         JobProblem::Failing => (
             "keeps failing",
@@ -259,8 +261,7 @@ mod tests {
         let cause = "`rm -r`\n\u{1b}[2J".to_owned();
         let (title, step) = job_advice(&FailingJob { name, problem: JobProblem::GaveUp, cause });
         assert_eq!(title, "The job it's $(x) has given up");
-        let rest =
-            r"'rm -r'\n\u{1b}[2J. Fix that, and run it again: `quoratectl jobs run 'it'\''s $(x)'`";
+        let rest = r"'rm -r'\n\u{1b}[2J. Fix that, and start a new run, which repeats all steps: `quoratectl jobs run 'it'\''s $(x)'`";
         assert_eq!(step, format!("{title}: {rest}"));
     }
 }
