@@ -90,7 +90,7 @@ BEGIN
             ORDER BY revision, part LIMIT changes_max
         ) AS page WHERE bytes_before < bytes_max ORDER BY revision, part;
     END IF;
-    PERFORM quorate_end_read('quorate_commits');
+    PERFORM quorate_end_read('quorate_commits'), quorate_end_read('quorate_changes');
 END $$;
 
 -- The first held locks whose names lie in a range, and after `after_name` if that is given.
