@@ -67,6 +67,8 @@
 //! acquisitions share the token counter, so jobs that start together take turns. The Lease of a process that crashed
 //! stays until its lock is used again.
 //!
+//! An acquisition must finish within 6 s, so exempt these objects from admission webhooks, which can delay each write.
+//!
 //! # Sources
 //!
 //! The Kubernetes documentation: "API Concepts" (resource versions, conflicts and watches), "Leases", "Object Names and
