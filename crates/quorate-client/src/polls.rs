@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_core::{limit, mutant};
 use quorate_dist_state::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 
 use crate::client::{Remote, unexpected};
 use crate::error::WriteError;
@@ -56,9 +57,15 @@ impl Remote {
 
     /// Asks for the changes that the node has now.
     pub(crate) async fn short_poll(&self, call: WaitCall) -> Result<Found, WriteError> {
-        // The semaphore is never closed.
-        let _slot = self.poll_slots.short.acquire().await;
-        self.send_poll(call, RESPOND_WITHIN, Duration::ZERO).await
+        // In a task, because a caller that is no longer polled, such as a watch with a busy consumer, would keep its slot.
+        let remote = self.clone();
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            // The semaphore is never closed.
+            let _slot = remote.poll_slots.short.acquire().await;
+            remote.send_poll(call, RESPOND_WITHIN, Duration::ZERO).await
+        });
+        task.join_next().await.and_then(Result::ok).unwrap_or_else(|| Err(unexpected()))
     }
 
     async fn send_poll(

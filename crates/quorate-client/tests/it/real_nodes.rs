@@ -1,6 +1,6 @@
 //! All client calls, with a single real node in this process.
 
-use std::future::pending;
+use std::future::{pending, ready};
 use std::time::Duration;
 
 use quorate::{Config, ConfigBuilder, Node};
@@ -8,6 +8,7 @@ use quorate_client::{
     Client, ConsistencyLevel, Expected, Failure, Found, Op, Query, ReadError, ReadLevel, Reply,
     WriteState,
 };
+use quorate_dist_state::running::ChangeSource as _;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
@@ -148,4 +149,25 @@ async fn a_task_of_the_client_outlives_the_runtime_of_its_caller() {
     });
     caller.join().expect("no panic");
     assert_eq!(within_limit(has_run).await, Ok(()));
+}
+
+#[tokio::test]
+async fn watches_that_are_no_longer_polled_do_not_hold_up_another() {
+    let (node, _data_dir) = node(|config| config).await;
+    let client = client(&node).await;
+    let mut active = client.watch("k").await.unwrap();
+    let mut parked = Vec::new();
+    for _ in 0..100 {
+        parked.push(client.watch("k").await.unwrap());
+    }
+    let revision = client.set("k", "1").await.unwrap().mod_revision.unwrap();
+    for watch in &mut parked {
+        tokio::select! {
+            biased;
+            _ = watch.next_change_until(revision) => {}
+            () = ready(()) => {}
+        }
+    }
+    let change = within_limit(active.next_change_until(revision)).await;
+    assert!(matches!(change, Some(Ok(Some(_)))), "{change:?}");
 }
