@@ -67,6 +67,7 @@ fn a_better_candidate_gets_its_head_start_after_a_pause() {
         record.paused = false;
     });
     script.view.ready.insert(node("b"));
+    script.now += SHORT;
     script.tell(script.seen());
     assert_eq!(script.told(), "");
     script.run(SHORT);

@@ -158,6 +158,32 @@ fn a_degraded_node_and_one_without_a_quorum_rank_behind_the_others() {
 }
 
 #[test]
+fn a_home_without_a_quorum_gets_no_failback() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let (begins, mut begun) = mpsc::channel(8);
+        let mut options = FailoverOptions { role: FailoverRole::Primary, ..Default::default() };
+        options.policy.recovery_wait_time = Duration::from_secs(3);
+        let a = Failover::start(locks.clone(), id("a"), options).unwrap();
+        let b = start(&locks, "b", FailoverRole::Secondary);
+        let _programs = [serve(&a, "a", &begins), serve(&b, "b", &begins)];
+        let mut next = async || timeout(Duration::from_secs(10), begun.recv()).await.ok().flatten();
+        assert_eq!(next().await.as_deref(), Some("a"));
+
+        // A node that has no quorum either is no better.
+        b.set_lacks_quorum(true).await;
+        a.set_lacks_quorum(true).await;
+        assert_eq!(next().await, None);
+        b.set_lacks_quorum(false).await;
+        assert_eq!(next().await.as_deref(), Some("b"));
+
+        assert_eq!(next().await, None);
+        a.set_lacks_quorum(false).await;
+        assert_eq!(next().await.as_deref(), Some("a"));
+    });
+}
+
+#[test]
 fn a_repeated_failback_moves_nothing() {
     in_simulated_time(async {
         let locks = MemoryLocks::new();
