@@ -98,7 +98,9 @@ impl Unused {
         let id: Value = serde_json::from_str(id).ok()?;
         let same_tag = self.by_field.get(&tag_name)?.get(&tag)?.iter().copied();
         let mut alike = same_tag.filter(|at| self.values[*at].get(&id_name) == Some(&id));
-        alike.next().filter(|_| alike.next().is_none())
+        let first = alike.next()?;
+        let is_unique = alike.next().is_none();
+        is_unique.then_some(first)
     }
 
     /// Returns the keys of the first field of `text` in `by_field`. Maps have other names in each element, so only a few
