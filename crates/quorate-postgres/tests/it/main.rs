@@ -19,3 +19,7 @@ mod tls;
 
 #[path = "../../../quorate-core/tests/support/clocks.rs"]
 mod clocks;
+#[path = "../../../quorate/tests/it/released_4ef273a5_jobs.rs"]
+mod released_4ef273a5_jobs;
+#[path = "../../../quorate/tests/it/released_job_status.rs"]
+mod released_job_status;

@@ -1,17 +1,22 @@
-//! Work continues on the tables that release `5b78d025` wrote. `crates/quorate/tests/released`
-//! describes what they hold.
+//! Work continues on the tables that releases `5b78d025` and `4ef273a5` wrote.
+//! `crates/quorate/tests/released` describes what they hold.
 
 use std::time::Duration;
 
-use quorate_core::{DiskId, FencingToken, LockService, NodeId, PeerSource as _};
+use quorate_core::{
+    ClusterId, ClusterRecord, DiskId, FencingToken, LockService, NodeId, PeerSource as _,
+};
 use quorate_dist_state::{Command, Op, Reply, Revision, SessionId, Tag};
-use quorate_lock::{JobStatus, Outcome, Registry};
+use quorate_lock::{Outcome, Registry};
 use quorate_postgres::{Claim as _, FENCE, FenceError, LockError, State, Watched};
 use quorate_tests::PATIENCE;
 
-use crate::database::{Database, until};
+use crate::database::Database;
+use crate::released_4ef273a5_jobs::{DueTimes, check_jobs};
+use crate::released_job_status::{HOUR, after_third_run, history};
 
-const DUMP: &str = include_str!("released/5b78d025.sql");
+const DUMP_5B78D025: &str = include_str!("released/5b78d025.sql");
+const DUMP_4EF273A5: &str = include_str!("released/4ef273a5.sql");
 
 /// Sessions, locks and old changes expire by the server's clock, so the dump has to look new.
 const MAKE_RECENT: &str = "\
@@ -19,40 +24,30 @@ const MAKE_RECENT: &str = "\
     UPDATE quorate_locks SET beat_at = now(); \
     UPDATE quorate_commits SET at = now()";
 
-/// A TTL that no test outlasts.
-const HOUR: Duration = Duration::from_secs(3_600);
-
 /// Loads the dump, and connects to it.
-async fn restore(database: &Database) -> State {
-    database.run(DUMP).await;
+async fn restore(database: &Database, dump: &str) -> State {
+    database.run(dump).await;
     database.run(MAKE_RECENT).await;
     database.state().await.within(PATIENCE)
 }
 
-/// Waits until the history of the job `name` has a third entry.
-async fn after_third_run(state: &State, name: &str) -> JobStatus {
-    let status = async || state.jobs().get(name).await.expect("the job exists");
-    until("the job runs", async || status().await.history.len() >= 3).await;
-    status().await
-}
-
-/// The due time, the outcome and the number of attempts of each past run, the newest first.
-fn history(job: &JobStatus) -> Vec<(u64, Outcome, u32)> {
-    job.history.iter().map(|run| (run.due_ms, run.outcome, run.attempts)).collect()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_keep_their_revisions_and_a_watch_continues_into_new_changes() {
+    check_keys(DUMP_5B78D025).await;
+    check_keys(DUMP_4EF273A5).await;
+}
+
+async fn check_keys(dump: &str) {
     let Some(database) = Database::start() else { return };
-    let state = restore(&database).await;
-    let greeting = state.get("greeting").await.unwrap().expect("it is stored");
+    let state = restore(&database, dump).await;
+    let greeting = state.get("greeting").await.expect("the server runs").expect("it is stored");
     assert_eq!(greeting.value, "hello again");
     assert_eq!(greeting.create_revision, Revision(1));
     assert_eq!(greeting.mod_revision, Revision(3));
     assert_eq!(greeting.version, 2);
     assert_eq!(state.get("gone").await, Ok(None));
     let visits = state.collection::<u64>("visits/");
-    assert_eq!(visits.update("home", |count| *count += 1).await.unwrap(), 8);
+    assert_eq!(visits.update("home", |count| *count += 1).await.expect("the server runs"), 8);
 
     let mut changes = state.changes("", Revision(2));
     for (revision, key, value) in [
@@ -72,24 +67,39 @@ async fn keys_keep_their_revisions_and_a_watch_continues_into_new_changes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_answers_a_retry_and_takes_its_key_with_it() {
+    check_session(DUMP_5B78D025, SessionId(1_524_029_913_102_912)).await;
+    check_session(DUMP_4EF273A5, SessionId(3_941_935_589_157_877)).await;
+}
+
+async fn check_session(dump: &str, session: SessionId) {
     let Some(database) = Database::start() else { return };
-    let state = restore(&database).await;
-    let session = SessionId(1_524_029_913_102_912);
+    let state = restore(&database, dump).await;
     let op = Op::Keep { session, key: "service/shop".into(), value: "here".into() };
     let tag = Some(Tag { session, seq: 1, acked: 0 });
-    let reply = state.write(Command { tag, op }).await.unwrap().reply;
+    let reply = state.write(Command { tag, op }).await.expect("the server runs").reply;
     assert_eq!(reply, Reply::Set { mod_revision: Revision(6), version: 1 });
-    assert_eq!(state.get("service/shop").await.unwrap().expect("it is kept").value, "here");
-    state.write(Command { tag: None, op: Op::CloseSession { session } }).await.unwrap();
+    assert_eq!(
+        state.get("service/shop").await.expect("the server runs").expect("it is kept").value,
+        "here"
+    );
+    state
+        .write(Command { tag: None, op: Op::CloseSession { session } })
+        .await
+        .expect("the server runs");
     assert_eq!(state.get("service/shop").await, Ok(None));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_stays_held_and_each_holder_fences_off_the_one_before() {
-    const EARLIER: FencingToken = FencingToken(1_798_371_626_593);
-    const HOLDER: FencingToken = FencingToken(1_798_371_626_595);
+    check_lock(DUMP_5B78D025, FencingToken(1_798_371_626_593), FencingToken(1_798_371_626_595))
+        .await;
+    check_lock(DUMP_4EF273A5, FencingToken(1_798_755_576_239), FencingToken(1_798_755_576_241))
+        .await;
+}
+
+async fn check_lock(dump: &str, earlier: FencingToken, holder: FencingToken) {
     let Some(database) = Database::start() else { return };
-    let state = restore(&database).await;
+    let state = restore(&database, dump).await;
     let client = database.connect().await;
     let fence = async |token: FencingToken| {
         client.execute(FENCE, &[&"held", &token.0.cast_signed()]).await.map_err(FenceError::from)
@@ -99,20 +109,20 @@ async fn a_lock_stays_held_and_each_holder_fences_off_the_one_before() {
         matches!(&refused, Err(LockError::Held { owner, .. }) if owner == "job-7"),
         "{refused:?}"
     );
-    assert!(matches!(fence(EARLIER).await, Err(FenceError::Lost)));
-    fence(HOLDER).await.expect("it holds the lock");
+    assert!(matches!(fence(earlier).await, Err(FenceError::Lost)));
+    fence(holder).await.expect("it holds the lock");
 
-    LockService::release(&state, "held", HOLDER).await.unwrap();
+    LockService::release(&state, "held", holder).await.expect("the server runs");
     let next = state.lock("held", HOUR).await.expect("it is free");
-    assert!(next.token() > HOLDER, "{:?}", next.token());
+    assert!(next.token() > holder, "{:?}", next.token());
     next.claim(&client).await.expect("the store has kept its identity");
-    assert!(matches!(fence(HOLDER).await, Err(FenceError::Lost)));
+    assert!(matches!(fence(holder).await, Err(FenceError::Lost)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_paused_job_keeps_its_history_and_adds_to_it() {
     let Some(database) = Database::start() else { return };
-    let state = restore(&database).await;
+    let state = restore(&database, DUMP_5B78D025).await;
     let jobs = state.jobs().list().await.unwrap();
     let [payroll, report] = &jobs[..] else { panic!("{jobs:?}") };
     assert_eq!([&payroll.name, &report.name], ["payroll", "report"]);
@@ -134,7 +144,7 @@ async fn a_paused_job_keeps_its_history_and_adds_to_it() {
 async fn an_interrupted_run_continues_after_its_finished_step() {
     const DUE: u64 = 1_798_371_627_887;
     let Some(database) = Database::start() else { return };
-    let state = restore(&database).await;
+    let state = restore(&database, DUMP_5B78D025).await;
     let job = state.job("payroll").takeover(HOUR).attempts(1).cron("0 6 1 * *", "Europe/Berlin");
     tokio::spawn(job.run(|run| async move {
         if run.key("pay") != format!("payroll/{DUE}/pay") {
@@ -155,12 +165,37 @@ async fn an_interrupted_run_continues_after_its_finished_step() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_jobs_of_4ef273a5_continue_where_they_stopped() {
+    let Some(database) = Database::start() else { return };
+    let due = DueTimes {
+        invoice: 1_798_755_562_947,
+        payroll: 1_798_755_556_809,
+        report: [1_798_755_550_715, 1_798_755_548_765],
+        sweep: [1_798_755_570_000, 1_798_755_569_000],
+    };
+    check_jobs(&restore(&database, DUMP_4EF273A5).await, due).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_registry_remembers_its_nodes_and_which_disk_created_the_cluster() {
     let Some(database) = Database::start() else { return };
-    let registry = Registry::new(restore(&database).await, "kept");
+    let registry = Registry::new(restore(&database, DUMP_5B78D025).await, "kept");
     assert_eq!(registry.may_create(DiskId(1)).await, Ok(false));
     assert_eq!(registry.may_create(DiskId(0x9b11_749f_3ac4_d4fe)).await, Ok(true));
+    check_peers(&registry).await;
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_registry_remembers_its_nodes_and_the_id_of_its_cluster() {
+    let Some(database) = Database::start() else { return };
+    let registry = Registry::new(restore(&database, DUMP_4EF273A5).await, "kept");
+    let cluster = ClusterId(0x0123_4567_89ab_cdef_fedc_ba98_7654_3210);
+    assert_eq!(registry.recorded_cluster().await, Ok(ClusterRecord::Cluster(cluster)));
+    assert_eq!(registry.may_create(DiskId(1)).await, Ok(false));
+    check_peers(&registry).await;
+}
+
+async fn check_peers(registry: &Registry<State>) {
     let peers = async |id, address| {
         registry.peers(&NodeId::new(id).expect("an id"), address).await.expect("the server runs")
     };

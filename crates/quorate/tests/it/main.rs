@@ -15,7 +15,11 @@ mod multi_master;
 mod one_node_down;
 mod reads;
 mod released;
+mod released_4ef273a5;
+#[cfg(feature = "cron")]
+mod released_4ef273a5_jobs;
 mod released_ephemeral;
+mod released_job_status;
 mod running;
 mod separate_fates;
 mod state_machine_calls;

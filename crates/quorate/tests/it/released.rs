@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use quorate::offline::inspect;
 use quorate::{
-    Command, Config, FencingToken, LockOp, LockReply, Node, NodeMachine, Op, Reply, Revision,
-    SessionId, State, StopReason, Tag,
+    Command, ConfigBuilder, FencingToken, LockOp, LockReply, LockService, Node, NodeMachine, Op,
+    Reply, Revision, SessionId, State, StopReason, Tag,
 };
 use quorate_core::{Instant, LogId, LogIndex, Outbox};
 use quorate_storage::{FileDisk, Journal, Options};
 use tempfile::TempDir;
 
+use crate::common::{local, started};
+use crate::released_job_status::HOUR;
 use crate::test_node::{TestNode, id};
 
 /// A generous limit, which is reached only if a test fails.
@@ -30,7 +32,7 @@ pub(crate) fn directory(release: &str) -> TempDir {
 }
 
 /// The format of the newest segment.
-fn format(directory: &Path) -> u32 {
+pub(crate) fn format(directory: &Path) -> u32 {
     let files = directory.read_dir().expect("it is there").flatten().map(|file| file.path());
     let is_segment = |path: &PathBuf| path.to_string_lossy().contains("/journal-");
     let newest = files.filter(is_segment).max().expect("there is a journal");
@@ -38,17 +40,17 @@ fn format(directory: &Path) -> u32 {
     u32::from_le_bytes(bytes[8..12].try_into().expect("four bytes"))
 }
 
-async fn start(directory: &Path) -> Node {
-    let config = Config::builder()
-        .node_id("n2")
+/// The configuration of the node that wrote the directories.
+pub(crate) fn config(directory: &Path) -> ConfigBuilder {
+    local("n2")
         .cluster_name("kept")
         .data_dir(directory)
-        .bind("127.0.0.1:0".parse().expect("an address"))
         .flag("storage.segment_bytes", "65536")
         .enable_state()
-        .build()
-        .expect("a whole configuration");
-    Node::builder(config).start().await.expect("it starts")
+}
+
+pub(crate) async fn start(directory: &Path) -> Node {
+    started(config(directory)).await
 }
 
 /// Repeats the write `seq` of the session in the directory.
@@ -63,8 +65,30 @@ pub(crate) async fn value(state: &State, key: &str) -> Option<String> {
     Some(String::from_utf8(item.value.to_vec()).expect("it is text"))
 }
 
+/// A retry returns the first response, and closing the session deletes its key.
+pub(crate) async fn check_session(state: &State, session: SessionId, mod_revision: Revision) {
+    let op = Op::Keep { session, key: "service/shop".into(), value: "here".into() };
+    let tag = Some(Tag { session, seq: 1, acked: 0 });
+    let reply = state.write(Command { tag, op }).await.expect("the session is open").reply;
+    assert_eq!(reply, Reply::Set { mod_revision, version: 1 });
+    assert_eq!(value(state, "service/shop").await.as_deref(), Some("here"));
+    state
+        .write(Command { tag: None, op: Op::CloseSession { session } })
+        .await
+        .expect("the session is open");
+    assert_eq!(value(state, "service/shop").await, None);
+}
+
+/// Owner `job-7` holds its lock with `token`, and the next holder gets a higher one.
+pub(crate) async fn check_lock(state: &State, token: FencingToken) {
+    assert_eq!(state.holder("held").await, Ok(Some(("job-7".to_owned(), token))));
+    LockService::release(state, "held", token).await.expect("it is released");
+    let next = state.lock("held", HOUR).await.expect("it is free");
+    assert!(next.token() > token, "{:?}", next.token());
+}
+
 /// A node with the state in `directory` up to the entry `commit`.
-fn node(directory: &Path, commit: u64) -> NodeMachine {
+pub(crate) fn node(directory: &Path, commit: u64) -> NodeMachine {
     let disk = FileDisk::open(directory).expect("it is free");
     let opened = Journal::open(Box::new(disk), Options::default());
     let (_, mut recovered) = opened.expect("it is whole");
@@ -166,7 +190,7 @@ async fn a_run_that_fda78c76_began_continues_after_its_finished_step() {
     }));
     let first = tokio::time::timeout(PATIENCE, runs.recv()).await.expect("the job runs");
     assert_eq!(first, Some((42, "payroll/1798255800000/pay".to_owned())));
-    let last_sync = quorate::LockService::get(&node.state(), "\0quorate/job/sync/last").await;
+    let last_sync = LockService::get(&node.state(), "\0quorate/job/sync/last").await;
     assert_eq!(last_sync, Ok(Some((b"1798255769910".to_vec(), 3))));
 }
 

@@ -2,24 +2,20 @@
 //! state machine; `tests/released` describes how it was made.
 
 use std::path::Path;
-use std::time::Duration;
 
-use quorate::jobs::{JobStatus, Outcome};
+use quorate::jobs::Outcome;
 use quorate::parts::Registry;
 use quorate::{
-    Applied, ClusterId, Command, FencingToken, LockService, Node, Op, Reply, Revision, SessionId,
-    StartError, State, StateMachine, Tag,
+    Applied, ClusterId, FencingToken, Node, Revision, SessionId, StartError, StateMachine,
 };
 use quorate_lock::MemoryLocks;
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, local};
-use crate::released::{directory, value};
+use crate::released::{check_lock, check_session, directory};
+use crate::released_job_status::{HOUR, after_third_run, history};
 
 const RELEASE: &str = "5b78d025";
-
-/// A TTL that no test outlasts.
-const HOUR: Duration = Duration::from_secs(3_600);
 
 /// The state machine in the directory, as a build with the version `V` has it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -77,25 +73,6 @@ async fn start<const V: u32>(directory: &Path) -> Result<Node<Shop<V>>, StartErr
         .await
 }
 
-/// The due time, the outcome and the number of attempts of each past run, the newest first.
-fn history(job: &JobStatus) -> Vec<(u64, Outcome, u32)> {
-    job.history.iter().map(|run| (run.due_ms, run.outcome, run.attempts)).collect()
-}
-
-/// Waits until the history of the job `name` has a third entry.
-async fn after_third_run(state: &State, name: &str) -> JobStatus {
-    let ended = async {
-        loop {
-            let job = state.jobs().get(name).await.expect("the job exists");
-            if job.history.len() >= 3 {
-                return job;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, ended).await.expect("the job runs")
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_keeps_its_identity_keys_sessions_and_tokens() {
     let copy = directory(RELEASE);
@@ -109,21 +86,9 @@ async fn the_cluster_keeps_its_identity_keys_sessions_and_tokens() {
     assert_eq!(last.mod_revision, Revision(1_798_371_621_919_063));
     assert_eq!(node.status().cluster, Some(ClusterId(0x38f5_956d_ae0a_7fca_ee06_aea5_7384_dfc7)));
 
-    // A retry returns the first response, and closing the session deletes its key.
     let session = SessionId(1_798_371_621_919_044);
-    let op = Op::Keep { session, key: "service/shop".into(), value: "here".into() };
-    let tag = Some(Tag { session, seq: 1, acked: 0 });
-    let reply = state.write(Command { tag, op }).await.unwrap().reply;
-    assert_eq!(reply, Reply::Set { mod_revision: Revision(1_798_371_621_919_032), version: 1 });
-    assert_eq!(value(&state, "service/shop").await.as_deref(), Some("here"));
-    state.write(Command { tag: None, op: Op::CloseSession { session } }).await.unwrap();
-    assert_eq!(value(&state, "service/shop").await, None);
-
-    let token = FencingToken(1_798_371_621_919_046);
-    assert_eq!(state.holder("held").await, Ok(Some(("job-7".to_owned(), token))));
-    LockService::release(&state, "held", token).await.unwrap();
-    let next = state.lock("held", HOUR).await.expect("it is free");
-    assert!(next.token() > token, "{:?}", next.token());
+    check_session(&state, session, Revision(1_798_371_621_919_032)).await;
+    check_lock(&state, FencingToken(1_798_371_621_919_046)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
