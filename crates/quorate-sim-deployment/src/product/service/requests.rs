@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::pin::pin;
 use std::time::Duration;
 
+use quorate::errors::LockError;
 use quorate::merged::{ConsistencyLevel, Merged, WriteError};
 use quorate::status::ClusterId;
 use quorate::{Error, ErrorKind, Runner, Shutdown};
@@ -93,6 +94,8 @@ impl Server {
                     self.fail(began, "the lock `cart` was lost");
                 }
             }
+            Err(LockError::Held { .. } | LockError::TimedOut)
+                if self.service.world().lock().conditions.may_have_dead_waiters(began) => {}
             Err(error) => self.fail(began, format_args!("the lock `cart`: {error}")),
         }
     }

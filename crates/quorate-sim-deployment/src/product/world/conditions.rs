@@ -89,6 +89,11 @@ impl Conditions {
         self.disturbed_at.is_none_or(|at| at + AFTERMATH <= time)
     }
 
+    /// Whether waiters that were killed or partitioned may still have blocked a lock at `time`.
+    pub(crate) fn may_have_dead_waiters(&self, time: Duration) -> bool {
+        self.disturbed_at.is_some_and(|at| at + DEAD_WAITERS_MAX > time)
+    }
+
     /// A process has read its wall clock, which shows this long after the start of the run.
     pub(crate) fn saw_clock(&mut self, shown: Duration) {
         self.has_had_wrong_clock |= shown.abs_diff(self.now) > millis(200);
@@ -114,3 +119,24 @@ impl Conditions {
 
 /// How long a fault has effects: until the locks of a dead pod have expired, and its vote has moved.
 const AFTERMATH: Duration = seconds(8);
+
+/// How long dead waiters can block a lock, as the README of `quorate-dist-state` promises.
+const DEAD_WAITERS_MAX: Duration = seconds(20);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dead_waiters_are_excused_for_exactly_as_long_as_the_manual_says() {
+        let manual = include_str!("../../../../quorate-dist-state/README.md").replace('\n', " ");
+        let (_, rest) = manual.split_once("block the lock for at most ").unwrap();
+        let bound = seconds(rest.split_once(" s ").unwrap().0.parse().unwrap());
+
+        let mut conditions = Conditions::default();
+        assert!(!conditions.may_have_dead_waiters(Duration::ZERO));
+        conditions.disturb();
+        assert!(conditions.may_have_dead_waiters(bound - millis(1)));
+        assert!(!conditions.may_have_dead_waiters(bound));
+    }
+}
