@@ -1,4 +1,4 @@
-# Each job only installs tools and calls `cargo xtask`, so that every failure can be reproduced locally.
+# Each job only installs tools and calls cargo, so that every failure can be reproduced locally.
 name: CI
 
 on:
@@ -29,8 +29,9 @@ jobs:
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends etcd-server pgbouncer postgresql prometheus redis-server
           pipx install mypy==2.5.0 ruff==0.17.8
+      - run: cargo install --locked cargo-nextest@0.9.143
       - run: cargo xtask lint
-      - run: cargo xtask test
+      - run: cargo test
       # The tests don't run as root here and lack some servers, so this lists skipped tests. `.ci/run` allows none.
       - run: cargo xtask extended
 
@@ -40,8 +41,8 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: cargo install --locked cargo-deny
-      - run: cargo xtask campaign deny
-      - run: cargo xtask campaign outside
+      - run: cargo xtask release-check --only deny
+      - run: cargo xtask release-check --only outside
 
   platforms:
     strategy:
@@ -58,7 +59,7 @@ jobs:
           rustup target add x86_64-pc-windows-gnu
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends gcc-mingw-w64-x86-64-win32 wine wine64
-      - run: cargo xtask campaign platforms
+      - run: cargo xtask release-check --only platforms
 
   demo:
     strategy:

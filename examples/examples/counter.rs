@@ -1,5 +1,5 @@
 //! Ten tasks on three nodes increment one counter with `update`. No increment is lost, and none counts twice.
-//! Run it: `cargo run --example counter`
+//! Run it: `cargo run -p quorate-examples --example counter`
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

@@ -1,5 +1,5 @@
 //! Three voters elect a leader. The leader stops, and another voter takes over.
-//! Run it: `cargo run --example elect_a_leader -- DIRECTORY`
+//! Run it: `cargo run -p quorate-examples --example elect_a_leader -- DIRECTORY`
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

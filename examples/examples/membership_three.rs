@@ -1,5 +1,5 @@
 //! Three nodes find one another by gossip, and each prints which members it sees.
-//! Run it: `cargo run --example membership_three`
+//! Run it: `cargo run -p quorate-examples --example membership_three`
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

@@ -1,5 +1,5 @@
 //! A member joins a cluster by gossip and prints the events of the other members, until SIGTERM or Ctrl-C.
-//! Run it in two terminals: `cargo run --example membership_two_processes -- 7946`, then `.. -- 7947 127.0.0.1:7946`
+//! Run it in two terminals: `cargo run -p quorate-examples --example membership_two_processes -- 7946`, then `.. -- 7947 127.0.0.1:7946`
 //!
 //! Press Ctrl-C in one terminal, and the other one prints `Left`. Kill a process instead, and the other one
 //! prints `Unreachable`, then `Dead`. With `-- --spawn` the first process starts the second one itself.

@@ -1,5 +1,5 @@
 //! A job that one of three instances runs. Kill the instance that runs it, and another one takes over.
-//! Run it in three terminals: `cargo run --example nightly_job -- 1`, then `2` and `3`.
+//! Run it in three terminals: `cargo run -p quorate-examples --example nightly_job -- 1`, then `2` and `3`.
 //!
 //! The job runs every 10 s here, so that you can watch it. A nightly job has `every(24 hours)`.
 //!

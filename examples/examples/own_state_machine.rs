@@ -3,7 +3,7 @@
 //! ```sh
 //! export CLUSTER_SEED_NODES=127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003
 //! for n in 1 2 3; do
-//!   CLUSTER_NODE_ID=n$n CLUSTER_PORT=700$n CLUSTER_DATA_DIR=/tmp/n$n cargo run --example own_state_machine &
+//!   CLUSTER_NODE_ID=n$n CLUSTER_PORT=700$n CLUSTER_DATA_DIR=/tmp/n$n cargo run -p quorate-examples --example own_state_machine &
 //! done
 //! ```
 //!

@@ -1,5 +1,5 @@
 //! A lock expires while its holder is paused. Fencing rejects the late write.
-//! Run it: `cargo run --example paused_holder`
+//! Run it: `cargo run -p quorate-examples --example paused_holder`
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

@@ -1,5 +1,5 @@
 //! One of three processes is the primary. Kill it, and another one takes over within two seconds.
-//! Run it in three terminals: `cargo run --example primary -- 1`, then with 2 and 3.
+//! Run it in three terminals: `cargo run -p quorate-examples --example primary -- 1`, then with 2 and 3.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

@@ -1,5 +1,5 @@
 //! Three nodes elect a leader and sell from one stock. The leader stops, and the next one takes over.
-//! Run it: `cargo run --example raft -- DIRECTORY`; the next run continues with the last stock.
+//! Run it: `cargo run -p quorate-examples --example raft -- DIRECTORY`; the next run continues with the last stock.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

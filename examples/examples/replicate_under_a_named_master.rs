@@ -1,5 +1,5 @@
 //! Three nodes replicate a sum. There is no election: the program names the master, and then another one.
-//! Run it: `cargo run --example replicate_under_a_named_master -- DIRECTORY`; the next run continues with the last sum.
+//! Run it: `cargo run -p quorate-examples --example replicate_under_a_named_master -- DIRECTORY`; the next run continues with the last sum.
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

@@ -1,4 +1,4 @@
-//! Restarts a child process that has crashed: `cargo run --example restart_a_child`
+//! Restarts a child process that has crashed: `cargo run -p quorate-examples --example restart_a_child`
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

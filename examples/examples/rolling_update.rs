@@ -8,7 +8,7 @@
 //! quorated --witness --enable failover --node-id w --bind 127.0.0.1:7003 --data-dir /tmp/w &
 //! for n in 1 2; do
 //!   CLUSTER_NODE_ID=n$n CLUSTER_PORT=700$n CLUSTER_DATA_DIR=/tmp/n$n LISTEN=127.0.0.1:900$n \
-//!     cargo run --example rolling_update &
+//!     cargo run -p quorate-examples --example rolling_update &
 //! done
 //! echo 17 | nc 127.0.0.1 9001
 //! ```

@@ -2,7 +2,7 @@
 //!
 //! ```sh
 //! export SHOP_TOKEN=choose-a-long-secret
-//! for n in 1 2 3; do cargo run --example shop -- $n & done
+//! for n in 1 2 3; do cargo run -p quorate-examples --example shop -- $n & done
 //! curl -X PUT localhost:8201/products/tea -H 'content-type: application/json' -d '{"cents":450,"stock":50}'
 //! curl -X POST localhost:8202/products/tea/buy
 //! curl localhost:8203/products
@@ -17,7 +17,7 @@
 //!
 //! ```sh
 //! export SHOP_STATE_URL=postgresql://shop@localhost/shop   # or quorate://127.0.0.1:7001,127.0.0.1:7002
-//! for n in 1 2 3; do cargo run --example shop -- 127.0.0.1:820$n & done
+//! for n in 1 2 3; do cargo run -p quorate-examples --example shop -- 127.0.0.1:820$n & done
 //! ```
 //!
 //! In a project of your own, beside a checkout of quorate:

@@ -1,5 +1,5 @@
 //! A cluster of one node keeps a counter on disk. Run it twice: the counter increases.
-//! Run it: `cargo run --example single_node -- DIRECTORY`
+//! Run it: `cargo run -p quorate-examples --example single_node -- DIRECTORY`
 //!
 //! The cluster can grow later: `docs/operations/topologies.md` says how. All nodes need `seeds` then.
 //!

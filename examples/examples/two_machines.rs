@@ -1,5 +1,5 @@
 //! Two processes and the PostgreSQL that they already have: they find each other there, and either survives the crash
-//! of the other. Run it in two terminals: `cargo run --example two_machines -- 1 postgresql://USER@HOST/DATABASE`, then
+//! of the other. Run it in two terminals: `cargo run -p quorate-examples --example two_machines -- 1 postgresql://USER@HOST/DATABASE`, then
 //! with 2.
 //!
 //! In a project of your own, beside a checkout of quorate:

@@ -1,5 +1,5 @@
 //! A program that watches its configuration for changes.
-//! Run it: `cargo run --example watch_config`
+//! Run it: `cargo run -p quorate-examples --example watch_config`
 //!
 //! In a project of your own, beside a checkout of quorate:
 //!

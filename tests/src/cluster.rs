@@ -11,7 +11,8 @@ use crate::client::Client;
 use crate::clock::{PATIENCE, wait_until};
 use crate::network::Network;
 use crate::ports::free_port;
-use crate::process::{Daemon, binary};
+use crate::process::Daemon;
+use crate::programs::binary;
 
 /// The options of a cluster.
 #[derive(Debug, Clone)]

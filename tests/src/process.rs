@@ -7,32 +7,13 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
 use crate::clock::wait_until;
+use crate::programs::binary;
 
 /// A running `quorated`, killed when dropped. Its log goes to a file.
 #[derive(Debug)]
 pub struct Daemon {
     child: Child,
     log: PathBuf,
-}
-
-/// The path of `quorated`: the environment variable `QUORATED`, or else the directory of the test
-/// binary.
-///
-/// # Panics
-///
-/// If the file does not exist. The message contains the build command.
-#[must_use]
-pub fn binary() -> PathBuf {
-    if let Some(path) = std::env::var_os("QUORATED") {
-        return path.into();
-    }
-    let own = std::env::current_exe().unwrap_or_default();
-    own.ancestors()
-        .skip(1)
-        .take(2)
-        .map(|directory| directory.join("quorated"))
-        .find(|path| path.is_file())
-        .expect("no quorated beside this binary: run `cargo xtask test`, or `cargo build` first")
 }
 
 impl Daemon {

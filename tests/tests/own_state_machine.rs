@@ -5,6 +5,9 @@ use std::path::Path;
 
 use quorate_tests::{Daemon, PATIENCE, free_port, say, wait_until};
 
+#[path = "support/harness.rs"]
+mod harness;
+
 #[path = "../../examples/examples/own_state_machine.rs"]
 #[expect(unreachable_pub, clippy::print_stdout, reason = "it is an example")]
 mod service;
@@ -19,7 +22,10 @@ fn main() {
     if std::env::args().any(|argument| argument == SELL) {
         service::main().expect("the stock is large enough");
     } else {
-        each_sale_counts_once_when_the_leader_is_killed();
+        harness::run(&[(
+            "each_sale_counts_once_when_the_leader_is_killed",
+            each_sale_counts_once_when_the_leader_is_killed,
+        )]);
     }
 }
 

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use quorate_tests::{OrderService, SERVE_ORDERS, say};
 
+#[path = "support/harness.rs"]
+mod harness;
+
 #[path = "../../examples/examples/rolling_update.rs"]
 mod service;
 
@@ -13,7 +16,10 @@ fn main() {
     if std::env::args().any(|argument| argument == SERVE_ORDERS) {
         service::main().expect("the service stops in order");
     } else {
-        clients_see_no_error_while_both_machines_are_updated();
+        harness::run(&[(
+            "clients_see_no_error_while_both_machines_are_updated",
+            clients_see_no_error_while_both_machines_are_updated,
+        )]);
     }
 }
 

@@ -7,6 +7,9 @@ use std::thread;
 use quorate_tests::{Client, Daemon, PATIENCE, free_port, say, wait_until};
 use serde_json::json;
 
+#[path = "support/harness.rs"]
+mod harness;
+
 #[path = "../../examples/examples/shop.rs"]
 mod example;
 
@@ -22,18 +25,13 @@ fn main() {
     if ["SHOP_TOKEN", "SHOP_WITHOUT_NODE"].iter().any(|name| std::env::var_os(name).is_some()) {
         return example::main().expect("the shop stops in order");
     }
-    if let Some(older) = std::env::var_os("QUORATE_OLDER_SHOP") {
-        let older = Path::new(&older);
-        return without_node::two_releases_share_a_database_during_a_rollout_and_a_rollback(older);
-    }
-    without_node::the_shop_oversells_nothing_while_processes_and_the_database_fail();
-    without_node::the_shop_stays_linearizable_through_ten_failovers_to_a_synchronous_standby();
-    without_node::the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail();
+    harness::run(&[("the_shop_oversells_nothing_while_processes_and_the_database_fail", without_node::the_shop_oversells_nothing_while_processes_and_the_database_fail),("the_shop_stays_linearizable_through_ten_failovers_to_a_synchronous_standby", without_node::the_shop_stays_linearizable_through_ten_failovers_to_a_synchronous_standby),("the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail", without_node::the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail),("the_shop_survives_a_kill_and_a_rolling_restart", the_shop_survives_a_kill_and_a_rolling_restart),("the_shop_survives_a_rollout_with_kubernetes_discovery", deployment::the_shop_survives_a_rollout_with_kubernetes_discovery),("older::two_releases_share_a_database_during_a_rollout_and_a_rollback", without_node::two_releases_share_a_database_during_a_rollout_and_a_rollback)]);
+}
+
+fn the_shop_survives_a_kill_and_a_rolling_restart() {
     let mut shop = Shop::start();
     sixty_buyers_get_fifty_items_while_the_leader_is_killed(&mut shop);
     a_rolling_restart_fails_no_request(&mut shop);
-    drop(shop);
-    deployment::the_shop_survives_a_rollout_with_kubernetes_discovery();
 }
 
 struct Shop {

@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
-use crate::cargo::{cargo, cargo_command, say, succeeds, target};
+use xtask::say;
+
+use crate::cargo::{cargo, cargo_command, succeeds, target};
 
 const HELP: &str = "\
 Compares the performance of quorate with other systems.
@@ -53,5 +55,17 @@ fn run_package(package: &str, arguments: &[String]) -> bool {
     call(&["build"], &[]) && call(&["run", "--quiet"], &[&["--".to_owned()], arguments].concat())
 }
 
+/// Checks the format of the benchmarks, lints them and runs their tests.
+pub(crate) fn check() -> bool {
+    let call = |subcommand: &str, options: &[&str]| {
+        let mut cargo = cargo_command();
+        cargo.args([subcommand, BENCHES]).args(options);
+        succeeds(cargo.env("CARGO_TARGET_DIR", target()))
+    };
+    call("fmt", &["--all", "--", "--check"])
+        && call("clippy", &["--workspace", "--all-targets", "--", "-D", "warnings"])
+        && call("test", &["--workspace"])
+}
+
 /// The benchmarks are a workspace of their own. They share the build directory, because they run `quorated`.
-pub(crate) const BENCHES: &str = "--manifest-path=xtask/bench/Cargo.toml";
+const BENCHES: &str = "--manifest-path=xtask/bench/Cargo.toml";

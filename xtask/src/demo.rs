@@ -4,7 +4,9 @@ use std::env::consts::EXE_EXTENSION;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use crate::cargo::{cargo, exit_code, say, target};
+use xtask::{now, say};
+
+use crate::cargo::{cargo, exit_code, target};
 
 /// The demo runs on this machine only, and TLS is a fifth of its build.
 const WITHOUT_TLS: &str = r#"--config=build.rustflags=["--cfg", "quorate_without_tls"]"#;
@@ -14,7 +16,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     if !program.is_file() {
         say("Building the demo: about a minute the first time.");
     }
-    let begun = crate::suite::now();
+    let begun = now();
     let mut build = vec!["build", "--profile=demo", WITHOUT_TLS, "--package=xtask-demo"];
     if !options.iter().any(|option| option == "--keep") {
         build.push("--no-default-features"); // the dashboard
@@ -22,7 +24,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     if !cargo(&build) {
         return ExitCode::FAILURE;
     }
-    let took = crate::suite::now() - begun;
+    let took = now() - begun;
     if took > Duration::from_secs(5) {
         say(&format!("Built in {} s.", took.as_secs()));
     }

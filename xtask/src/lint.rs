@@ -1,64 +1,63 @@
-//! `cargo xtask lint`: the checks that run no test, and whose result depends on the version of a tool.
+//! `cargo xtask lint`: the checks that run no test.
 
-use std::process::ExitCode;
+use xtask::root;
 
-use crate::cargo::{is_installed, root, target};
-use crate::suite::{Run, Suite, skip};
+use crate::cargo::{cargo, command, is_installed, rules, succeeds, target};
+use crate::outside;
+use crate::parts::Part;
+use crate::skips::skip;
 
-const HELP: &str = "\
-Checks the format, runs clippy, ruff and mypy, and compiles the example programs as their readers would.
+pub(crate) const PARTS: &[Part] = &[
+    Part { name: "format", about: "Checks the format of the Rust code", run: format },
+    Part { name: "tidy", about: "Checks the architecture rules", run: tidy },
+    Part { name: "ruff", about: "Lints the Python code", run: ruff },
+    Part { name: "mypy", about: "Checks the types of the Python code", run: mypy },
+    Part { name: "clippy", about: "Lints the Rust code", run: clippy },
+    Part { name: "features", about: "Checks the code that other features select", run: features },
+    Part {
+        name: "examples",
+        about: "Compiles the example programs as their readers would",
+        run: outside::programs,
+    },
+];
 
-Usage: cargo xtask lint [--only TEXT]
-
-  --only TEXT   Run only checks whose names contain TEXT, such as `clippy`";
-
-const CLIPPY: &[&str] = &["clippy", "--all-targets", "--keep-going", "--", "-D", "warnings"];
-
-pub(crate) fn run(options: &[String]) -> ExitCode {
-    let only = match crate::only(options, HELP) {
-        Ok(only) => only,
-        Err(code) => return code,
-    };
-    let mut suite = Suite::begin();
-    let example_programs = Run::xtask("example programs", &["outside", "--programs"]);
-    let bare =
-        Run::cargo("no default features", &["check"], &["-p=quorate", "--no-default-features"]);
-    for check in [format(), ruff(), mypy(), clippy(), clippy_with_srv(), bare, example_programs] {
-        if !check.name.contains(only) {
-            continue;
-        }
-        let is_python_tool = ["ruff", "mypy"].contains(&check.name.as_str());
-        if is_python_tool && !is_installed(&check.name) {
-            skip(&check.name, &format!("it is not installed: `pip install {}`", check.name));
-        } else {
-            suite.run(check);
-        }
-    }
-    suite.end()
+pub(crate) fn format() -> bool {
+    cargo(&["fmt", "--all", "--", "--check"])
 }
 
-pub(crate) fn format() -> Run {
-    Run::cargo("format", &["fmt", "--all", "--", "--check"], &[])
+pub(crate) fn tidy() -> bool {
+    succeeds(&mut rules("tidy"))
 }
 
-pub(crate) fn clippy() -> Run {
-    let features = "--features=quorate-node/stores,quorate-sim/axum,quorate-tests/external";
-    Run::cargo("clippy", CLIPPY, &["--workspace", features])
+pub(crate) fn clippy() -> bool {
+    clippy_of(&["--workspace", "--features=quorate-node/stores,quorate-tests/external"])
 }
 
-/// The feature replaces other code, so one run of clippy cannot see both.
-fn clippy_with_srv() -> Run {
-    let packages = ["-p=quorate-membership", "-p=quorate-tokio", "--features=srv"];
-    Run::cargo("clippy with DNS SRV", CLIPPY, &packages)
+/// A feature can replace other code, so one run of clippy cannot see everything.
+fn features() -> bool {
+    clippy_of(&["-p=quorate-membership", "-p=quorate-tokio", "--features=srv"])
+        && cargo(&["check", "--quiet", "-p=quorate", "--no-default-features"])
 }
 
-fn ruff() -> Run {
-    Run::new("ruff", "ruff".into(), &["check", "--no-cache", "."], root())
+fn clippy_of(packages: &[&str]) -> bool {
+    let clippy = ["clippy", "--all-targets", "--keep-going"];
+    cargo(&[&clippy, packages, &["--", "-D", "warnings"]].concat())
 }
 
-fn mypy() -> Run {
+fn ruff() -> bool {
+    python_tool("ruff", &["check", "--no-cache", "."])
+}
+
+fn mypy() -> bool {
     let cache = format!("--cache-dir={}", target().join("python/mypy").display());
     let package = "crates/quorate-python/python/quorate";
-    let arguments = ["--strict", &cache, package, "examples/python", "xtask/bench/python"];
-    Run::new("mypy", "mypy".into(), &arguments, root())
+    python_tool("mypy", &["--strict", &cache, package, "examples/python", "xtask/bench/python"])
+}
+
+fn python_tool(name: &str, arguments: &[&str]) -> bool {
+    if !is_installed(name) {
+        skip(name, &format!("it is not installed: `pip install {name}`"));
+        return true;
+    }
+    succeeds(command(name).args(arguments).current_dir(root()))
 }

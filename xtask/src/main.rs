@@ -1,70 +1,82 @@
 //! Automation of the project: `cargo xtask --help`.
 
+mod aliases;
+mod api;
 mod bench;
-mod campaign;
 mod cargo;
-mod check;
 mod demo;
 mod extended;
+mod external;
+mod fuzz;
 mod lint;
 mod outside;
+mod parts;
 mod platforms;
 mod python;
+mod release_check;
 mod releases;
-mod rustc;
-mod split;
-mod suite;
-mod test;
+mod searches;
+mod skips;
 
 use std::process::ExitCode;
 
-use cargo::{Build, say};
+use xtask::{USAGE, say};
+
+use crate::cargo::{exit_code, rules};
+use crate::searches::Tools;
 
 const HELP: &str = "\
-Automation of the project.
+Automation of the project. To run the tests, use `cargo test`.
 
 Usage: cargo xtask <TASK> [OPTIONS]
 
-  demo       Starts a real cluster of three nodes and kills its leader under load
-  check      Runs format, lints and the fast tests of what changed
-  test       Tests the core, in the simulator and with real processes; needs only Rust
-  lint       Runs the formatter and the linters, and compiles the example programs
-  extended   Tests with other servers, Python, a browser, an earlier release and more seeds
-  campaign   Runs longer checks; CONTRIBUTING.md says when they are needed
-  python     Tests the Python package
-  sim        Tests the node in simulated clusters with faults
-  lin        Checks whether a recorded history (NDJSON) is linearizable
-  outside    Checks packages, documentation and examples outside of this workspace
-  tidy       Checks the architecture rules
-  bench      Compares the performance with other systems
+  demo            Starts a real cluster of three nodes and kills its leader under load
+  lint            Checks the format and the architecture rules, runs the linters, and compiles the examples
+  extended        Runs the rest of CI: other servers, Python, the previous release, and the searches
+  searches        Tests the protocols and the simulators with all seeds, in an optimised build
+  fuzz            Searches for bugs with new seeds, for a given time
+  release-check   Runs the checks that a release needs in addition to CI
+  python          Tests the Python package
+  sim             Tests the node in simulated clusters with faults
+  lin             Checks whether a recorded history (NDJSON) is linearizable
+  outside         Checks packages, documentation and examples outside of this workspace
+  tidy            Checks the architecture rules
+  bench           Compares the performance with other systems
+
+Aliases: `test` runs `cargo test`, `check` lints before that, and `campaign` runs `release-check` and `fuzz`.
 
 `cargo xtask <TASK> --help` shows the options of a task.";
 
-/// The exit code for an invalid command line or input file: `EX_USAGE` of `sysexits.h`.
-const USAGE: u8 = 64;
-
 fn main() -> ExitCode {
-    if let Some(code) = rustc::run_if_wrapper() {
-        return code;
-    }
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let Some((task, options)) = arguments.split_first() else {
-        say(HELP);
-        return ExitCode::from(USAGE);
-    };
-    match task.as_str() {
+    match arguments.split_first() {
+        Some((task, options)) => dispatch(task, options),
+        None => print_help(&[], HELP),
+    }
+}
+
+fn dispatch(task: &str, options: &[String]) -> ExitCode {
+    match task {
         "demo" => demo::run(options),
-        "check" => check::run(options),
-        "test" => test::run(options),
-        "lint" => lint::run(options),
-        "extended" => extended::run(options),
-        "campaign" => campaign::run(options),
+        "lint" => parts::run(task, lint::PARTS, options),
+        "extended" if options == ["--only", "rest"] => searches::run(&[]),
+        "extended" => parts::run(task, extended::PARTS, options),
+        "searches" => searches::run(options),
+        "fuzz" => fuzz::run(options),
+        "release-check" => parts::run(task, release_check::PARTS, options),
         "python" => python::run(options),
-        "sim" | "lin" | "tidy" => Build::CHECKED.run("xtask-tools", &arguments),
+        "sim" | "lin" => match Tools::checked() {
+            Some(tools) => exit_code(tools.command().arg(task).args(options)),
+            None => ExitCode::FAILURE,
+        },
         "outside" if options == ["--programs"] => ExitCode::from(u8::from(!outside::programs())),
-        "outside" if outside::run() => ExitCode::SUCCESS,
-        "outside" => ExitCode::FAILURE,
+        "outside" | "tidy" if !options.is_empty() => print_help(options, HELP),
+        "outside" => ExitCode::from(u8::from(!outside::run())),
+        "tidy" => exit_code(&mut rules("tidy")),
         "bench" => bench::run(options),
+        "test" => aliases::test(options),
+        "check" => aliases::check(options),
+        "campaign" => aliases::campaign(options),
         "help" | "--help" | "-h" => {
             say(HELP);
             ExitCode::SUCCESS
@@ -76,22 +88,12 @@ fn main() -> ExitCode {
     }
 }
 
-/// The text of the option `--only`, which is empty if there are no options.
-///
-/// # Errors
-///
-/// For other options, prints `help` and returns the exit code.
-fn only<'a>(options: &'a [String], help: &str) -> Result<&'a str, ExitCode> {
-    match options {
-        [] => Ok(""),
-        [option, text] if option == "--only" => Ok(text),
-        _ => Err(print_help(options, help)),
-    }
-}
-
 /// Prints `help`, and returns success only if `options` asked for it.
 fn print_help(options: &[String], help: &str) -> ExitCode {
     say(help);
-    let is_asked = options.iter().any(|option| option == "--help" || option == "-h");
-    if is_asked { ExitCode::SUCCESS } else { ExitCode::from(USAGE) }
+    if asks_for_help(options) { ExitCode::SUCCESS } else { ExitCode::from(USAGE) }
+}
+
+fn asks_for_help(options: &[String]) -> bool {
+    options.iter().any(|option| option == "--help" || option == "-h")
 }

@@ -6,7 +6,9 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::cargo::{cargo, cargo_command, is_library, libraries, root, say, succeeds, target};
+use xtask::{root, say};
+
+use crate::cargo::{cargo, cargo_command, is_library, libraries, succeeds, target};
 
 /// Packages crates, and compiles each one from its package.
 const PACKAGE: &[&str] = &["package", "--quiet", "--allow-dirty", "--package=quorate-node"];

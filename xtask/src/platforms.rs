@@ -1,14 +1,17 @@
-//! `cargo xtask campaign platforms`: checks the oldest supported Rust, macOS and Windows from this machine.
+//! Checks the oldest supported Rust, macOS and Windows from this machine.
 //!
 //! It installs nothing. A check whose tools are missing is reported as skipped.
 
 use std::env::consts::EXE_EXTENSION;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs};
 
-use crate::cargo::{is_installed, libraries, root, say, target};
-use crate::suite::{Run, skip};
+use xtask::root;
+
+use crate::cargo::{command, is_installed, libraries, succeeds, target};
+use crate::parts::all_pass;
+use crate::skips::skip;
 
 /// The `rust-version` of the workspace.
 const MINIMUM: &str = "1.89";
@@ -20,44 +23,49 @@ const MACOS: &str = "aarch64-apple-darwin";
 const WINDOWS: &str = "x86_64-pc-windows-gnu";
 const MINGW: &str = "x86_64-w64-mingw32-gcc";
 
-pub(crate) fn runs() -> Vec<Run> {
+pub(crate) fn run() -> bool {
     let checks = [
         (format!("the libraries on Rust {MINIMUM}"), minimum as Check),
         (format!("lints for {MACOS}"), macos),
         (format!("lints for {WINDOWS}"), windows),
         ("the demo under wine".to_owned(), demo_under_wine),
     ];
-    let runs = |(name, check): (String, Check)| {
-        check(&name).inspect_err(|missing| skip(&name, missing)).unwrap_or_default()
-    };
-    checks.into_iter().flat_map(runs).collect()
+    let mut commands = Vec::new();
+    for (name, check) in checks {
+        match check() {
+            Ok(more) => commands.extend(more),
+            Err(missing) => skip(&name, &missing),
+        }
+    }
+    all_pass(commands.iter_mut().map(succeeds))
 }
 
-/// Returns the programs of the check with the given name, or says what this machine lacks.
-type Check = fn(&str) -> Result<Vec<Run>, String>;
+/// Returns the commands of a check, or says what this machine lacks.
+type Check = fn() -> Result<Vec<Command>, String>;
 
-fn minimum(name: &str) -> Result<Vec<Run>, String> {
+fn minimum() -> Result<Vec<Command>, String> {
     let packages: Vec<String> = libraries(root()).into_iter().filter(|it| it != NEWER).collect();
     let packages: Vec<&str> = packages.iter().map(String::as_str).collect();
     let call = [&["check", "--keep-going", "--all-features"], &packages[..]].concat();
     let toolchain = Toolchain::minimum()?;
-    let programs = format!("the programs on Rust {MINIMUM}");
     let node = ["check", "--package=quorate-node", "--features=etcd,postgres,srv"];
-    Ok(vec![toolchain.cargo(name, &call), toolchain.cargo(&programs, &node)])
+    Ok(vec![toolchain.cargo(&call), toolchain.cargo(&node)])
 }
 
-fn macos(name: &str) -> Result<Vec<Run>, String> {
+fn macos() -> Result<Vec<Command>, String> {
     let toolchain = Toolchain::for_target(MACOS)?;
     // `ring` compiles its C code even for a check.
     let compiler = format!("CC_{}", MACOS.replace('-', "_"));
     if !cfg!(target_os = "macos") && env::var_os(&compiler).is_none() {
-        return Err(format!("set {compiler} to a C compiler for macOS"));
+        return Err(format!(
+            "set {compiler} to a C compiler for macOS, such as a wrapper around `zig cc`"
+        ));
     }
-    Ok(vec![lints(name, &toolchain, MACOS)])
+    Ok(vec![lints(&toolchain, MACOS)])
 }
 
-fn windows(name: &str) -> Result<Vec<Run>, String> {
-    Ok(vec![lints(name, &windows_toolchain()?, WINDOWS)])
+fn windows() -> Result<Vec<Command>, String> {
+    Ok(vec![lints(&windows_toolchain()?, WINDOWS)])
 }
 
 fn windows_toolchain() -> Result<Toolchain, String> {
@@ -66,7 +74,7 @@ fn windows_toolchain() -> Result<Toolchain, String> {
 }
 
 /// Checks all libraries, `quorated`, `quoratectl`, xtask and the demo. Nothing is linked.
-fn lints(name: &str, toolchain: &Toolchain, triple: &str) -> Run {
+fn lints(toolchain: &Toolchain, triple: &str) -> Command {
     let libraries = libraries(root());
     let mut call = vec!["clippy", "--keep-going", "--all-features", "--target", triple];
     call.extend(libraries.iter().map(String::as_str));
@@ -74,10 +82,10 @@ fn lints(name: &str, toolchain: &Toolchain, triple: &str) -> Run {
     call.extend(["--", "-D", "warnings"]);
     // For Windows, this lint also reports initializers that are `const` already.
     call.extend(["-A", "clippy::missing_const_for_thread_local"]);
-    toolchain.cargo(name, &call)
+    toolchain.cargo(&call)
 }
 
-fn demo_under_wine(name: &str) -> Result<Vec<Run>, String> {
+fn demo_under_wine() -> Result<Vec<Command>, String> {
     let toolchain = windows_toolchain()?;
     if !is_installed("wine") {
         return Err("install wine".to_owned());
@@ -89,25 +97,26 @@ fn demo_under_wine(name: &str) -> Result<Vec<Run>, String> {
     // If this fails, the build of the library fails.
     let _ = fs::create_dir_all(&folder).and_then(|()| fs::write(folder.join("prng.c"), PRNG));
     let build = ["build", "--profile=demo", "--package=xtask-demo", "--no-default-features"];
-    let library = ["-shared", "-o", "bcryptprimitives.dll", "prng.c", "-ladvapi32"];
-    let prefix = target().join("platforms/wine");
-    let in_wine = |name: &str, program: &str, argument: &str| {
-        Run::new(name, program.into(), &[argument], &folder)
-            .with("WINEPREFIX", &prefix.to_string_lossy())
-            .with("WINEDEBUG", "-all")
-            // Otherwise a new prefix offers to download .NET and a browser engine.
-            .with("WINEDLLOVERRIDES", "mscoree,mshtml=")
+    let mut library = command(MINGW);
+    library.args(["-shared", "-o", "bcryptprimitives.dll", "prng.c", "-ladvapi32"]);
+    library.current_dir(&folder);
+    let in_wine = |program: &str, argument: &str| {
+        let mut wine = command(program);
+        wine.arg(argument).current_dir(&folder);
+        wine.env("WINEPREFIX", target().join("platforms/wine")).env("WINEDEBUG", "-all");
+        // Otherwise a new prefix offers to download .NET and a browser engine.
+        wine.env("WINEDLLOVERRIDES", "mscoree,mshtml=");
+        wine
     };
     Ok(vec![
-        toolchain
-            .cargo("build the demo for Windows", &[&build[..], &["--target", WINDOWS]].concat()),
-        Run::new("build a library that wine 8 lacks", MINGW.into(), &library, &folder),
-        in_wine(name, "wine", &program.to_string_lossy()),
-        in_wine("wait for wine to exit", "wineserver", "--wait"),
+        toolchain.cargo(&[&build[..], &["--target", WINDOWS]].concat()),
+        library,
+        in_wine("wine", &program.to_string_lossy()),
+        in_wine("wineserver", "--wait"),
     ])
 }
 
-/// Rust's standard library gets its random numbers from this function.
+/// Rust's standard library gets its random numbers from this function, which wine 8 lacks.
 const PRNG: &str = "\
 #include <windows.h>
 BOOLEAN NTAPI SystemFunction036(PVOID, ULONG);
@@ -131,7 +140,7 @@ impl Toolchain {
         let is_minimum = |it: &Self| it.version().starts_with(&format!("rustc {MINIMUM}."));
         found.filter(is_minimum).ok_or_else(|| {
             format!(
-                "run `rustup toolchain install {MINIMUM}`, or set {VARIABLE} to such a toolchain"
+                "run `rustup toolchain install {MINIMUM}`, or set {VARIABLE} to the directory with its `bin/cargo`"
             )
         })
     }
@@ -141,7 +150,7 @@ impl Toolchain {
         let found = Self::find(VARIABLE, &mut Command::new("rustc"), "cross");
         found.filter(|it| it.sysroot.join("lib/rustlib").join(triple).is_dir()).ok_or_else(|| {
             format!(
-                "run `rustup target add {triple}`, or set {VARIABLE} to a toolchain that has it"
+                "run `rustup target add {triple}`, or set {VARIABLE} to the directory of a toolchain with it and clippy"
             )
         })
     }
@@ -161,15 +170,14 @@ impl Toolchain {
         output(Command::new(self.program("rustc")).arg("--version")).unwrap_or_default()
     }
 
-    fn cargo(&self, name: &str, arguments: &[&str]) -> Run {
-        say(&format!("  {name}: with {}", self.version()));
+    fn cargo(&self, arguments: &[&str]) -> Command {
         let inherited = env::var_os("PATH").unwrap_or_default();
         let folders = [self.sysroot.join("bin")].into_iter().chain(env::split_paths(&inherited));
-        let text = |path: &Path| path.to_string_lossy().into_owned();
-        Run::new(name, self.program("cargo"), arguments, root())
-            .with("PATH", &env::join_paths(folders).unwrap_or_default().to_string_lossy())
-            .with("CARGO", &text(&self.program("cargo")))
-            .with("CARGO_TARGET_DIR", &text(&self.build_folder))
+        let mut cargo = command(self.program("cargo"));
+        cargo.args(arguments).current_dir(root());
+        cargo.env("PATH", env::join_paths(folders).unwrap_or_default());
+        cargo.env("CARGO", self.program("cargo")).env("CARGO_TARGET_DIR", &self.build_folder);
+        cargo
     }
 }
 

@@ -5,15 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{fs, io};
 
-use crate::cargo::{Build, WITHOUT_PYTHON, cargo, root, say, succeeds, target};
-use crate::suite::skip;
+use xtask::{root, say};
+
+use crate::cargo::{cargo, command, succeeds, target};
+use crate::external;
+use crate::skips::skip;
 
 const HELP: &str = "\
 Tests the Python package. It needs neither pip nor a network.
 
-Usage: cargo xtask python [--built | --wheel]
+Usage: cargo xtask python [--wheel]
 
-  --built   Use the library as it was last built
   --wheel   Build a wheel and install it into a new environment, with tools from PyPI. Run the tests at their full
             size, stubtest and the benchmark there. Free-threaded Python is checked, too, if it is installed";
 
@@ -24,30 +26,39 @@ const EXAMPLE_PACKAGES: &[&str] = &["fastapi", "gunicorn", "pytest", "pytest-asy
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let words: Vec<&str> = options.iter().map(String::as_str).collect();
-    if !matches!(words[..], [] | ["--built" | "--wheel"]) {
-        return crate::print_help(options, HELP);
-    }
-    let is_recent = ["-c", "import sys; sys.exit(sys.version_info < (3, 11))"];
-    if !cfg!(unix) || !works("python3", &is_recent) {
-        skip("the Python package", "it needs Unix, and `python3` in version 3.11 or later");
-        return ExitCode::SUCCESS;
-    }
     let good = match words[..] {
-        ["--wheel"] => wheels(),
-        ["--built"] => in_place(),
-        _ => Build::EXTERNAL.build(&["--lib", "--bins"]) && in_place(),
+        [] | ["--built"] => in_place(),
+        ["--wheel"] => skip_without_python() || (wheels() && benchmark()),
+        _ => return crate::print_help(options, HELP),
     };
     ExitCode::from(u8::from(!good))
 }
 
+/// Reports a skip and returns `true` if this machine can't run the package.
+fn skip_without_python() -> bool {
+    let is_recent = ["-c", "import sys; sys.exit(sys.version_info < (3, 11))"];
+    let is_missing = !cfg!(unix) || !works("python3", &is_recent);
+    if is_missing {
+        skip("the Python package", "it needs Unix, and `python3` in version 3.11 or later");
+    }
+    is_missing
+}
+
 /// Tests a copy of the package with the library of the workspace's build.
-fn in_place() -> bool {
+pub(crate) fn in_place() -> bool {
+    if skip_without_python() {
+        return true;
+    }
+    // With an example, the dependencies have the same features as in the other tests of this build.
+    if !succeeds(&mut external::cargo(&["build", "--lib", "--example=rust_load"])) {
+        return false;
+    }
     let folder = target().join("python/path");
     if let Err(error) = assemble(&folder.join("quorate")) {
         say(&format!("cannot copy the package to {}: {error}", folder.display()));
         return false;
     }
-    tests(Command::new("python3").env("PYTHONPATH", folder))
+    tests(command("python3").env("PYTHONPATH", folder))
 }
 
 fn assemble(folder: &Path) -> io::Result<()> {
@@ -60,7 +71,7 @@ fn assemble(folder: &Path) -> io::Result<()> {
             fs::copy(entry.path(), folder.join(entry.file_name()))?;
         }
     }
-    let library = Build::EXTERNAL.program(&format!("{DLL_PREFIX}quorate_python.{DLL_EXTENSION}"));
+    let library = target().join(format!("debug/{DLL_PREFIX}quorate_python.{DLL_EXTENSION}"));
     fs::copy(library, folder.join("_native.so")).map(drop)
 }
 
@@ -68,51 +79,52 @@ fn tests(python: &mut Command) -> bool {
     succeeds(python.arg("-B").arg(root().join(PACKAGE).join("tests/run.py")))
 }
 
-fn wheels() -> bool {
+/// Tests the wheels for the default and the free-threaded Python.
+pub(crate) fn wheels() -> bool {
+    if skip_without_python() {
+        return true;
+    }
     let names = ["python3.15t", "python3.14t"];
     let free_threaded = names.into_iter().find(|python| works(python, &["--version"]));
     if free_threaded.is_none() {
         skip("free-threaded Python", "python3.14t is not installed");
     }
-    let benchmark = |python: PathBuf| {
-        let mut compare = Command::new(python);
-        compare.arg(root().join("xtask/bench/python/compare.py")).current_dir(target());
-        cargo(&["build", "--release", "--package=quorate-python", "--example=rust_load"])
-            && succeeds(compare.arg("release/examples/rust_load"))
-    };
-    wheel("python3").is_some_and(benchmark)
-        && free_threaded.is_none_or(|python| wheel(python).is_some())
+    wheel("python3") && free_threaded.is_none_or(wheel)
 }
 
-/// Builds, installs and tests the wheel for `interpreter`. Returns the Python of its environment.
-fn wheel(interpreter: &str) -> Option<PathBuf> {
-    let folder = target().join("python").join(interpreter);
+/// Runs the benchmark with the wheel that [`wheels`] has installed.
+fn benchmark() -> bool {
+    let mut compare = command(environment("python3").join("bin/python"));
+    compare.arg(root().join("xtask/bench/python/compare.py")).current_dir(target());
+    cargo(&["build", "--release", "--package=quorate-python", "--example=rust_load"])
+        && succeeds(compare.arg("release/examples/rust_load"))
+}
+
+/// The directory of the virtual environment for `interpreter`.
+fn environment(interpreter: &str) -> PathBuf {
+    target().join("python").join(interpreter)
+}
+
+/// Builds, installs and tests the wheel for `interpreter`.
+fn wheel(interpreter: &str) -> bool {
+    let folder = environment(interpreter);
     // The directory is missing at the first call.
     let _ = fs::remove_dir_all(&folder);
     let python = folder.join("bin/python");
     let module = |arguments: &[&str]| {
-        let mut command = Command::new(&python);
-        for (name, _) in WITHOUT_PYTHON {
-            command.env_remove(name);
-        }
-        succeeds(
-            command
-                .arg("-m")
-                .args(arguments)
-                .current_dir(&folder)
-                .env("CARGO_TARGET_DIR", target()),
-        )
+        let mut python = command(&python);
+        python.arg("-m").args(arguments).current_dir(&folder);
+        succeeds(python.env("CARGO_TARGET_DIR", target()))
     };
     let package = root().join(PACKAGE);
-    let good = succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))
+    succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))
         && module(&["pip", "install", "--quiet", "mypy", "pysyncobj"])
         && module(&[&["pip", "install", "--quiet"], EXAMPLE_PACKAGES].concat())
         // pip builds it with maturin.
         && module(&["pip", "wheel", "--wheel-dir=wheels", &package.to_string_lossy()])
         && module(&["pip", "install", "--no-index", "--find-links=wheels", "quorate"])
         && module(&["mypy.stubtest", "quorate._native"])
-        && tests(Command::new(&python).env("QUORATE_FULL_SIZE", "1"));
-    good.then_some(python)
+        && tests(command(&python).env("QUORATE_FULL_SIZE", "1"))
 }
 
 fn works(program: &str, arguments: &[&str]) -> bool {

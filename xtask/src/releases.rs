@@ -1,80 +1,94 @@
 //! The earlier releases, built from the repository's history.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::cargo::{build_unoptimised, root, succeeds, target};
-use crate::suite::{Run, skip};
+use xtask::root;
+
+use crate::cargo::{cargo_in, has_nextest, shared_target, succeeds, target};
+use crate::external;
+use crate::skips::skip;
 
 /// A commit whose programs, data and messages must keep working.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Release {
-    pub(crate) commit: &'static str,
+    commit: &'static str,
     /// The newest data format that it reads.
-    format: &'static str,
+    format: u32,
+    /// The example with its shop on PostgreSQL.
+    shop: Option<&'static str>,
 }
 
 /// All releases, the newest last.
-pub(crate) const RELEASED: [Release; 4] = [
-    Release { commit: "5ac82e6", format: "2" },
-    Release { commit: "29345a6", format: "3" },
-    Release { commit: "fda78c76", format: "4" },
-    Release { commit: "5b78d025", format: "4" },
+pub(crate) const RELEASED: [Release; 5] = [
+    Release { commit: "5ac82e6", format: 2, shop: None },
+    Release { commit: "29345a6", format: 3, shop: None },
+    Release { commit: "fda78c76", format: 4, shop: None },
+    Release { commit: "5b78d025", format: 4, shop: Some("shop_postgres") },
+    Release { commit: "4ef273a5", format: 5, shop: Some("shop") },
 ];
 
 pub(crate) const PREVIOUS: Release = RELEASED[RELEASED.len() - 1];
 
-/// Selects the test of an upgrade in the end-to-end tests.
-pub(crate) const UPGRADE_TEST: &str = "external::older::";
-
 impl Release {
-    /// Builds this release, and returns the test of an upgrade from it. `end_to_end` is the program with
-    /// that test.
-    pub(crate) fn upgrade_test(self, end_to_end: &Run) -> Option<Run> {
-        let name = format!("an upgrade from {}", self.commit);
-        let quorated = self.build(&name, &["--package=quorate-node"], "quorated")?;
-        let test = end_to_end.clone().named(&name).filtered(&[UPGRADE_TEST]);
-        let test = test.with("QUORATE_OLDER", &quorated.to_string_lossy());
-        Some(test.with("QUORATE_OLDER_FORMAT", self.format))
+    /// Builds this release, and tests an upgrade from it.
+    pub(crate) fn test_upgrade(self) -> bool {
+        if self.skip_if_missing("an upgrade") {
+            return true;
+        }
+        if !has_nextest() {
+            return false;
+        }
+        let Some(programs) = self.programs() else { return false };
+        let mut tests = external::nextest("upgrade");
+        tests.env("QUORATE_OLDER", programs.join("quorated"));
+        tests.env("QUORATE_OLDER_FORMAT", self.format.to_string());
+        if let Some(shop) = self.shop {
+            tests.env("QUORATE_OLDER_SHOP", programs.join(shop));
+        } else {
+            tests.arg("--filterset=not binary(shop)");
+        }
+        succeeds(&mut tests)
     }
 
-    /// Builds this release's shop on PostgreSQL, and returns the test of a rollout from it. `shop` is the program with
-    /// that test.
-    pub(crate) fn rollout_test(self, shop: &Run) -> Option<Run> {
-        let name = format!("a rollout on PostgreSQL from {}", self.commit);
-        let targets = ["--package=quorate-examples", "--example=shop_postgres"];
-        let older = self.build(&name, &targets, "examples/shop_postgres")?;
-        Some(shop.clone().named(&name).with("QUORATE_OLDER_SHOP", &older.to_string_lossy()))
-    }
-
-    fn is_in_history(self) -> bool {
+    /// Reports `check` as skipped and returns `true` if this clone lacks the release.
+    pub(crate) fn skip_if_missing(self, check: &str) -> bool {
         let mut git = Command::new("git");
         git.args(["cat-file", "-e", self.commit]).current_dir(root()).stderr(Stdio::null());
-        git.status().is_ok_and(|status| status.success())
+        let is_missing = !git.status().is_ok_and(|status| status.success());
+        if is_missing {
+            let what = format!("{check} ({})", self.commit);
+            skip(&what, "the history lacks this commit: run `git fetch --unshallow`");
+        }
+        is_missing
     }
 
-    /// Builds `program` for `test`, and returns its path. If a step fails, the program is missing and the test fails.
-    fn build(self, test: &str, targets: &[&str], program: &str) -> Option<PathBuf> {
-        if !self.is_in_history() {
-            skip(test, "the history lacks this commit: run `git fetch --unshallow`");
-            return None;
+    /// The directory with this release's `quorated` and shop, which are built at the first call.
+    fn programs(self) -> Option<PathBuf> {
+        let kept = self.folder().join("programs");
+        if kept.join("quorated").is_file() {
+            return Some(kept);
         }
-        let folder = target().join("older");
-        let built = folder.join("release").join(program);
-        let kept = folder.join(format!("{}-{}", built.file_name()?.display(), self.commit));
-        let mut build = build_unoptimised(&folder, targets);
-        if !kept.is_file()
-            && self.check_out().is_some_and(|source| succeeds(build.current_dir(source)))
-        {
-            let _ = fs::rename(built, &kept);
+        let mut targets = vec!["--package=quorate-node", "--bin=quorated"];
+        if let Some(shop) = self.shop {
+            targets.extend(["--package=quorate-examples", "--example", shop]);
         }
+        let built = build_unoptimised(&self.check_out()?, &targets)?;
+        fs::create_dir_all(&kept).expect("the build directory is writable");
+        let keep = |folder: &Path, name: &str| {
+            fs::rename(folder.join(name), kept.join(name)).expect("cargo has built the program");
+        };
+        if let Some(shop) = self.shop {
+            keep(&built.join("examples"), shop);
+        }
+        keep(&built, "quorated");
         Some(kept)
     }
 
     /// Checks the release out below `target`, and returns the directory.
     pub(crate) fn check_out(self) -> Option<PathBuf> {
-        let source = target().join("older/source");
+        let source = self.folder().join("source");
         // The directory is missing at the first call.
         let _ = fs::remove_dir_all(&source);
         let mut clone = Command::new("git");
@@ -83,4 +97,16 @@ impl Release {
         checkout.arg("-C").arg(&source).args(["checkout", "--quiet", self.commit]);
         (succeeds(&mut clone) && succeeds(&mut checkout)).then_some(source)
     }
+
+    /// The directory for everything that is made from this release.
+    fn folder(self) -> PathBuf {
+        target().join("releases").join(self.commit)
+    }
+}
+
+/// Builds `targets` of the checkout `source` with the features and the profile of a release, and returns their
+/// directory. It leaves out only the optimisation, which would take three quarters of the time.
+pub(crate) fn build_unoptimised(source: &Path, targets: &[&str]) -> Option<PathBuf> {
+    let mut cargo = cargo_in(source, "build")?;
+    succeeds(cargo.args(targets)).then(|| shared_target().join("release"))
 }

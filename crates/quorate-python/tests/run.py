@@ -7,7 +7,6 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-# Shorter than the deadline of `cargo xtask`, which would kill this program without a name.
 DEADLINE_SECONDS = 900
 
 

@@ -106,36 +106,43 @@ fn find_the_bugs_of(invariant: u8) {
 const SEEDS_MAX: usize = 10;
 
 #[test]
+#[ignore = "slow"]
 fn i1_a_second_writer_is_found() {
     find_the_bugs_of(1);
 }
 
 #[test]
+#[ignore = "slow"]
 fn i2_a_loss_or_a_second_cluster_is_found() {
     find_the_bugs_of(2);
 }
 
 #[test]
+#[ignore = "slow"]
 fn i3_a_false_read_is_found() {
     find_the_bugs_of(3);
 }
 
 #[test]
+#[ignore = "slow"]
 fn i4_an_ignored_command_is_found() {
     find_the_bugs_of(4);
 }
 
 #[test]
+#[ignore = "slow"]
 fn i5_a_false_status_is_found() {
     find_the_bugs_of(5);
 }
 
 #[test]
+#[ignore = "slow"]
 fn i6_a_costly_stop_is_found() {
     find_the_bugs_of(6);
 }
 
 #[test]
+#[ignore = "slow"]
 fn i7_a_service_that_never_rests_is_found() {
     find_the_bugs_of(7);
 }

@@ -338,6 +338,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn voters_with_equal_fingerprints_behave_equally() {
         let mut election = Election::new(Bounds::small(Scope::Election));
         assert!(explore(&mut election, Limits::default(), |_| ()).complete);

@@ -453,6 +453,7 @@ mod tests {
     use crate::bounds::Scope;
 
     #[test]
+    #[ignore = "slow"]
     fn nodes_with_equal_fingerprints_behave_equally() {
         let small = Bounds::small(Scope::Replication);
         let bounds = Bounds { terms: 1, proposals: 1, leaps: 1, attempts: 0, ..small };

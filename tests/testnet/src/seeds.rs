@@ -7,24 +7,23 @@ use std::ops::Range;
 ///
 /// | `SEEDS` | result |
 /// |---|---|
-/// | not set | the first fifth, for `cargo xtask test` |
-/// | `rest` | the other four fifths, for `cargo xtask extended` |
+/// | not set | the first two, for `cargo test` |
+/// | `all` | `0..count`, for `cargo xtask searches` |
 /// | `2000` | `0..2000` |
 /// | `140..150` | that range |
 ///
-/// `extended` repeats only the test programs in `xtask/src/split.rs`. A search for
-/// a seeded bug ends at the first hit, so it uses a fixed range instead of this function.
+/// A test that needs all its seeds, to find a seeded bug or to check its coverage, uses a fixed range instead. If that
+/// takes long, it is marked `#[ignore = "slow"]`.
 #[must_use]
 pub fn seeds(count: u64) -> Range<u64> {
     choose(count, env::var("SEEDS").ok().as_deref())
 }
 
 fn choose(count: u64, wanted: Option<&str>) -> Range<u64> {
-    let first_part = count.div_ceil(5);
-    let number = |text: &str| text.parse().expect("SEEDS is `rest`, a number, or a range A..B");
+    let number = |text: &str| text.parse().expect("SEEDS is `all`, a number, or a range A..B");
     match wanted {
-        None => 0..first_part,
-        Some("rest") => first_part..count,
+        None => 0..count.min(2),
+        Some("all") => 0..count,
         Some(text) => match text.split_once("..") {
             Some((start, end)) => number(start)..number(end),
             None => 0..number(text),
@@ -37,9 +36,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_and_the_rest_cover_each_seed_once() {
-        assert_eq!([choose(40, None), choose(40, Some("rest"))], [0..8, 8..40]);
-        assert_eq!([choose(4, None), choose(4, Some("rest"))], [0..1, 1..4]);
+    fn a_test_runs_two_seeds_unless_all_are_requested() {
+        assert_eq!([choose(40, None), choose(40, Some("all"))], [0..2, 0..40]);
+        assert_eq!(choose(1, None), 0..1);
     }
 
     #[test]

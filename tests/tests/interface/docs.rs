@@ -158,7 +158,7 @@ fn quorated_accepts_the_commands_in_the_manual() {
 
 #[test]
 fn tasks_have_rows() {
-    let page = "CONTRIBUTING.md";
+    let page = "xtask/README.md";
     let code = read("xtask/src/main.rs");
     let help = code.split("const HELP").nth(1).unwrap().split("\";").next().unwrap();
     let tasks = help.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());

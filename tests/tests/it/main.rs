@@ -20,5 +20,6 @@ mod membership;
 mod merged;
 mod openapi;
 mod processes;
+mod simulated;
 mod stable_leader;
 mod tls;

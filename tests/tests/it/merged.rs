@@ -57,6 +57,7 @@ fn write_all(client: &Client) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn five_masters_are_equal_soon_after_a_partition() {
     let cluster = five_masters();
     cluster.network().split(&[&["n1", "n2", "n3"], &["n4", "n5"]]);

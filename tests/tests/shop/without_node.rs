@@ -9,7 +9,7 @@ use std::{fs, thread};
 use quorate_lin::{Budget, History, Model, check};
 use quorate_tests::{
     Client, Cluster, ClusterOptions, Daemon, PATIENCE, SetOnDrop, free_port, postgres,
-    promote_standby, say, start_postgres, start_standby, wait_for_postgres, wait_until,
+    promote_standby, say, skip, start_postgres, start_standby, wait_for_postgres, wait_until,
 };
 use serde_json::{Value, json};
 
@@ -97,7 +97,11 @@ pub(super) fn the_shop_stays_linearizable_through_ten_failovers_to_a_synchronous
 }
 
 /// `older` is the shop of the previous release, which creates the tables.
-pub(super) fn two_releases_share_a_database_during_a_rollout_and_a_rollback(older: &Path) {
+pub(super) fn two_releases_share_a_database_during_a_rollout_and_a_rollback() {
+    let Some(older) = std::env::var_os("QUORATE_OLDER_SHOP") else {
+        return skip("older", "QUORATE_OLDER_SHOP names no shop of an earlier release");
+    };
+    let older = Path::new(&older);
     let Some(mut database) = postgres() else { return };
     start_postgres(&mut database);
     let shop = Shop::new(database_url(&[database.port]));

@@ -2,7 +2,7 @@
 
 Each round starts three processes of each system in turn. A process gets its address and those of
 all three. For each input line "TASKS SECONDS" it writes 100-byte values if it is the leader, and
-prints how many were acknowledged. `cargo xtask campaign python` builds and runs all this.
+prints how many were acknowledged. `cargo xtask python --wheel` builds and runs all this.
 """
 
 import asyncio

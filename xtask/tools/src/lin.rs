@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_lin::{Budget, MODEL_NAMES, Verdict, check_ndjson};
-use quorate_tests::now;
+use xtask::now;
 
-use crate::terminal::{USAGE, say, time};
+use xtask::{USAGE, say, time};
 
 /// Checks whether a recorded history is linearizable.
 #[derive(Debug, Args)]

@@ -1,15 +1,12 @@
-//! `cargo xtask sim`, `lin` and `tidy`.
+//! `cargo xtask sim` and `lin`.
 
-mod api;
 mod lin;
 mod sim;
-mod terminal;
-mod tidy;
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use terminal::USAGE;
+use xtask::USAGE;
 
 /// Automation of the project.
 #[derive(Debug, Parser)]
@@ -25,11 +22,6 @@ enum Task {
     Sim(Box<sim::Sim>),
     /// Checks whether a recorded history (NDJSON) is linearizable.
     Lin(lin::Lin),
-    /// Checks the architecture rules.
-    Tidy,
-    /// Compares two public APIs, for `cargo xtask campaign api`.
-    #[command(hide = true)]
-    Api(api::Api),
 }
 
 fn main() -> ExitCode {
@@ -40,8 +32,6 @@ fn main() -> ExitCode {
     match cli.task {
         Task::Sim(sim) => sim.run(),
         Task::Lin(lin) => lin.run(),
-        Task::Api(api) => api.run(),
-        Task::Tidy => tidy::run(),
     }
 }
 

@@ -177,6 +177,7 @@ fn many_owners_wait_for_one_lock_without_a_search_of_its_queue() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lock_without_tickets_takes_no_memory_and_changes_no_old_state() {
     let mut locks = Locks::new();
     let before = locks.store.digest();
@@ -455,6 +456,7 @@ proptest! {
 
 /// With hundreds of locks the map has several levels, and two images share most of their nodes.
 #[test]
+#[ignore = "slow"]
 fn every_changed_ticket_is_reported_among_many_locks() {
     let tickets = |store: &Store| -> BTreeMap<_, _> {
         let first = Bytes::new();

@@ -62,6 +62,7 @@ fn subset(bits: usize, count: usize) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn e12_every_partition_leads_to_at_most_one_cluster() {
     for count in 2..=4 {
         for groups in partitions(count) {
@@ -92,6 +93,14 @@ fn run_with_faults(seed: u64) -> BootstrapSimulation {
 }
 
 #[test]
+fn e12_a_few_runs_with_random_faults_create_one_cluster() {
+    for seed in 0..10 {
+        must_create_cluster(&mut run_with_faults(seed), &format!("seed {seed}"));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn e12_random_faults_lead_to_at_most_one_cluster() {
     let mut created_clusters = 0;
     let mut crashes = 0;
@@ -113,7 +122,7 @@ fn e12_random_faults_lead_to_at_most_one_cluster() {
 /// a cluster.
 #[test]
 fn two_proposers_that_share_one_seed_create_one_cluster() {
-    for seed in 0..50 {
+    for seed in quorate_testnet::seeds(50) {
         let mut simulation = BootstrapSimulation::new(seed, 7, vec![4, 5, 6], 2);
         for (a, b) in [(0, 2), (0, 3), (1, 2), (1, 3), (0, 6), (1, 6), (2, 4), (3, 4)] {
             simulation.net.disconnect(a, b);
@@ -459,6 +468,7 @@ fn a_single_node_without_seeds_creates_its_cluster_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_of_the_bootstrap_is_found() {
     let mut missed = Vec::new();
     for name in [

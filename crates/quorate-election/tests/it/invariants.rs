@@ -1,10 +1,8 @@
-//! One test per invariant of the crate, over simulated clusters with all kinds of faults.
-
-use std::sync::LazyLock;
+//! The invariants of the crate, over simulated clusters with all kinds of faults.
 
 use quorate_core::{Instant, MemberKind, Rng};
 use quorate_election::{Config, LeaderHealth, TransferPolicy};
-use quorate_testnet::{World as _, catch_violation};
+use quorate_testnet::{World as _, catch_violation, seeds};
 
 use crate::cluster::{Cluster, Coverage};
 use crate::script::id;
@@ -22,60 +20,18 @@ pub(crate) fn run_with_faults(seed: u64) -> Result<Coverage, String> {
     run.map_err(|what| format!("seed {seed}: {what}"))
 }
 
-/// All tests share the same runs.
-static RUNS: LazyLock<Vec<Result<Coverage, String>>> =
-    LazyLock::new(|| (0..120).map(run_with_faults).collect());
-
-fn assert_never_broken(invariant: &str) {
-    let mut violations = RUNS.iter().filter_map(|run| run.as_ref().err());
-    assert_eq!(violations.find(|what| what.contains(&format!(" {invariant}: "))), None);
-}
-
+/// The cluster checks these invariants in every run, and a violation names its own.
 #[test]
-fn e1_one_leader_per_term() {
-    assert_never_broken("E1");
-}
-
-#[test]
-fn e3_one_vote_per_term_also_across_crashes() {
-    assert_never_broken("E3");
-}
-
-#[test]
-fn e4_the_leader_has_every_committed_entry() {
-    assert_never_broken("E4");
-    assert_never_broken("R2");
-}
-
-#[test]
-fn e5_terms_never_decrease_across_restarts() {
-    assert_never_broken("E5");
-}
-
-#[test]
-fn e6_a_leader_has_the_votes_of_a_quorum() {
-    assert_never_broken("E6");
-}
-
-#[test]
-fn e7_only_voters_lead() {
-    assert_never_broken("E7");
-}
-
-#[test]
-fn e8_a_leader_is_elected_soon_after_the_network_heals() {
-    assert_never_broken("E8");
-}
-
-#[test]
-fn e11_a_leader_that_hears_no_quorum_steps_down_within_an_election_timeout() {
-    assert_never_broken("E11");
+fn e1_e3_e4_e5_e6_e7_e8_e11_hold_under_random_faults() {
+    for seed in seeds(120) {
+        run_with_faults(seed).unwrap();
+    }
 }
 
 #[test]
 fn the_runs_cover_elections_crashes_and_commits() {
-    let runs: Vec<Coverage> = RUNS.iter().map(|run| run.clone().unwrap()).collect();
-    let sum = |count: fn(&Coverage) -> u64| runs[..24].iter().map(count).sum::<u64>();
+    let runs: Vec<Coverage> = (0..24).map(|seed| run_with_faults(seed).unwrap()).collect();
+    let sum = |count: fn(&Coverage) -> u64| runs.iter().map(count).sum::<u64>();
     assert!(sum(|it| it.elections) > 100 && sum(|it| it.commits) > 500, "{runs:?}");
     assert!(sum(|it| it.crashes_before_durable) > 5 && sum(|it| it.quorum_lost) > 20, "{runs:?}");
 }
@@ -112,7 +68,7 @@ fn e9_leadership_moves_to_the_best_voter_by_one_transfer() {
 
 #[test]
 fn e10_a_returning_node_does_not_depose_the_leader() {
-    for seed in 0..60 {
+    for seed in seeds(60) {
         let mut rng = Rng::stream(seed, "return");
         let count = 3 + 2 * rng.index(2);
         let config = |_| Config { priority: [50, 100, 200][rng.index(3)], ..Config::lan() };

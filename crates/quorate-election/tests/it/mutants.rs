@@ -5,6 +5,7 @@ use quorate_core::{choose_mutant, mutant_reached};
 use crate::invariants::run_with_faults;
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found() {
     for name in [
         "vote-without-freshness",

@@ -27,6 +27,7 @@ const BUGS: &[(&str, Run, u64, &str)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found() {
     for (name, run, first, invariant) in BUGS {
         choose_mutant(Some(name));

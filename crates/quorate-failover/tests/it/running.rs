@@ -104,6 +104,7 @@ fn the_role_moves_by_order_and_when_a_node_stops() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn critical_checks_decide_whether_a_node_takes_the_role_or_takes_it_back() {
     in_simulated_time(async {
         const LONG: Duration = Duration::from_secs(100);

@@ -128,6 +128,7 @@ fn both_occur(linearizable: usize, all: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn v1_verdicts_equal_those_of_an_exhaustive_search_for_registers() {
     for values in [0, 2, 4] {
         let good = small(0..20_000, |_| Store::of(values), |h, seed| agrees(&register(), h, seed));
@@ -136,6 +137,7 @@ fn v1_verdicts_equal_those_of_an_exhaustive_search_for_registers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn v1_verdicts_equal_those_of_an_exhaustive_search_for_locks() {
     both_occur(small(0..10_000, |_| Lock::default(), |h, seed| agrees(&Mutex, h, seed)), 10_000);
     let strict = |h: &_, seed| agrees(&TokenLock::new(), h, seed);
@@ -393,6 +395,7 @@ fn v5_a_witness_is_legal_and_keeps_the_real_time_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn v6_a_counterexample_names_the_first_illegal_operation() {
     // Compares with a model that gives the search no hints. (`agrees` compares small histories with
     // the definition.)

@@ -118,6 +118,7 @@ fn gibbons_korach_a_stale_read_is_the_shortest_violation() {
 /// Lowe, "graph search": each pair of linearized operations and state is explored once. Sixteen
 /// concurrent enqueues of equal items have 16! orders, but only 2^16 subsets.
 #[test]
+#[ignore = "slow"]
 fn lowe_equal_configurations_are_explored_once() {
     let mut history = Queues::new();
     let calls: Vec<_> =
@@ -186,6 +187,7 @@ fn horn_kroening_a_store_is_linearizable_if_each_key_is() {
 /// Horn and Kroening, experiments: with partitions, the costs of the keys are added instead of
 /// multiplied. One object with a map as its state costs far more.
 #[test]
+#[ignore = "slow"]
 fn horn_kroening_partitions_cost_a_sum_and_not_a_product() {
     let mut operations = Vec::new();
     for key in 0..5 {

@@ -21,6 +21,7 @@ fn decide(workload: Workload, each: u64) -> (u64, bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hundred_thousand_operations_take_a_few_steps_each() {
     for (processes, unknown_permille) in [(8, 10), (16, 20), (20, 50)] {
         for (plain, crowded) in [(false, false), (true, false), (false, true)] {
@@ -34,6 +35,7 @@ fn a_hundred_thousand_operations_take_a_few_steps_each() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn steps_grow_linearly_with_the_history() {
     for unknown_permille in [10, 50] {
         for stale in [false, true] {
@@ -53,6 +55,7 @@ fn steps_grow_linearly_with_the_history() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn few_values_are_as_cheap_as_many() {
     let usual = Workload { values: 5, processes: 20, unknown_permille: 50, ..Workload::usual() };
     for seed in 1..4 {
@@ -61,6 +64,7 @@ fn few_values_are_as_cheap_as_many() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn thousands_of_unknown_writes_on_one_key_are_cheap() {
     let one = Workload { operations: 20_000, keys: 1, processes: 8, ..Workload::usual() };
     for (unknown_permille, each) in [(10, 10), (50, 20), (200, 40)] {

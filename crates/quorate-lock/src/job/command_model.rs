@@ -355,6 +355,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn z6_every_short_sequence_of_commands_is_obeyed() {
     for kind in [Kind::Continuous, Kind::Periodic, Kind::Cron] {
         World::new(kind).explore(4);

@@ -313,6 +313,7 @@ async fn check(defect: Defect, is_pair: bool) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_suite_names_each_planted_defect() {
     in_simulated_time(async {
         let mut checks = Vec::new();

@@ -41,6 +41,7 @@ async fn history_after_a_crash(writes: u32, is_cancelled: bool) -> Vec<Outcome> 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_periodic_run_that_was_given_up_or_cancelled_stays_so_wherever_its_holder_dies() {
     // After three writes, the job is listed and its first attempt has begun.
     for writes in 3..8 {

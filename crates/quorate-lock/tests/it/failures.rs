@@ -105,6 +105,7 @@ fn during_a_shutdown_only_a_panic_is_a_failure_even_if_the_work_notices_it_first
 
 #[cfg(feature = "cron")]
 #[test]
+#[ignore = "slow"]
 fn a_cron_job_that_is_overdue_because_it_fails_casts_no_doubt_on_the_clock() {
     in_simulated_time(async {
         let (attempts, mut begun) = mpsc::channel(8);

@@ -363,6 +363,7 @@ fn the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found() {
     assert_found(
         "window-forgets-slow-commands",

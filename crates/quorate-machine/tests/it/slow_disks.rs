@@ -248,6 +248,7 @@ fn e11_with_a_witness_a_hung_leader_transfers_once_the_other_data_voter_caught_u
 }
 
 #[test]
+#[ignore = "slow"]
 fn e9_the_priority_in_the_configuration_overrides_the_nodes_own_setting() {
     let mut cluster = Cluster::new([50, 100, 100], [200, 100, 100], &Config::default());
     cluster.run(600_000, 1_000);

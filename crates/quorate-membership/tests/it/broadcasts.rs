@@ -38,12 +38,13 @@ pub(crate) fn reported_once(seed: u64) -> Result<(), String> {
 
 #[test]
 fn each_member_reports_each_broadcast_once() {
-    for seed in 0..20 {
+    for seed in quorate_testnet::seeds(20) {
         reported_once(seed).unwrap();
     }
 }
 
 #[test]
+#[ignore = "slow"]
 fn updates_and_broadcasts_do_not_starve_each_other() {
     let mut net = Net::joined(3, LinkQuality::GOOD, Config::lan(), 30);
     // Every member always has more updates than one packet holds.

@@ -220,6 +220,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn hostile_packets_violate_no_invariant(script in script(60)) {
         // Room for all names: a member that is forgotten and added again would look like a
         // violation.

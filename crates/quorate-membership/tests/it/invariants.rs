@@ -1,6 +1,5 @@
 //! One property test per invariant of the crate, in small clusters with all faults at once.
 
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use quorate_core::{ClusterId, Rng};
@@ -96,30 +95,12 @@ fn fault(net: &mut Net, rng: &mut Rng, count: usize) {
     }
 }
 
-/// All invariants share the same runs. Each test checks for violations of its own invariant.
-fn assert_never_broken(invariant: &str) {
-    static RUNS: OnceLock<Vec<Result<EventCounts, String>>> = OnceLock::new();
-    let runs = RUNS.get_or_init(|| seeds(SEEDS).map(random_faults).collect());
-    let broken: Vec<_> = runs.iter().filter_map(|run| run.as_ref().err()).collect();
-    let of_this = |what: &&&String| what.contains(&format!(" {invariant}: "));
-    assert_eq!(broken.iter().find(of_this), None);
-}
-
-const SEEDS: u64 = 150;
-
+/// The network checks these invariants in every run, and a violation names its own.
 #[test]
-fn m1_an_incarnation_never_decreases_in_a_view() {
-    assert_never_broken("M1");
-}
-
-#[test]
-fn m2_no_member_dies_before_the_minimum_suspicion_time() {
-    assert_never_broken("M2");
-}
-
-#[test]
-fn m3_a_dead_incarnation_never_returns() {
-    assert_never_broken("M3");
+fn m1_m2_m3_m5_m8_hold_under_random_faults() {
+    for seed in seeds(150) {
+        random_faults(seed).unwrap();
+    }
 }
 
 /// Runs two clusters with different names and the same seed list.
@@ -146,14 +127,14 @@ pub(crate) fn two_cluster_names(seed: u64) -> Result<(), String> {
 
 #[test]
 fn m4_two_clusters_never_mix() {
-    for seed in 0..20 {
+    for seed in seeds(20) {
         two_cluster_names(seed).unwrap();
     }
 }
 
 #[test]
 fn m4_two_clusters_with_the_same_name_never_mix() {
-    for seed in 0..20 {
+    for seed in seeds(20) {
         let mut net = Net::new(seed, LinkQuality::GOOD, Config::lan());
         let seeds = [address_of(0).to_string(), address_of(4).to_string()];
         for index in 0..9 {
@@ -222,11 +203,11 @@ pub(crate) fn long_tags(seed: u64) -> Result<(), String> {
 
 #[test]
 fn m5_every_packet_fits_into_a_datagram() {
-    assert_never_broken("M5");
     long_tags(1).unwrap();
 }
 
 #[test]
+#[ignore = "slow"]
 fn m6_every_live_node_detects_a_crash_within_three_seconds() {
     for count in [2, 3, 5, 10, 30] {
         let mut soft = Vec::new();
@@ -250,6 +231,7 @@ fn m6_every_live_node_detects_a_crash_within_three_seconds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn m6_the_survivors_detect_several_simultaneous_crashes() {
     for (count, gone, limit) in [(3, 2, 3), (5, 2, 3), (5, 3, 4), (5, 4, 3), (9, 5, 4), (9, 7, 10)]
     {
@@ -354,7 +336,6 @@ fn m7_an_isolated_node_declares_no_deaths() {
 
 #[test]
 fn m8_views_converge_after_a_partition() {
-    assert_never_broken("M8");
     for seed in seeds(20) {
         let count = [3, 4, 10, 20][seed as usize % 4];
         let mut net = Net::joined(seed, LinkQuality::GOOD, Config::lan(), count);
@@ -448,6 +429,7 @@ fn all_members_know_a_leave_before_the_process_ends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_random_runs_contain_all_kinds_of_events() {
     let mut sum = EventCounts::default();
     for seed in 0..30 {
@@ -484,6 +466,7 @@ fn slow(millis: u64, loss: u32, count: usize) -> (Net, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_link_causes_no_suspicions_and_no_extra_traffic() {
     for millis in [50, 100, 150, 250, 350] {
         for count in [2, 5, 10] {

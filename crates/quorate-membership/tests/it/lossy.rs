@@ -24,7 +24,7 @@ pub(crate) fn loss_only(seed: u64) -> Result<(), String> {
 
 #[test]
 fn packet_loss_alone_causes_few_suspicions() {
-    for seed in 0..12 {
+    for seed in quorate_testnet::seeds(12) {
         loss_only(seed).unwrap();
     }
 }

@@ -10,6 +10,7 @@ use crate::invariants::{
 use crate::lossy::loss_only;
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found() {
     type Property = fn(u64) -> Result<(), String>;
     let storm: Property = |seed| random_faults(seed).map(|_| ());

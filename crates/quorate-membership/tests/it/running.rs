@@ -253,6 +253,7 @@ fn gossip_about_a_duplicate_that_has_ended_does_not_stop_the_original() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_of_two_processes_ends_although_nobody_has_checked_the_later_one() {
     without_stalls(async {
         let [a, b, _c] = three(|options| options).await;
@@ -383,6 +384,7 @@ async fn a_data_directory_serves_one_process_and_one_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn m11_a_restarted_node_rejoins_through_known_peers_when_its_seed_is_gone() {
     without_stalls(async {
         let directory = tempfile::tempdir().unwrap();

@@ -92,6 +92,7 @@ fn g5_later_writes_win_after_a_clock_was_less_than_a_minute_ahead() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn g6_a_forgotten_deletion_holds_against_old_copies_of_disks() {
     let mut replaced = 0;
     for seed in 0..300 {
@@ -127,6 +128,7 @@ const MUTANTS: [&str; 6] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found() {
     let mut missed = Vec::new();
     for name in MUTANTS {

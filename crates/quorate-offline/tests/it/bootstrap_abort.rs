@@ -28,6 +28,7 @@ fn accepted(ballot: &BootstrapBallot, proposal: &BootstrapProposal) -> SimDisk {
 }
 
 #[test]
+#[ignore = "slow"]
 fn u6_an_interrupted_abort_changes_all_or_nothing_and_can_be_repeated() {
     let (ballot, proposal) = proposal_of_b(4);
     let mut kept = 0;

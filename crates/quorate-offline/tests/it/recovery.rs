@@ -36,6 +36,7 @@ fn changes() -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn u1_a_crash_leaves_the_old_directory_or_the_recovered_one() {
     let mut old = 0;
     let mut new = 0;
@@ -133,7 +134,7 @@ fn u3_terms_indexes_and_revisions_continue_above_the_old_ones() {
 /// recoveries, or only the number in the last statement.
 #[test]
 fn u3_each_recovery_continues_above_every_earlier_one() {
-    for seed in 0..6 {
+    for seed in quorate_testnet::seeds(6) {
         let mut rng = Rng::seeded(seed);
         let mut highest = (Term(3), 2);
         let mut directories = vec![directory().image()];

@@ -77,6 +77,7 @@ enum End {
 
 /// Each possible end, on a new disk and on one with an empty journal, as earlier releases left it.
 #[test]
+#[ignore = "slow"]
 fn u8_no_node_starts_on_half_a_restore_and_the_next_restore_works() {
     let backup = backup();
     let restore = |disk: &SimDisk| {

@@ -9,6 +9,7 @@ use quorate_core::{LogIndex, LogView as _, Rng};
 use quorate_replication::Config;
 use quorate_testnet::World as _;
 
+use crate::named_master::of_three;
 use crate::support::cluster::{Cluster, Marks, run};
 use crate::support::faults::Faults;
 use crate::support::harness::{Harness, append, appended};
@@ -47,36 +48,56 @@ fn e2_a_lease_ends_before_a_later_leader_commits() {
 }
 
 #[test]
+fn all_invariants_hold_in_a_few_runs_of_each_kind() {
+    for faults in [
+        Faults::long_partitions,
+        Faults::frequent_elections,
+        Faults::mixed,
+        Faults::random,
+        of_three,
+    ] {
+        let marks = run(0..3, faults);
+        assert!(marks.leaders > 0 && marks.acked > 0, "{marks:?}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn r1_logs_that_share_an_entry_share_all_before_it() {
     let marks = run(0..40, Faults::long_partitions);
     assert!(marks.truncations > 100 && marks.installs > 20, "{marks:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn r2_a_leader_holds_every_committed_entry() {
     let marks = run(100..200, Faults::frequent_elections);
     assert!(marks.leaders > 1_000, "{marks:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn r3_no_two_nodes_commit_different_entries_at_one_index() {
     let marks = run(200..260, Faults::mixed);
     assert!(marks.leaders > 300 && marks.truncations > 100, "{marks:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn r4_no_acknowledged_write_is_lost() {
     let marks = run(300..360, Faults::random);
     assert!(marks.acked > 10_000 && marks.crashes > 100, "{marks:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn r5_the_commit_index_never_falls_and_committed_entries_stay() {
     let marks = run(400..440, |seed| Faults { crash: 200_000, ..Faults::mixed(seed) });
     assert!(marks.crashes > 500 && marks.truncations > 50, "{marks:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn r6_each_entry_is_applied_once_and_in_order() {
     let marks = run(500..560, Faults::mixed);
     assert!(marks.installs > 20 && marks.compactions > 1_000, "{marks:?}");
@@ -84,18 +105,21 @@ fn r6_each_entry_is_applied_once_and_in_order() {
 
 /// `check_rolled_back` checks every record of every journal.
 #[test]
+#[ignore = "slow"]
 fn r11_truncated_commands_are_written_as_rolled_back_first() {
     let marks = run(900..940, |seed| Faults { crash: 100_000, ..Faults::long_partitions(seed) });
     assert!(marks.truncations > 50 && marks.installs > 10 && marks.crashes > 100, "{marks:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_see_every_write_acknowledged_before_them() {
     let marks = run(600..640, |seed| Faults { partition: 300_000, ..Faults::mixed(seed) });
     assert!(marks.reads > 1_000, "{marks:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn equal_seeds_give_equal_runs() {
     assert_eq!(run(700..710, Faults::mixed), run(700..710, Faults::mixed));
 }

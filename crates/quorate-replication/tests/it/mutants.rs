@@ -37,11 +37,13 @@ fn assert_found(names: &[&str], faults: fn(u64) -> Faults) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found() {
     assert_found(&MUTANTS, Faults::mixed);
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found_under_named_masters() {
     let promises =
         ["foreign-adopts-own-log", "foreign-promise-not-durable", "foreign-promises-twice"];

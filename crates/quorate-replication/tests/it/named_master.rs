@@ -28,12 +28,14 @@ pub(crate) fn of_three(seed: u64) -> Faults {
 }
 
 #[test]
+#[ignore = "slow"]
 fn x16_a_voter_promises_a_term_to_one_node_durably() {
     let marks = run(0..60, of_three);
     assert!(marks.crashes > 100 && marks.leaders > 300, "{marks:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn x17_two_masters_at_once_lose_no_acknowledged_write() {
     let marks = run(100..160, of_three);
     assert!(
@@ -43,6 +45,7 @@ fn x17_two_masters_at_once_lose_no_acknowledged_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn x18_a_master_has_a_quorum_of_the_members_in_its_log() {
     let marks = run(200..260, of_three);
     assert!(marks.changes > 50 && marks.leaders > 300, "{marks:?}");
@@ -51,7 +54,7 @@ fn x18_a_master_has_a_quorum_of_the_members_in_its_log() {
 /// Without faults a change of masters loses no write, whichever node was named before.
 #[test]
 fn x19_a_master_named_by_all_leads_soon_and_no_outcome_is_unknown() {
-    for seed in 0..20 {
+    for seed in quorate_testnet::seeds(20) {
         let mut cluster = Cluster::led_by_n0(seed);
         for (epoch, owner) in [(8, 1), (9, 2), (3, 1)] {
             cluster.tell(0..5, epoch, owner);
@@ -65,7 +68,7 @@ fn x19_a_master_named_by_all_leads_soon_and_no_outcome_is_unknown() {
 
 #[test]
 fn of_two_masters_with_equal_epochs_one_leads_permanently() {
-    for seed in 0..20 {
+    for seed in quorate_testnet::seeds(20) {
         let mut cluster = Cluster::calm(seed);
         cluster.tell([0, 3], 5, 0);
         cluster.tell([1, 2, 4], 5, 1);
@@ -80,7 +83,7 @@ fn of_two_masters_with_equal_epochs_one_leads_permanently() {
 
 #[test]
 fn two_named_masters_that_cannot_connect_alternate_slowly() {
-    for seed in 0..20 {
+    for seed in quorate_testnet::seeds(20) {
         let mut cluster = Cluster::calm(seed);
         cluster.net.disconnect(0, 1);
         cluster.tell([0], 5, 0);
@@ -95,7 +98,7 @@ fn two_named_masters_that_cannot_connect_alternate_slowly() {
 
 #[test]
 fn a_dead_master_is_replaced_when_another_is_named() {
-    for seed in 0..20 {
+    for seed in quorate_testnet::seeds(20) {
         let mut cluster = Cluster::led_by_n0(seed);
         cluster.crash(0);
         cluster.run(2_000);

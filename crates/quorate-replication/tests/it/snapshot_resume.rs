@@ -46,6 +46,7 @@ fn interrupt(trio: &mut Trio, leader: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn x21_a_gigabyte_survives_five_interruptions_and_a_change_of_leader() {
     const SIZE: usize = 1_000_000_000;
     let state: Vec<u8> =

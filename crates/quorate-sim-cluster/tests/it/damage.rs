@@ -35,6 +35,7 @@ const fn target(plan: &Plan<KvOperation>) -> Target {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_a_damaged_disk_is_restored_and_votes_again() {
     let damage = |plan: &mut Plan<KvOperation>| {
         let target = target(plan);
@@ -55,6 +56,7 @@ fn a_node_with_a_damaged_disk_is_restored_and_votes_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn comparing_states_finds_a_diverged_replica() {
     let alter = |plan: &mut Plan<KvOperation>| {
         let at = plan.calm_at / 2;

@@ -37,6 +37,7 @@ fn invariants_hold_without_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invariants_hold_under_every_kind_of_fault() {
     let summary = seeds(&Profile::mixed(), 0..192);
     for kind in FaultKind::supported() {
@@ -53,6 +54,7 @@ fn invariants_hold_under_every_kind_of_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invariants_hold_with_one_and_two_nodes() {
     let mut profile = Profile::short();
     profile.swarm.nodes = (1, 2);
@@ -60,6 +62,7 @@ fn invariants_hold_with_one_and_two_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bootstrap_creates_one_cluster_under_faults() {
     let summary = seeds(&Profile::bootstrap(), 0..150);
     assert!(summary.checked["E12"] > 150, "births must happen: {:?}", summary.checked);
@@ -109,7 +112,7 @@ fn the_list_of_seeded_bugs_matches_the_code() {
         // Seeded bugs that a crate's own tests must find are listed in those tests. `MUTANTS` lists
         // the bugs that need the whole node. Services under faults find the others.
         let hunted = hunted_by_its_own_tests(&member)
-            + &hunted_by_its_own_tests(&member.with_file_name("quorate-sim"))
+            + &hunted_by_its_own_tests(&member.with_file_name("../tests/services"))
             // That crate's test hunts every bug in the list in this file.
             + &fs::read_to_string(member.with_file_name("quorate-sim-deployment/src/lib.rs")).unwrap();
         bugs.retain(|name| !hunted.contains(&format!("\"{name}\"")) || is_listed(name));

@@ -49,6 +49,7 @@ fn recording_a_trace_does_not_change_the_run() {
 
 /// The plan may need other random numbers, because changes of the engine change its draws.
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found_by_its_plan() {
     const DICE: u64 = 500;
     let plans: BTreeMap<String, Plan<KvOperation>> = plans().into_iter().collect();

@@ -22,6 +22,7 @@ fn upgrades(profile: &Profile, runs: usize) -> Summary {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invariants_hold_during_a_rolling_upgrade() {
     let mut profile = Profile::short();
     profile.swarm.calm_at = (5 * SECOND, 15 * SECOND);
@@ -31,6 +32,7 @@ fn invariants_hold_during_a_rolling_upgrade() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_older_release_starts_only_before_format_3_begins() {
     let mut profile = Profile::short();
     profile.swarm.calm_at = (5 * SECOND, 15 * SECOND);

@@ -11,6 +11,7 @@ const SECOND: u64 = 1_000_000_000;
 /// restarts on that copy. Without other faults some peer remembers a newer state and must detect
 /// the rollback.
 #[test]
+#[ignore = "slow"]
 fn a_disk_restored_from_an_old_copy_is_detected() {
     let mut profile = Profile::fair();
     profile.swarm.nodes = (3, 5);

@@ -6,7 +6,7 @@ use quorate_testnet::seeds;
 
 fn shows_what_it_must(name: &str) {
     let scenario = Scenario::named(name).expect("it is listed");
-    // One run of these takes seconds; `cargo xtask campaign scenarios` gives them 20 seeds, too.
+    // One run of these takes seconds; `cargo xtask release-check` gives them 20 seeds, too.
     let count = if ["leader-crash", "geo"].contains(&name) { 4 } else { 20 };
     for seed in seeds(count) {
         if let Err(error) = scenario.try_out(seed, scenario.nodes) {
@@ -43,6 +43,7 @@ each! {
 }
 
 #[test]
+#[ignore = "slow"]
 fn scenarios_run_with_other_numbers_of_nodes() {
     for scenario in scenarios() {
         for nodes in [1, 2, 3, 7] {
@@ -58,6 +59,7 @@ fn scenarios_run_with_other_numbers_of_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_scenarios_inject_all_faults_of_their_kind() {
     for (name, letter) in [("disk", "D"), ("clock", "C")] {
         let scenario = Scenario::named(name).unwrap();

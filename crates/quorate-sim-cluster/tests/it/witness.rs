@@ -59,6 +59,7 @@ fn writes_continue_without_either_data_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invariants_hold_with_a_witness_under_faults() {
     let mut profile = Profile::short();
     profile.swarm.nodes = (3, 4);

@@ -26,6 +26,7 @@ fn an_election_with_one_lost_and_one_duplicated_message() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_election_with_pre_vote_and_check_quorum() {
     let small = Bounds::small(Scope::Election);
     let bounds = Bounds { terms: 1, crashes: 0, pre_vote: true, check_quorum: true, ..small };
@@ -33,11 +34,13 @@ fn an_election_with_pre_vote_and_check_quorum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_terms_of_replication() {
     every_promise_holds(Scope::Replication, Bounds::small(Scope::Replication), 400_000);
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_terms_of_replication() {
     let post = Delivery::Counted { losses: 0, duplicates: 0 };
     let small = Bounds::small(Scope::Replication);
@@ -46,6 +49,7 @@ fn three_terms_of_replication() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_command_with_a_clock_jump_at_any_time() {
     let small = Bounds::small(Scope::Replication);
     let bounds = Bounds { terms: 1, proposals: 1, leaps: 1, attempts: 0, ..small };
@@ -53,6 +57,7 @@ fn one_command_with_a_clock_jump_at_any_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_command_and_one_lost_message_in_two_terms() {
     let post = Delivery::Counted { losses: 1, duplicates: 0 };
     let small = Bounds::small(Scope::Replication);

@@ -37,6 +37,7 @@ fn finds_seeded_bugs_of_the_election() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn finds_seeded_bugs_of_the_replication() {
     for (name, invariant, actions) in [
         ("vote-twice", "E1", 2),
@@ -69,6 +70,7 @@ fn finds_a_follower_that_ignores_the_previous_entry() {
 /// Figure 8 of the Raft paper (Ongaro and Ousterhout 2014) with three nodes: an entry of an earlier
 /// term is on a majority and counted as committed, then replaced by a leader that does not have it.
 #[test]
+#[ignore = "slow"]
 fn finds_a_leader_that_commits_entries_of_earlier_terms_by_counting() {
     let small = Bounds::small(Scope::Replication);
     let bounds = Bounds { terms: 4, crashes: 0, ..small };

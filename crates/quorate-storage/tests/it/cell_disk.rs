@@ -106,6 +106,7 @@ const fn ballot(term: u64) -> Record {
 }
 
 #[test]
+#[ignore = "slow"]
 fn j12_the_next_owner_finds_all_synced_records_even_if_answers_were_lost() {
     let mut failed = 0;
     for seed in 0..60 {

@@ -182,6 +182,7 @@ fn a_failed_directory_sync_on_a_full_disk_closes_the_journal() {
 
 /// Whichever operation fails, the disk is refused until a restore succeeds.
 #[test]
+#[ignore = "slow"]
 fn j15_any_one_operation_of_a_restore_may_fail() {
     let wanted = replacement(200);
     for error in ERRORS {
@@ -216,6 +217,7 @@ fn restore(disk: &mut dyn Disk, wanted: &Recovered) -> Result<(), WriteError> {
 
 /// Several failures, at random moments.
 #[test]
+#[ignore = "slow"]
 fn operations_may_fail_again_and_again() {
     for seed in 0..200 {
         let mut world = World::new(seed, 512);

@@ -20,6 +20,11 @@ fn format(cluster: &Cluster, node: usize) -> Option<u64> {
     cluster.client(node).call("GET", "/v1/status", None)?.1["format"].as_u64()
 }
 
+fn older_format() -> u32 {
+    let format = std::env::var("QUORATE_OLDER_FORMAT").ok().and_then(|text| text.parse().ok());
+    format.expect("QUORATE_OLDER_FORMAT is the newest format that QUORATE_OLDER reads")
+}
+
 /// Stops a node with SIGTERM, and waits for its end.
 fn stop(cluster: &mut Cluster, node: usize) {
     sigterm(cluster, node);
@@ -32,7 +37,7 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_i
     let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
         return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
     };
-    let reads_format_4 = std::env::var("QUORATE_OLDER_FORMAT").is_ok_and(|format| format == "4");
+    let reads_format_4 = older_format() >= 4;
     let mut cluster = prepared(ClusterOptions::default());
     cluster.install(Some(older.clone()));
     cluster.start_node(0).expect("the process starts");
@@ -84,7 +89,7 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_i
 }
 
 #[test]
-fn a_state_above_1_gib_is_refused_by_the_older_release() {
+fn a_state_above_1_gib_opens_only_in_a_release_that_reads_format_5() {
     let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
         return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
     };
@@ -99,18 +104,24 @@ fn a_state_above_1_gib_is_refused_by_the_older_release() {
     stop(&mut cluster, 0);
     assert!(cluster.log(0).contains("the data directory has format 5"), "{}", cluster.log(0));
 
+    let assert_opens = |cluster: &mut Cluster| {
+        cluster.start_node_with(0, &cap).expect("the node restarts");
+        cluster.ready();
+        for key in ["k0", "k1023"] {
+            assert!(cluster.client(0).get_with_retry(key).is_some_and(|item| item.value == value));
+        }
+    };
     cluster.install(Some(older));
-    cluster.start_node(0).expect("the process starts");
-    let ended = cluster.daemon(0).and_then(|daemon| daemon.wait_exit(PATIENCE));
-    let log = cluster.log(0);
-    assert_eq!(ended.and_then(|status| status.code()), Some(65), "{log}");
-    assert!(log.contains("5, which this release does not read"), "{log}");
-
+    if older_format() >= 5 {
+        assert_opens(&mut cluster);
+    } else {
+        cluster.start_node(0).expect("the process starts");
+        let ended = cluster.daemon(0).and_then(|daemon| daemon.wait_exit(PATIENCE));
+        let log = cluster.log(0);
+        assert_eq!(ended.and_then(|status| status.code()), Some(65), "{log}");
+        assert!(log.contains("5, which this release does not read"), "{log}");
+    }
     cluster.kill(0);
     cluster.install(None);
-    cluster.start_node_with(0, &cap).expect("the node restarts");
-    cluster.ready();
-    for key in ["k0", "k1023"] {
-        assert!(cluster.client(0).get_with_retry(key).is_some_and(|item| item.value == value));
-    }
+    assert_opens(&mut cluster);
 }

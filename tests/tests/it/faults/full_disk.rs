@@ -77,6 +77,7 @@ fn check(client: &Client, acknowledged: usize, refused: &Outcome<u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_a_full_disk_stops_and_loses_no_acknowledged_write() {
     let name = "a_node_with_a_full_disk_stops_and_loses_no_acknowledged_write";
     let Some(mut disk) = small_disk(name) else { return };

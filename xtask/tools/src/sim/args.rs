@@ -2,14 +2,11 @@
 
 use std::fs;
 use std::ops::Range;
-use std::time::Duration;
 
 use clap::builder::RangedU64ValueParser;
 
 use quorate_sim::Plan;
 use quorate_sim::cluster::{KvOperation, Profile};
-
-use crate::terminal::time;
 
 /// The first invalid seed: the largest integer of TOML is 2^63 - 1.
 pub(super) const SEEDS_END: u64 = 1 << 63;
@@ -27,14 +24,6 @@ pub(super) fn seeds(text: &str) -> Result<Range<u64>, String> {
         return Err(format!("seeds must be below {SEEDS_END}"));
     }
     Ok(from..to)
-}
-
-/// Parses a duration above zero.
-pub(super) fn budget(text: &str) -> Result<Duration, String> {
-    match time(text)? {
-        Duration::ZERO => Err("the budget must be above zero: write 45s, 10m or 1h".to_owned()),
-        time => Ok(time),
-    }
 }
 
 /// The number of threads.
@@ -103,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seeds_and_durations_are_parsed_or_rejected_with_a_clear_message() {
+    fn seeds_are_parsed_or_rejected_with_a_clear_message() {
         assert_eq!(seeds("3..9"), Ok(3..9));
         assert_eq!(seeds("3-9").unwrap_err(), "write A..B, for example 0..1000");
         assert_eq!(seeds("x..9").unwrap_err(), "`x` is not a seed");
@@ -112,8 +101,6 @@ mod tests {
         assert!(seeds("9223372036854775807..9223372036854775808").is_ok());
         let late = seeds("0..9223372036854775809").unwrap_err();
         assert_eq!(late, "seeds must be below 9223372036854775808");
-        assert_eq!(budget("45s"), Ok(Duration::from_secs(45)));
-        assert!(budget("0s").unwrap_err().starts_with("the budget must be above zero"));
     }
 
     #[test]

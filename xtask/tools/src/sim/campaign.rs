@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_sim::cluster::{Failure, Outcome, Summary, run_parallel};
-use quorate_tests::now;
+use xtask::now;
 
 use super::{Sim, choose};
-use crate::terminal::say;
+use xtask::say;
 
 /// The result of a campaign.
 pub(super) struct Campaign {

@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use clap::ValueEnum;
 use indicatif::ProgressBar;
 use quorate_sim::cluster::{Bounds, Scope, exhaust};
-use quorate_tests::now;
+use xtask::now;
 
 use super::{choose, silence_panics};
-use crate::terminal::say;
+use xtask::say;
 
 /// The world to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

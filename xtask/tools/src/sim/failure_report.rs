@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use quorate_sim::cluster::{Failure, KvOperation, Outcome, Profile, meaning, minimise, trace_plan};
 use quorate_sim::{DiskWork, Plan, Timeline, TraceEvent, TraceKind, to_ndjson};
-use quorate_tests::now;
 use serde_json::{Value, json};
+use xtask::now;
 
 use super::campaign::Campaign;
 use super::{Sim, choose, silence_panics};
-use crate::terminal::{root, say};
+use xtask::{root, say};
 
 /// The time limit of the minimiser.
 pub(super) const MINIMISE_MAX: Duration = Duration::from_secs(30);
@@ -195,7 +195,7 @@ const TAIL: usize = 25;
 
 /// The current directory. Paths on the command line are relative to it.
 fn here() -> PathBuf {
-    std::env::current_dir().unwrap_or_else(|_| root())
+    std::env::current_dir().unwrap_or_else(|_| root().to_owned())
 }
 
 /// `file` relative to the current directory, quoted for a shell.

@@ -12,7 +12,7 @@ use quorate_sim::membership::{
     Figures, InvariantViolation, Member, Members, Scenario, Size, Stall,
 };
 
-use crate::terminal::{USAGE, say};
+use xtask::{USAGE, say};
 
 /// The names of the scenarios in the output.
 const SCENARIOS: &[(&str, Scenario)] = &[

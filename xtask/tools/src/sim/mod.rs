@@ -21,12 +21,12 @@ use clap::Args;
 use quorate_core::choose_mutant as choose;
 use quorate_sim::cluster::MUTANTS;
 
-use crate::terminal::{USAGE, say};
 use args::Kind;
 use campaign::Campaign;
 use scenario::Chosen;
 use single_run::SingleRun;
 use state::State;
+use xtask::{USAGE, say};
 
 /// Tests the node in simulated clusters with faults.
 #[derive(Debug, Args)]
@@ -39,7 +39,7 @@ pub(crate) struct Sim {
     #[arg(long, value_name = "A..B", value_parser = args::seeds)]
     seeds: Option<Range<u64>>,
     /// Time budget, such as 45s, 10m or 1h. Ignored with --seeds.
-    #[arg(long, value_name = "TIME", default_value = "57s", value_parser = args::budget)]
+    #[arg(long, value_name = "TIME", default_value = "57s", value_parser = xtask::budget)]
     budget: Duration,
     /// Number of threads.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = args::jobs())]

@@ -8,7 +8,7 @@ use quorate_sim::cluster::{Failure, MUTANTS, Mutant};
 
 use super::Sim;
 use super::failure_report::minimise_plan;
-use crate::terminal::{USAGE, say};
+use xtask::{USAGE, say};
 
 /// The result for a seeded bug that was found.
 struct FoundBug {

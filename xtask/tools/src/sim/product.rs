@@ -17,7 +17,7 @@ use quorate_sim_deployment::product::{self, OPTIONS, Survey};
 use super::Sim;
 use super::args::SEEDS_END;
 use super::single_run::SingleRun;
-use crate::terminal::{USAGE, say};
+use xtask::{USAGE, say};
 
 pub(super) const NAME: &str = "product";
 /// The name that the scenario had in release `5b78d025`.
@@ -69,7 +69,7 @@ impl Sim {
             (None, None) if self.mutants => self.find_product_bugs(MUTANTS),
             (None, None) => match &self.mutant {
                 Some(name) => self.find_product_bugs(&[name]),
-                None => self.product_campaign(),
+                None => self.product_campaign()?,
             },
         };
         Ok(if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -163,7 +163,7 @@ impl Sim {
     }
 
     /// Returns whether all invariants held, and every action occurred that should have.
-    fn product_campaign(&self) -> bool {
+    fn product_campaign(&self) -> Result<bool, String> {
         let seeds = self.seeds.clone().unwrap_or(SEEDS);
         let totals = self.survey_seeds(&seeds, None);
         for (claim, Violated { seeds, message }) in &totals.violated {
@@ -173,6 +173,9 @@ impl Sim {
                 seeds.len(),
                 listed.join(", ")
             ));
+            if let Some(seed) = seeds.first() {
+                self.save_product_plan(&self.plan_of(*seed), &format!("product-{seed}.toml"))?;
+            }
         }
         if let Some((seed, _)) = totals.first_failure() {
             say(&format!(
@@ -190,7 +193,18 @@ impl Sim {
         if must_have_all && !missing.is_empty() {
             say(&format!("FAILED: these actions never occurred: {}", missing.join(", ")));
         }
-        totals.violated.is_empty() && (missing.is_empty() || !must_have_all)
+        Ok(totals.violated.is_empty() && (missing.is_empty() || !must_have_all))
+    }
+
+    /// Writes `plan` to the directory of the report, and prints how to replay it.
+    fn save_product_plan(&self, plan: &Plan<()>, name: &str) -> Result<(), String> {
+        self.create_folder()?;
+        let file = self.folder().join(name);
+        let text = plan.to_toml().map_err(|error| error.to_string())?;
+        fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
+        let replay = self.product_command("replay", &file.to_string_lossy(), &[]);
+        say(&format!("To replay it: {replay}"));
+        Ok(())
     }
 
     /// Returns whether each of `bugs` is found.
@@ -241,16 +255,10 @@ impl Sim {
         };
         let found = product::minimise(plan, invariant, MINIMISE_RUNS)
             .ok_or("the run did not fail again")?;
-        let file = self.folder().join("plan.toml");
-        let text = found.small.plan.to_toml().map_err(|error| error.to_string())?;
-        fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
         // The report ends with how to replay the run in a test.
         let report = found.to_string();
         say(report.rsplit_once('\n').map_or(&report, |(report, _)| report));
-        say(&format!(
-            "To replay it: {}",
-            self.product_command("replay", &file.to_string_lossy(), &[])
-        ));
+        self.save_product_plan(&found.small.plan, "plan.toml")?;
         Ok(false)
     }
 }

@@ -7,7 +7,7 @@ use quorate_sim::Seat;
 use quorate_sim::cluster::{Profile, Scenario, scenarios};
 
 use super::{Sim, product};
-use crate::terminal::say;
+use xtask::say;
 
 /// How many seeds must show the expected result of a scenario.
 const SEEDS_CHECKED: u64 = 20;

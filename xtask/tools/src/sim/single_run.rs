@@ -7,7 +7,7 @@ use quorate_sim::Plan;
 use quorate_sim::cluster::{KvOperation, meaning};
 
 use super::{Sim, args, exhaust};
-use crate::terminal::{USAGE, say};
+use xtask::{USAGE, say};
 
 /// Commands other than a campaign.
 #[derive(Debug, Clone, Subcommand)]

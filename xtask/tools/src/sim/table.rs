@@ -4,7 +4,7 @@ use quorate_sim::FaultKind;
 use quorate_sim::cluster::Summary;
 
 use super::campaign::Campaign;
-use crate::terminal::say;
+use xtask::say;
 
 /// Prints the results of a campaign.
 pub(super) fn print_results(campaign: &Campaign) {

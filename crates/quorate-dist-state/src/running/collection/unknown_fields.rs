@@ -742,6 +742,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn the_elements_of_a_large_reordered_set_keep_their_fields() {
         #[derive(Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
         struct Grant {

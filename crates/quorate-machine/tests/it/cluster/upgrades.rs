@@ -111,6 +111,7 @@ fn finalization_triggers_a_snapshot() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_seeded_bug_is_found() {
     assert_found("older-program-joins", a_node_of_an_older_version_joins_only_before_finalization);
     assert_found(

@@ -40,6 +40,7 @@ fn after_a_crash_the_next_write_takes_a_heartbeat_and_a_few_syncs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_crash_the_next_write_takes_less_than_three_seconds_though_messages_are_lost() {
     for sync in [2, 150] {
         let times: Vec<u64> =

@@ -1,0 +1,177 @@
+//! Compares the public API with that of an earlier release, from rustdoc's JSON of both.
+//!
+//! `cargo-semver-checks` looks at one crate at a time, so it takes an item that has moved to another crate for removed.
+//! This comparison follows re-exports through the workspace. It leaves out the `internal` modules,
+//! `quorate_tokio::driver`, and the hidden items that no release has documented.
+
+mod facts;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::ExitCode;
+
+use self::facts::Crates;
+use xtask::say;
+
+/// The differences that were reviewed and break no program, each with its reason.
+const COMPATIBLE: &str = include_str!("compatible.txt");
+
+/// The hidden items that were never offered to users. Any other hidden item counts, because a release has documented it.
+const PLUMBING: &str = include_str!("plumbing.txt");
+
+/// Compares the JSON files in two directories.
+pub(crate) fn run(earlier: &Path, current: &Path) -> ExitCode {
+    let (earlier, current) = match (Crates::read(earlier), Crates::read(current)) {
+        (Ok(earlier), Ok(current)) => (earlier.without(entries(PLUMBING)).facts(), current.facts()),
+        (Err(error), _) | (_, Err(error)) => {
+            say(&error);
+            return ExitCode::FAILURE;
+        }
+    };
+    let broken = broken(&earlier, &current, COMPATIBLE);
+    for fact in &broken {
+        say(&format!("no longer true: {fact}"));
+    }
+    say(&format!("{} facts about the earlier API, {} broken", earlier.len(), broken.len()));
+    if broken.is_empty() {
+        return ExitCode::SUCCESS;
+    }
+    say(
+        "If a change breaks no program, add it to xtask/rules/src/api/compatible.txt with the reason.",
+    );
+    ExitCode::FAILURE
+}
+
+/// The lines of a list, without its comments.
+fn entries(list: &str) -> Vec<&str> {
+    list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
+}
+
+fn broken<'a>(
+    earlier: &'a BTreeSet<String>,
+    current: &'a BTreeSet<String>,
+    compatible: &str,
+) -> Vec<&'a String> {
+    let reviewed = entries(compatible);
+    earlier
+        .difference(current)
+        .filter(|fact| !reviewed.iter().any(|line| fact.contains(line)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    /// The facts about the crate `front`, which may use the crate `back`.
+    fn facts(back: &str, front: &str) -> BTreeSet<String> {
+        crates(back, front).facts()
+    }
+
+    fn crates(back: &str, front: &str) -> Crates {
+        let directory = tempfile::tempdir().unwrap();
+        let run = |program: &str, arguments: &str| {
+            let mut command = Command::new(program);
+            command.args(arguments.split(' ')).args(["--edition=2024", "--crate-type=lib"]);
+            assert!(
+                command
+                    .env("RUSTC_BOOTSTRAP", "1")
+                    .current_dir(&directory)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        };
+        fs::write(directory.path().join("back.rs"), back).unwrap();
+        fs::write(directory.path().join("front.rs"), front).unwrap();
+        run("rustc", "back.rs --emit=metadata");
+        let json = "-Zunstable-options --output-format=json --document-hidden-items -o .";
+        run("rustdoc", &format!("back.rs {json}"));
+        run("rustdoc", &format!("front.rs --extern back=libback.rmeta {json}"));
+        Crates::read(directory.path()).unwrap()
+    }
+
+    const RELEASED: &str = "
+        #[derive(Clone)] pub struct Options { pub port: u16 }
+        pub struct Node(u8);
+        impl Node { pub fn start(options: Options) -> Option<Node> { None } }
+        pub enum Role { Leader }
+        pub trait Disk { fn sync(&self); }";
+
+    #[test]
+    fn items_may_move_to_another_crate_and_be_hidden() {
+        let moved = format!("mod private {{ {RELEASED} }} pub use private::*;");
+        let moved = facts(&moved, "#[doc(hidden)] pub use back::*; pub fn new() {}");
+        assert_eq!(broken(&facts("", RELEASED), &moved, ""), [""; 0]);
+    }
+
+    /// The facts about the crate `name`, whose `module` has the items of `RELEASED`.
+    fn facts_with_module(name: &str, module: &str, exports: &str) -> BTreeSet<String> {
+        let attribute = format!("#![crate_name = \"{name}\"]");
+        facts("", &format!("{attribute} pub mod {module} {{ {RELEASED} }} {exports}"))
+    }
+
+    #[test]
+    fn only_internal_modules_and_the_tokio_driver_are_exempt() {
+        for (name, module, is_exempt) in [
+            ("quorate_raft", "internal", true),
+            ("quorate_tokio", "driver", true),
+            ("quorate_raft", "driver", false),
+            ("quorate_raft", "internals", false),
+        ] {
+            let facts = facts_with_module(name, module, "");
+            let is_covered =
+                facts.iter().any(|fact| fact.contains(module) || fact.contains("Node"));
+            assert_eq!(is_covered, !is_exempt, "{name}::{module}: {facts:?}");
+        }
+    }
+
+    #[test]
+    fn an_internal_item_is_covered_where_it_is_exported_again() {
+        for exports in ["pub use internal::Node;", "pub use internal::*;"] {
+            let facts = facts_with_module("front", "internal", exports);
+            assert!(facts.iter().any(|fact| fact.starts_with("front::Node::start")), "{facts:?}");
+        }
+    }
+
+    #[test]
+    fn an_item_may_go_only_if_it_was_hidden_and_is_listed_as_plumbing() {
+        let node = "pub struct Node;";
+        let current = facts("", node);
+        for (item, name) in [
+            ("HIDE pub fn wire() {}", "front::wire"),
+            ("mod private { pub struct Wire; } HIDE pub use private::Wire;", "front::Wire"),
+            ("impl Node { HIDE pub fn wire() {} }", "Node::wire"),
+            ("HIDE impl Node { pub fn wire() {} }", "Node::wire"),
+        ] {
+            let may_go = |attribute, listed| {
+                let released = crates("", &format!("{node} {}", item.replace("HIDE", attribute)));
+                broken(&released.without(vec![listed]).facts(), &current, "").is_empty()
+            };
+            assert!(may_go("#[doc(hidden)]", name), "{item}");
+            assert!(!may_go("#[doc(hidden)]", &name[1..]), "{item}");
+            assert!(!may_go("", name), "{item}");
+        }
+    }
+
+    #[test]
+    fn each_kind_of_break_is_found() {
+        let released = facts("", RELEASED);
+        for (old, new, found) in [
+            ("pub fn start", "fn start", "front::Node::start"),
+            ("Option<Node>", "Option<u8>", "front::Node::start"),
+            ("#[derive(Clone)]", "", "Clone"),
+            ("Node(u8)", "Node(std::rc::Rc<u8>)", "Send"),
+            ("port: u16", "port: u16, pub host: u8", "front::Options has exactly"),
+            ("{ Leader }", "{ Leader, Follower }", "front::Role has exactly"),
+            ("fn sync(&self);", "fn sync(&self); fn len(&self);", "front::Disk requires"),
+        ] {
+            let current = facts("", &RELEASED.replace(old, new));
+            let broken = broken(&released, &current, "");
+            assert!(broken.iter().any(|fact| fact.contains(found)), "{new}: {broken:?}");
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! `cargo xtask fuzz`: searches for bugs with new seeds until its time is up.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::process::{Command, ExitCode};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use xtask::{USAGE, budget, now, root, say};
+
+use crate::cargo::{cargo_command, succeeds, target};
+use crate::searches::Tools;
+
+const HELP: &str = "\
+Runs the simulators and the property tests in turn, with seeds that are new at each call.
+
+Usage: cargo xtask fuzz [--budget TIME]
+
+  --budget TIME   Start no batch after this time, such as 90s or 2h. The build doesn't count [default: 30m]
+
+Each batch that fails leaves a directory in target/fuzz, with its command, its output and its failing plans. The search
+then continues. Exit code: 0 if nothing failed, 1 otherwise.";
+
+/// Some seeds of one search.
+struct Batch {
+    name: &'static str,
+    /// Enough for about half a minute on two cores.
+    seeds: u64,
+    search: Search,
+}
+
+enum Search {
+    /// `cargo xtask sim` with these options.
+    Simulation(&'static [&'static str]),
+    PropertyTests,
+}
+
+const BATCHES: &[Batch] = &[
+    Batch { name: "cluster", seeds: 500, search: Search::Simulation(&[]) },
+    Batch { name: "product", seeds: 50, search: Search::Simulation(&["--scenario=product"]) },
+    Batch { name: "long", seeds: 50, search: Search::Simulation(&["--long"]) },
+    Batch { name: "properties", seeds: 1, search: Search::PropertyTests },
+];
+
+pub(crate) fn run(options: &[String]) -> ExitCode {
+    let words: Vec<&str> = options.iter().flat_map(|option| option.splitn(2, '=')).collect();
+    let text = match words[..] {
+        [] => "30m",
+        ["--budget", text] => text,
+        _ => return crate::print_help(options, HELP),
+    };
+    let Ok(budget) = budget(text).inspect_err(|error| say(error)) else {
+        return ExitCode::from(USAGE);
+    };
+    if !succeeds(property_tests().arg("--no-run")) {
+        return ExitCode::FAILURE;
+    }
+    let Some(tools) = Tools::checked() else { return ExitCode::FAILURE };
+    ExitCode::from(u8::from(!search(&tools, budget)))
+}
+
+/// Returns whether all batches passed.
+fn search(tools: &Tools, budget: Duration) -> bool {
+    let begun = now();
+    let mut first = new_seed();
+    let mut failures = 0;
+    for batch in BATCHES.iter().cycle() {
+        let end = first + batch.seeds;
+        say(&format!("{:>5} s  {}, seeds {first}..{end}", (now() - begun).as_secs(), batch.name));
+        let folder = target().join("fuzz").join(format!("{}-{first}", batch.name));
+        match run_and_keep_failure(batch.command(tools, first, &folder), &folder) {
+            Ok(true) => {}
+            Ok(false) => {
+                failures += 1;
+                say(&format!("FAILED: see {}", folder.join(OUTPUT).display()));
+            }
+            Err(error) => {
+                say(&format!("cannot run the batch in {}: {error}", folder.display()));
+                return false;
+            }
+        }
+        if now() - begun >= budget {
+            break;
+        }
+        first = end;
+    }
+    say(&format!("failed batches: {failures}"));
+    failures == 0
+}
+
+/// The Unix time in microseconds. It grows faster than a search uses seeds, so a later call repeats none.
+#[expect(clippy::disallowed_methods, reason = "it chooses new seeds")]
+fn new_seed() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64
+}
+
+impl Batch {
+    fn command(&self, tools: &Tools, first: u64, folder: &Path) -> Command {
+        match self.search {
+            Search::Simulation(options) => {
+                let cores = std::thread::available_parallelism().map_or(1, usize::from);
+                let mut sim = tools.command();
+                sim.arg("sim").args(options).arg(format!("--jobs={}", cores.min(256)));
+                sim.arg(format!("--seeds={first}..{}", first + self.seeds));
+                sim.arg("--report").arg(folder);
+                sim
+            }
+            Search::PropertyTests => {
+                let mut tests = property_tests();
+                tests.env("PROPTEST_RNG_SEED", first.to_string());
+                tests
+            }
+        }
+    }
+}
+
+/// Tests the crates that have property tests.
+fn property_tests() -> Command {
+    let mut cargo = cargo_command();
+    cargo.args(["test", "--tests", "--no-fail-fast"]);
+    for folder in fs::read_dir(root().join("crates")).into_iter().flatten().flatten() {
+        let manifest = fs::read_to_string(folder.path().join("Cargo.toml"));
+        if manifest.is_ok_and(|text| text.contains("proptest")) {
+            cargo.arg("--package").arg(folder.file_name());
+        }
+    }
+    cargo
+}
+
+const OUTPUT: &str = "output.txt";
+
+/// Returns whether `command` succeeds. If it doesn't, `folder` remains, and has the command and its output.
+fn run_and_keep_failure(mut command: Command, folder: &Path) -> io::Result<bool> {
+    fs::create_dir_all(folder)?;
+    let mut output = File::create(folder.join(OUTPUT))?;
+    writeln!(output, "{command:?}\n")?;
+    let has_passed = command.stdout(output.try_clone()?).stderr(output).status()?.success();
+    if has_passed {
+        fs::remove_dir_all(folder)?;
+    }
+    Ok(has_passed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_batch_that_fails_leaves_its_output() {
+        let folder = std::env::temp_dir().join(format!("xtask-fuzz-{}", std::process::id()));
+        let run = |script: &str| {
+            let mut shell = Command::new("sh");
+            shell.args(["-c", script]);
+            run_and_keep_failure(shell, &folder).unwrap()
+        };
+        assert!(!run("echo seed $((6 * 7)) >&2; exit 1"));
+        assert!(fs::read_to_string(folder.join("output.txt")).unwrap().ends_with("seed 42\n"));
+        assert!(run("true"));
+        assert!(!folder.exists());
+    }
+}

@@ -1,0 +1,79 @@
+//! Tasks that consist of named parts, and their summary.
+
+use std::process::ExitCode;
+
+use xtask::{USAGE, now, say};
+
+use crate::skips;
+
+/// A check with a name, which `--only` selects.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Part {
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    /// Returns whether the check passes.
+    pub(crate) run: fn() -> bool,
+}
+
+/// Runs the `parts` of `task` that `options` select. A failed part doesn't stop the others.
+pub(crate) fn run(task: &str, parts: &[Part], options: &[String]) -> ExitCode {
+    let selected: Vec<&Part> = match options {
+        [] => parts.iter().collect(),
+        [option, name] if option == "--only" => parts.iter().filter(|it| it.name == name).collect(),
+        _ => return crate::print_help(options, &help(task, parts)),
+    };
+    if selected.is_empty() {
+        say(&format!("there is no such part\n\n{}", help(task, parts)));
+        return ExitCode::from(USAGE);
+    }
+
+    let skips = skips::Report::begin();
+    let mut summary = format!("\ncargo xtask {task}");
+    let mut code = ExitCode::SUCCESS;
+    for Part { name, about, run } in selected {
+        say(&format!("\n== {name}: {about}"));
+        let begun = now();
+        let has_passed = run();
+        summary += &format!("\n  {name:<10} {:>5} s  ", (now() - begun).as_secs());
+        if has_passed {
+            summary += "ok";
+        } else {
+            summary += &format!("FAILED; repeat it with `cargo xtask {task} --only {name}`");
+            code = ExitCode::FAILURE;
+        }
+    }
+    say(&summary);
+    skips.print();
+    code
+}
+
+fn help(task: &str, parts: &[Part]) -> String {
+    let mut help = format!("Usage: cargo xtask {task} [--only PART]\n");
+    for Part { name, about, .. } in parts {
+        help += &format!("\n  {name:<10} {about}");
+    }
+    help
+}
+
+/// Whether all checks pass. Unlike [`Iterator::all`], it continues after a failure.
+pub(crate) fn all_pass(checks: impl IntoIterator<Item = bool>) -> bool {
+    checks.into_iter().filter(|has_passed| !has_passed).count() == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PARTS: &[Part] = &[
+        Part { name: "bad", about: "Fails", run: || false },
+        Part { name: "good", about: "Passes", run: || true },
+    ];
+
+    #[test]
+    fn a_task_passes_only_if_it_runs_a_part_and_none_fails() {
+        let only = |name: &str| run("task", PARTS, &["--only".to_owned(), name.to_owned()]);
+        assert_eq!(run("task", PARTS, &[]), ExitCode::FAILURE);
+        assert_eq!(only("good"), ExitCode::SUCCESS);
+        assert_eq!(only("misspelt"), ExitCode::from(64));
+    }
+}

@@ -1,0 +1,150 @@
+//! `cargo xtask release-check`: the checks that a release needs in addition to CI. Each does a fixed amount of work.
+
+use std::process::{ExitCode, Stdio};
+
+use xtask::{root, say};
+
+use crate::cargo::{cargo, command, has_nextest, is_installed, succeeds, target};
+use crate::parts::{Part, all_pass};
+use crate::releases::{RELEASED, Release};
+use crate::searches::Tools;
+use crate::skips::skip;
+use crate::{bench, demo, external, outside, platforms, python};
+
+pub(crate) const PARTS: &[Part] = &[
+    Part { name: "workflow", about: "Checks the GitHub workflow with actionlint", run: workflow },
+    Part {
+        name: "deny",
+        about: "Checks the licenses, sources and advisories of all dependencies with cargo-deny",
+        run: deny,
+    },
+    Part {
+        name: "demo",
+        about: "Builds and runs the demo with its own profile, as users do",
+        run: || demo::run(&[]) == ExitCode::SUCCESS,
+    },
+    Part {
+        name: "outside",
+        about: "Builds all crates from their packages, and their documentation as on docs.rs",
+        run: outside::run,
+    },
+    Part {
+        name: "platforms",
+        about: "Checks the oldest supported Rust, macOS and Windows, and runs the demo under wine",
+        run: platforms::run,
+    },
+    Part { name: "benches", about: "Lints and tests the benchmarks", run: bench::check },
+    Part {
+        name: "older",
+        about: "Upgrades from each release before the previous one, under load",
+        run: older,
+    },
+    Part {
+        name: "release",
+        about: "Runs the end-to-end tests against an optimised `quorated`",
+        run: release,
+    },
+    Part {
+        name: "python",
+        about: "Installs the Python package as a wheel, and runs its tests at their full size",
+        run: python::wheels,
+    },
+    Part {
+        name: "hashes",
+        about: "Compares the simulated runs of two builds, with and without debug assertions",
+        run: hashes,
+    },
+    Part {
+        name: "bugs",
+        about: "Finds each seeded bug of the cluster from random seeds, without debug assertions",
+        run: || simulate(Tools::unchecked(), &["--mutants", "--budget=10m"]),
+    },
+    Part {
+        name: "exhaust",
+        about: "Model checks small clusters within large bounds",
+        run: || simulate(Tools::checked(), &["exhaust"]),
+    },
+    Part {
+        name: "members",
+        about: "Simulates gossip in a cluster of 1,000 nodes",
+        run: || simulate(Tools::checked(), &["--members=1000"]),
+    },
+    Part {
+        name: "scenarios",
+        about: "Gives the two slowest scenarios the 20 seeds that the others have in CI",
+        run: scenarios,
+    },
+];
+
+fn workflow() -> bool {
+    if !is_installed("actionlint") {
+        skip("the workflow", "actionlint is not installed");
+        return true;
+    }
+    succeeds(command("actionlint").arg(".github/workflows/ci.yml").current_dir(root()))
+}
+
+fn deny() -> bool {
+    if !is_installed("cargo-deny") {
+        skip("cargo deny", "install it with `cargo install --locked cargo-deny`");
+        return true;
+    }
+    let mut checks = vec!["licenses", "bans", "sources"];
+    // The weekly run of the workflow exists for the advisories, so they must not be skipped there.
+    let is_required = std::env::var_os("GITHUB_ACTIONS").is_some();
+    if is_required || cargo(&["deny", "fetch", "db"]) {
+        checks.push("advisories");
+    } else {
+        skip("advisories", "the advisory database cannot be fetched");
+    }
+    cargo(&[&["deny", "--workspace", "--all-features", "check"], &checks[..]].concat())
+}
+
+fn older() -> bool {
+    let [older @ .., _previous] = RELEASED;
+    all_pass(older.map(Release::test_upgrade))
+}
+
+fn release() -> bool {
+    let quorated = target().join("release/quorated");
+    has_nextest()
+        && cargo(&["build", "--release", "--package=quorate-node"])
+        && succeeds(
+            external::nextest("processes").arg("--run-ignored=all").env("QUORATED", quorated),
+        )
+}
+
+/// Whether equal seeds give equal runs in two different builds.
+fn hashes() -> bool {
+    let Some(checked) = Tools::checked().and_then(hashes_of) else { return false };
+    let Some(unchecked) = Tools::unchecked().and_then(hashes_of) else { return false };
+    let equal = checked.iter().filter(|line| unchecked.contains(line)).count();
+    say(&format!("{equal} of {HASHED_SEEDS} hashes are equal"));
+    equal == HASHED_SEEDS
+}
+
+const HASHED_SEEDS: usize = 1_000;
+
+/// A line with the seed and the hash of each run; `None` if a run fails.
+fn hashes_of(tools: Tools) -> Option<Vec<String>> {
+    let mut sim = tools.command();
+    sim.args(["sim", "--hashes", &format!("--seeds=0..{HASHED_SEEDS}")]);
+    let output = sim.stderr(Stdio::inherit()).output().ok()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    if !output.status.success() {
+        say(&text);
+        return None;
+    }
+    let has_hash = |line: &&str| line.split_once(' ').is_some_and(|(_, hash)| hash.len() == 32);
+    Some(text.lines().filter(has_hash).map(str::to_owned).collect())
+}
+
+fn scenarios() -> bool {
+    // After its campaign, `sim` checks the expected result of a scenario with 20 seeds.
+    let run = |name| simulate(Tools::checked(), &["--scenario", name, "--seeds=0..1"]);
+    all_pass(["leader-crash", "geo"].map(run))
+}
+
+fn simulate(tools: Option<Tools>, options: &[&str]) -> bool {
+    tools.is_some_and(|tools| succeeds(tools.command().arg("sim").args(options)))
+}

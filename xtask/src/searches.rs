@@ -1,0 +1,123 @@
+//! `cargo xtask searches`, and the optimised build that it shares with `sim` and `fuzz`.
+
+use std::path::PathBuf;
+use std::process::{Command, ExitCode};
+
+use crate::cargo::{cargo_command, command, exit_code, has_nextest, succeeds, target};
+
+const HELP: &str = "\
+Tests the protocols and the simulators in an optimised build, with all seeds and the tests that are marked as slow.
+
+Usage: cargo xtask searches [OPTIONS OF `cargo nextest run`]
+
+  cargo xtask searches -E 'package(quorate-election)'   one crate
+  SEEDS=2000 cargo xtask searches convergence::         some tests, with more seeds";
+
+/// The packages that have no searches. `cargo test` and the external tests cover them completely.
+const WITHOUT_SEARCHES: &[&str] = &[
+    "quorate",
+    "quorate-api",
+    "quorate-client",
+    "quorate-config",
+    "quorate-core",
+    "quorate-etcd",
+    "quorate-examples",
+    "quorate-health",
+    "quorate-kubernetes",
+    "quorate-node",
+    "quorate-postgres",
+    "quorate-python",
+    "quorate-raft",
+    "quorate-tests",
+    "quorate-tls",
+    "quorate-tokio",
+    "quorate-wire",
+    "simulator-examples",
+    "xtask-demo",
+];
+
+/// Lets the simulator seed tokio's random choices, without which a simulated service may not replay.
+const SEEDED_TOKIO: &str = "--config=build.rustflags=['--cfg=tokio_unstable']";
+
+pub(crate) fn run(options: &[String]) -> ExitCode {
+    if crate::asks_for_help(options) {
+        return crate::print_help(options, HELP);
+    }
+    if !has_nextest() {
+        return ExitCode::FAILURE;
+    }
+    let seeds = std::env::var_os("SEEDS").unwrap_or_else(|| "all".into());
+    let mut nextest = cargo(&["nextest", "run", "--cargo-profile=search", "--run-ignored=all"]);
+    exit_code(nextest.env("SEEDS", seeds).args(options))
+}
+
+/// Runs all searches, and the examples in the documentation of their packages.
+pub(crate) fn all() -> bool {
+    run(&[]) == ExitCode::SUCCESS
+        && succeeds(&mut cargo(&["test", "--profile=search", "--doc", "--no-fail-fast"]))
+}
+
+/// Every call selects the same packages. Otherwise cargo would choose other features, and build everything again.
+fn cargo(arguments: &[&str]) -> Command {
+    let mut cargo = cargo_command();
+    cargo.args(arguments).args([SEEDED_TOKIO, "--workspace"]);
+    cargo.args(WITHOUT_SEARCHES.iter().map(|package| format!("--exclude={package}")));
+    cargo
+}
+
+/// The built program `xtask-tools`, which has the tasks `sim` and `lin`.
+pub(crate) struct Tools(PathBuf);
+
+impl Tools {
+    /// Builds the program with overflow checks and debug assertions.
+    pub(crate) fn checked() -> Option<Self> {
+        // Building it for its test gives the dependencies the same features as in the searches.
+        Self::build("search", "--test=simulations")
+    }
+
+    /// Builds the program without those checks, as in a release.
+    pub(crate) fn unchecked() -> Option<Self> {
+        Self::build("unchecked", "--bin=xtask-tools")
+    }
+
+    fn build(profile: &str, selection: &str) -> Option<Self> {
+        let status = cargo(&["build", "--profile", profile, selection]).status().ok()?;
+        status.success().then(|| Self(target().join(profile).join("xtask-tools")))
+    }
+
+    pub(crate) fn command(&self) -> Command {
+        command(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use xtask::root;
+
+    use super::*;
+
+    /// Whether a test at or below `path` is ignored, or could run with only some of its seeds.
+    fn has_search(path: &Path) -> bool {
+        match fs::read_dir(path) {
+            Ok(entries) => entries.flatten().any(|entry| has_search(&entry.path())),
+            Err(_) => fs::read_to_string(path).is_ok_and(|text| {
+                text.contains(concat!("#[ig", "nore")) || text.contains("quorate_testnet::")
+            }),
+        }
+    }
+
+    #[test]
+    fn no_package_that_is_left_out_has_a_search() {
+        assert!(has_search(&root().join("crates/quorate-election")));
+        let crates = WITHOUT_SEARCHES.iter().map(|package| format!("crates/{package}"));
+        // The slow tests in `tests/tests/it` run with the external ones.
+        let others =
+            ["examples", "tests/src", "tests/tests/interface", "xtask/demo"].map(str::to_owned);
+        for folder in crates.chain(others) {
+            assert!(!has_search(&root().join(&folder)), "CI would not run a search in {folder}");
+        }
+    }
+}
