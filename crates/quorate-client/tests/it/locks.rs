@@ -18,7 +18,7 @@ use crate::retries::connected_pair;
 use crate::scripted::{CLUSTER, Node, RawConnection, connect_raw, written};
 use crate::{WAIT_MAX, within_limit};
 
-/// No lock expires or is renewed during a test. The tests of `quorate-sim` cover both, in simulated time.
+/// No lock expires or is renewed during a test. The tests in `tests/services` cover both, in simulated time.
 const TTL: Duration = Duration::from_secs(600);
 
 /// Waits until `is_met` returns `true`.

@@ -1,4 +1,4 @@
-//! One property test per invariant of the crate, in small clusters with all faults at once.
+//! Property tests of the invariants of the crate, in small clusters with all faults at once.
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use quorate_dist_state::StateMachineOp;
 
 use crate::common::{PATIENCE, alone, local, started_in_memory};
 
-/// No lock expires or is renewed during a test. The tests of `quorate-sim` cover both, in simulated time.
+/// No lock expires or is renewed during a test. The tests in `tests/services` cover both, in simulated time.
 const TTL: Duration = Duration::from_secs(600);
 
 /// A cluster of one node, with its disk in memory.
