@@ -22,10 +22,7 @@ fn main() {
     if std::env::args().any(|argument| argument == SELL) {
         service::main().expect("the stock is large enough");
     } else {
-        harness::run(&[(
-            "each_sale_counts_once_when_the_leader_is_killed",
-            each_sale_counts_once_when_the_leader_is_killed,
-        )]);
+        harness::run_tests!(each_sale_counts_once_when_the_leader_is_killed);
     }
 }
 

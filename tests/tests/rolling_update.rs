@@ -16,10 +16,7 @@ fn main() {
     if std::env::args().any(|argument| argument == SERVE_ORDERS) {
         service::main().expect("the service stops in order");
     } else {
-        harness::run(&[(
-            "clients_see_no_error_while_both_machines_are_updated",
-            clients_see_no_error_while_both_machines_are_updated,
-        )]);
+        harness::run_tests!(clients_see_no_error_while_both_machines_are_updated);
     }
 }
 

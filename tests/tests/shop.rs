@@ -25,7 +25,14 @@ fn main() {
     if ["SHOP_TOKEN", "SHOP_WITHOUT_NODE"].iter().any(|name| std::env::var_os(name).is_some()) {
         return example::main().expect("the shop stops in order");
     }
-    harness::run(&[("the_shop_oversells_nothing_while_processes_and_the_database_fail", without_node::the_shop_oversells_nothing_while_processes_and_the_database_fail),("the_shop_stays_linearizable_through_ten_failovers_to_a_synchronous_standby", without_node::the_shop_stays_linearizable_through_ten_failovers_to_a_synchronous_standby),("the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail", without_node::the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail),("the_shop_survives_a_kill_and_a_rolling_restart", the_shop_survives_a_kill_and_a_rolling_restart),("the_shop_survives_a_rollout_with_kubernetes_discovery", deployment::the_shop_survives_a_rollout_with_kubernetes_discovery),("older::two_releases_share_a_database_during_a_rollout_and_a_rollback", without_node::two_releases_share_a_database_during_a_rollout_and_a_rollback)]);
+    harness::run_tests!(
+        without_node::the_shop_oversells_nothing_while_processes_and_the_database_fail,
+        without_node::the_shop_stays_linearizable_through_ten_failovers_to_a_synchronous_standby,
+        without_node::the_shop_oversells_nothing_while_processes_and_the_remote_leader_fail,
+        the_shop_survives_a_kill_and_a_rolling_restart,
+        deployment::the_shop_survives_a_rollout_with_kubernetes_discovery,
+        without_node::two_releases_share_a_database_during_a_rollout_and_a_rollback,
+    );
 }
 
 fn the_shop_survives_a_kill_and_a_rolling_restart() {

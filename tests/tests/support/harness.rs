@@ -12,3 +12,11 @@ pub(crate) fn run(tests: &[(&str, fn())]) -> ! {
     });
     libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit()
 }
+
+/// Calls [`run`] with these functions, named by their paths.
+macro_rules! run_tests {
+    ($($test:path),+ $(,)?) => {
+        $crate::harness::run(&[$((stringify!($test), $test)),+])
+    };
+}
+pub(crate) use run_tests;
