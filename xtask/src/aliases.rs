@@ -2,22 +2,15 @@
 
 use std::process::ExitCode;
 
-use xtask::root;
-
 use crate::cargo::{cargo_command, exit_code};
 use crate::{dispatch, lint};
 
-/// Runs `cargo test`. `--only` names a crate, or else filters the tests by name.
+/// Runs `cargo test`. `--only` names a package.
 pub(crate) fn test(options: &[String]) -> ExitCode {
     let mut cargo = cargo_command();
     cargo.arg("test");
     match options {
-        [option, text] if option == "--only" => {
-            if root().join("crates").join(text).is_dir() {
-                cargo.arg("--package");
-            }
-            cargo.arg(text)
-        }
+        [option, name] if option == "--only" => cargo.args(["--package", name]),
         _ => cargo.args(options),
     };
     exit_code(&mut cargo)
@@ -35,11 +28,12 @@ pub(crate) fn check(options: &[String]) -> ExitCode {
 /// Runs the release check and `fuzz`, or the command that has the named part.
 pub(crate) fn campaign(options: &[String]) -> ExitCode {
     let only = |task, part: &str| dispatch(task, &["--only".to_owned(), part.to_owned()]);
-    match options.first().map(String::as_str) {
-        None if dispatch("release-check", &[]) != ExitCode::SUCCESS => ExitCode::FAILURE,
-        None | Some("seeds" | "product") => dispatch("fuzz", &[]),
-        Some("api") => only("extended", "api"),
-        Some(option) if option.starts_with('-') => dispatch("release-check", options),
-        Some(part) => only("release-check", part),
+    let words: Vec<&str> = options.iter().map(String::as_str).collect();
+    match words[..] {
+        [] if dispatch("release-check", &[]) != ExitCode::SUCCESS => ExitCode::FAILURE,
+        [] | ["seeds" | "product"] => dispatch("fuzz", &[]),
+        ["api"] => only("extended", "api"),
+        [part] if !part.starts_with('-') => only("release-check", part),
+        _ => dispatch("release-check", options),
     }
 }

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::{Child, Command, ExitCode};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use xtask::{USAGE, budget, now, root, say};
@@ -68,7 +68,7 @@ fn search(tools: &Tools, budget: Duration) -> bool {
         let end = first + batch.seeds;
         say(&format!("{:>5} s  {}, seeds {first}..{end}", (now() - begun).as_secs(), batch.name));
         let folder = target().join("fuzz").join(format!("{}-{first}", batch.name));
-        match run_and_keep_failure(batch.command(tools, first, &folder), &folder) {
+        match run_and_keep_failure(batch.command(tools, first, &folder), &folder, DEADLINE) {
             Ok(true) => {}
             Ok(false) => {
                 failures += 1;
@@ -127,18 +127,42 @@ fn property_tests() -> Command {
     cargo
 }
 
+/// A batch that takes this long has found a seed that never ends.
+const DEADLINE: Duration = Duration::from_secs(20 * 60);
+
 const OUTPUT: &str = "output.txt";
 
 /// Returns whether `command` succeeds. If it doesn't, `folder` remains, and has the command and its output.
-fn run_and_keep_failure(mut command: Command, folder: &Path) -> io::Result<bool> {
+fn run_and_keep_failure(
+    mut command: Command,
+    folder: &Path,
+    deadline: Duration,
+) -> io::Result<bool> {
     fs::create_dir_all(folder)?;
     let mut output = File::create(folder.join(OUTPUT))?;
     writeln!(output, "{command:?}\n")?;
-    let has_passed = command.stdout(output.try_clone()?).stderr(output).status()?.success();
+    let mut child = command.stdout(output.try_clone()?).stderr(output.try_clone()?).spawn()?;
+    if !exits_within(&mut child, deadline)? {
+        child.kill()?;
+        writeln!(output, "killed after {deadline:?}")?;
+    }
+    let has_passed = child.wait()?.success();
     if has_passed {
         fs::remove_dir_all(folder)?;
     }
     Ok(has_passed)
+}
+
+#[expect(clippy::disallowed_methods, reason = "a pause between two checks, not a fixed wait")]
+fn exits_within(child: &mut Child, deadline: Duration) -> io::Result<bool> {
+    let end = now() + deadline;
+    while now() < end {
+        if child.try_wait()?.is_some() {
+            return Ok(true);
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    Ok(false)
 }
 
 #[cfg(test)]
@@ -146,16 +170,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_batch_that_fails_leaves_its_output() {
+    fn only_a_batch_that_fails_or_hangs_leaves_its_output() {
         let folder = std::env::temp_dir().join(format!("xtask-fuzz-{}", std::process::id()));
-        let run = |script: &str| {
+        let run = |script: &str, deadline| {
             let mut shell = Command::new("sh");
             shell.args(["-c", script]);
-            run_and_keep_failure(shell, &folder).unwrap()
+            run_and_keep_failure(shell, &folder, deadline).unwrap()
         };
-        assert!(!run("echo seed $((6 * 7)) >&2; exit 1"));
+        assert!(!run("echo seed $((6 * 7)) >&2; exit 1", DEADLINE));
         assert!(fs::read_to_string(folder.join("output.txt")).unwrap().ends_with("seed 42\n"));
-        assert!(run("true"));
+        assert!(!run("exec sleep 100000", Duration::ZERO));
+        assert!(fs::read_to_string(folder.join("output.txt")).unwrap().contains("killed after"));
+        assert!(run("true", DEADLINE));
         assert!(!folder.exists());
     }
 }

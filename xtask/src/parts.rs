@@ -27,23 +27,27 @@ pub(crate) fn run(task: &str, parts: &[Part], options: &[String]) -> ExitCode {
         return ExitCode::from(USAGE);
     }
 
-    let skips = skips::Report::begin();
     let mut summary = format!("\ncargo xtask {task}");
     let mut code = ExitCode::SUCCESS;
     for Part { name, about, run } in selected {
         say(&format!("\n== {name}: {about}"));
         let begun = now();
+        let earlier_skips = skips::all().len();
         let has_passed = run();
+        let skipped: Vec<String> = skips::all().into_iter().skip(earlier_skips).collect();
         summary += &format!("\n  {name:<10} {:>5} s  ", (now() - begun).as_secs());
         if has_passed {
-            summary += "ok";
+            summary += if skipped.is_empty() { "ok" } else { "incomplete" };
         } else {
             summary += &format!("FAILED; repeat it with `cargo xtask {task} --only {name}`");
             code = ExitCode::FAILURE;
         }
+        // nextest hides the output of a test that passes.
+        for line in skipped {
+            summary += &format!("\n    {line}");
+        }
     }
     say(&summary);
-    skips.print();
     code
 }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 use crate::cargo::{cargo_command, command, exit_code, has_nextest, succeeds, target};
+use crate::parts::all_pass;
 
 const HELP: &str = "\
 Tests the protocols and the simulators in an optimised build, with all seeds and the tests that are marked as slow.
@@ -53,8 +54,10 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
 
 /// Runs all searches, and the examples in the documentation of their packages.
 pub(crate) fn all() -> bool {
-    run(&[]) == ExitCode::SUCCESS
-        && succeeds(&mut cargo(&["test", "--profile=search", "--doc", "--no-fail-fast"]))
+    all_pass([
+        succeeds(&mut cargo(&["test", "--profile=search", "--doc", "--no-fail-fast"])),
+        run(&[]) == ExitCode::SUCCESS,
+    ])
 }
 
 /// Every call selects the same packages. Otherwise cargo would choose other features, and build everything again.

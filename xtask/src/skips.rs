@@ -21,24 +21,8 @@ pub(crate) fn skip(what: &str, why: &str) {
     list.and_then(|mut list| writeln!(list, "{line}")).expect("the list of skips is writable");
 }
 
-/// Repeats the skips of one task at its end, because nextest hides the output of a test that passes.
-pub(crate) struct Report {
-    earlier_lines: usize,
-}
-
-impl Report {
-    pub(crate) fn begin() -> Self {
-        Self { earlier_lines: read().lines().count() }
-    }
-
-    pub(crate) fn print(self) {
-        for line in read().lines().skip(self.earlier_lines) {
-            say(line);
-        }
-    }
-}
-
-fn read() -> String {
+/// The whole list, including the skips of earlier calls.
+pub(crate) fn all() -> Vec<String> {
     // The file is missing until the first skip.
-    fs::read_to_string(skipped_list()).unwrap_or_default()
+    fs::read_to_string(skipped_list()).unwrap_or_default().lines().map(str::to_owned).collect()
 }
