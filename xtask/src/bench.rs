@@ -50,6 +50,8 @@ fn run_package(package: &str, arguments: &[String]) -> bool {
     let call = |command: &[&str], rest: &[String]| {
         let mut cargo = cargo_command();
         cargo.args(command).args(["--release", BENCHES, "--package", package]).args(rest);
+        // `.cargo/config.toml` sets this for the compiler, but Redis has the same allocator.
+        cargo.env("MALLOC_CONF", "");
         succeeds(cargo.env("CARGO_TARGET_DIR", target()))
     };
     call(&["build"], &[]) && call(&["run", "--quiet"], &[&["--".to_owned()], arguments].concat())

@@ -39,31 +39,6 @@ pub(crate) fn cargo_command() -> Command {
     cargo
 }
 
-/// A call of `subcommand` for the checkout `source`, in the [`shared_target`].
-/// It uses the release profile without optimisation.
-///
-/// Cargo can't tell two checkouts of one version apart, so this first removes what it has built from any of them.
-pub(crate) fn cargo_in(source: &Path, subcommand: &str) -> Option<Command> {
-    let cargo = |subcommand| {
-        let mut cargo = cargo_command();
-        cargo.args([subcommand, "--quiet", "--release"]).current_dir(source);
-        cargo.env("CARGO_TARGET_DIR", shared_target()).envs(UNOPTIMISED);
-        cargo
-    };
-    succeeds(cargo("clean").arg("--workspace")).then(|| cargo(subcommand))
-}
-
-/// The build directory in which checkouts of several releases share their dependencies.
-pub(crate) fn shared_target() -> PathBuf {
-    target().join("unoptimised")
-}
-
-const UNOPTIMISED: [(&str, &str); 3] = [
-    ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0"),
-    ("CARGO_PROFILE_RELEASE_LTO", "off"),
-    ("CARGO_PROFILE_RELEASE_DEBUG", "false"),
-];
-
 /// A call of the program in `xtask/rules`.
 pub(crate) fn rules(task: &str) -> Command {
     let mut cargo = cargo_command();

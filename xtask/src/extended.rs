@@ -2,9 +2,10 @@
 
 use xtask::root;
 
-use crate::cargo::{has_nextest, succeeds};
+use crate::cargo::{has_nextest, succeeds, target};
 use crate::parts::{Part, all_pass};
-use crate::releases::{PREVIOUS, build_unoptimised};
+use crate::releases::PREVIOUS;
+use crate::workspaces::build_as_shipped;
 use crate::{api, external, python, searches};
 
 pub(crate) const PARTS: &[Part] = &[
@@ -30,6 +31,11 @@ pub(crate) const PARTS: &[Part] = &[
         run: api::compare,
     },
     Part {
+        name: "slow",
+        about: "Runs the slow tests of the packages that have no searches",
+        run: searches::other_slow_tests,
+    },
+    Part {
         name: "searches",
         about: "Tests the protocols and the simulators with all seeds, and finds the seeded bugs",
         run: searches::all,
@@ -40,7 +46,6 @@ fn with_servers() -> bool {
     has_nextest()
         && all_pass([
             succeeds(external::nextest("external").arg("--run-ignored=all")),
-            succeeds(external::nextest("processes").arg("--run-ignored=only")),
             succeeds(&mut external::cargo(&["test", "--doc", "--no-fail-fast"])),
         ])
 }
@@ -48,8 +53,8 @@ fn with_servers() -> bool {
 /// Cargo enables the features of dev-dependencies in the programs that it builds for tests, and the simulator's
 /// features change the code for clocks and storage. This part tests that code as it ships.
 fn shipped() -> bool {
+    let output = target().join("shipped");
     has_nextest()
-        && build_unoptimised(root(), &["--package=quorate-node"]).is_some_and(|programs| {
-            succeeds(external::nextest("shipped").env("QUORATED", programs.join("quorated")))
-        })
+        && build_as_shipped(root(), &["--package=quorate-node"], &output)
+        && succeeds(external::nextest("shipped").env("QUORATED", output.join("debug/quorated")))
 }

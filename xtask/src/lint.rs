@@ -3,7 +3,7 @@
 use xtask::root;
 
 use crate::cargo::{cargo, command, is_installed, rules, succeeds, target};
-use crate::outside;
+use crate::example_programs;
 use crate::parts::Part;
 use crate::skips::skip;
 
@@ -13,11 +13,11 @@ pub(crate) const PARTS: &[Part] = &[
     Part { name: "ruff", about: "Lints the Python code", run: ruff },
     Part { name: "mypy", about: "Checks the types of the Python code", run: mypy },
     Part { name: "clippy", about: "Lints the Rust code", run: clippy },
-    Part { name: "features", about: "Checks the code that other features select", run: features },
+    Part { name: "features", about: "Checks the code that features replace", run: features },
     Part {
         name: "examples",
         about: "Compiles the example programs as their readers would",
-        run: outside::programs,
+        run: example_programs::check,
     },
 ];
 
@@ -30,12 +30,12 @@ pub(crate) fn tidy() -> bool {
 }
 
 pub(crate) fn clippy() -> bool {
-    clippy_of(&["--workspace", "--features=quorate-node/stores,quorate-tests/external"])
+    clippy_of(&["--workspace", "--all-features"])
 }
 
-/// A feature can replace other code, so one run of clippy cannot see everything.
+/// A feature such as `srv` replaces other code, so one run of clippy cannot see everything.
 fn features() -> bool {
-    clippy_of(&["-p=quorate-membership", "-p=quorate-tokio", "--features=srv"])
+    clippy_of(&["-p=quorate-membership", "-p=quorate-tokio"])
         && cargo(&["check", "--quiet", "-p=quorate", "--no-default-features"])
 }
 

@@ -5,6 +5,7 @@ mod api;
 mod bench;
 mod cargo;
 mod demo;
+mod example_programs;
 mod extended;
 mod external;
 mod fuzz;
@@ -17,6 +18,7 @@ mod release_check;
 mod releases;
 mod searches;
 mod skips;
+mod workspaces;
 
 use std::process::ExitCode;
 
@@ -69,7 +71,9 @@ fn dispatch(task: &str, options: &[String]) -> ExitCode {
             Some(tools) => exit_code(tools.command().arg(task).args(options)),
             None => ExitCode::FAILURE,
         },
-        "outside" if options == ["--programs"] => ExitCode::from(u8::from(!outside::programs())),
+        "outside" if options == ["--programs"] => {
+            ExitCode::from(u8::from(!example_programs::check()))
+        }
         "outside" | "tidy" if !options.is_empty() => print_help(options, HELP),
         "outside" => ExitCode::from(u8::from(!outside::run())),
         "tidy" => exit_code(&mut rules("tidy")),

@@ -1,58 +1,17 @@
-//! `cargo xtask outside`: checks the crates as their users get them, as packages, documentation and
-//! example programs.
+//! `cargo xtask outside`: checks the crates as their users get them: as packages, as documentation, and one at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io;
-use std::path::Path;
+use std::process::Command;
 
-use xtask::{root, say};
+use xtask::root;
 
-use crate::cargo::{cargo, cargo_command, is_library, libraries, succeeds, target};
+use crate::cargo::{cargo, libraries, succeeds, target};
+use crate::example_programs;
+use crate::parts::all_pass;
+use crate::workspaces::{cargo_in, document_with, write_workspace};
 
-/// Packages crates, and compiles each one from its package.
-const PACKAGE: &[&str] = &["package", "--quiet", "--allow-dirty", "--package=quorate-node"];
-
-/// The documentation of all libraries without optional features. This finds links to items that
-/// exist only with a feature. `k8s-openapi` does not compile without an API version.
-const DOCUMENT: &[&str] = &[
-    "doc",
-    "--quiet",
-    "--no-deps",
-    "--no-default-features",
-    "--features=quorate-kubernetes/latest",
-];
-
-/// The documentation of the libraries that have features. The example programs enable the features.
-const DOCUMENT_FEATURES: &[&str] = &[
-    "doc",
-    "--quiet",
-    "--no-deps",
-    "-p=quorate",
-    "-p=quorate-election",
-    "-p=quorate-membership",
-    "-p=quorate-raft",
-    "-p=quorate-replication",
-    "-p=quorate-sim",
-];
-
-/// The pages that need the feature `tokio` of their library. In a check of all programs, another program
-/// may enable the feature that a page lacks.
-const PAGES_WITH_FEATURES: &[&str] = &[
-    "check",
-    "--quiet",
-    "-p=page-of-quorate-election",
-    "-p=page-of-quorate-failover",
-    "-p=page-of-quorate-health",
-    "-p=page-of-quorate-membership",
-    "-p=page-of-quorate-multi-master",
-    "-p=page-of-quorate-raft",
-    "-p=page-of-quorate-replication",
-];
-
-/// The crates that users reach only through others. Their front pages need no example program.
-const INTERNAL: &[&str] =
-    &["quorate-machine", "quorate-sim-cluster", "quorate-sim-deployment", "quorate-sim-engine"];
+/// `k8s-openapi` does not compile without an API version.
+const API_VERSION: &str = "--features=quorate-kubernetes/latest";
 
 /// The features that must compile one at a time.
 const FEATURES: [(&str, &[&str]); 2] = [
@@ -60,192 +19,66 @@ const FEATURES: [(&str, &[&str]); 2] = [
     ("quorate-sim", &["", "service", "crowd", "cluster"]),
 ];
 
-/// Whether all crates can be packaged and documented, and [`programs`] compile.
 pub(crate) fn run() -> bool {
-    let libraries = libraries(root());
-    let libraries: Vec<&str> = libraries.iter().map(String::as_str).collect();
-    let alone = |(package, features): (&str, &[&str])| {
-        features.iter().all(|feature| {
-            cargo(&[
-                "check",
-                "--quiet",
-                "--no-default-features",
-                "-p",
-                package,
-                "--features",
-                feature,
-            ])
-        })
-    };
-    cargo(&[PACKAGE, &libraries].concat())
-        && hosted_documentation(&libraries)
-        && cargo(&[DOCUMENT, &libraries].concat())
-        && FEATURES.into_iter().all(alone)
-        && programs()
-        && in_copy(DOCUMENT_FEATURES)
+    all_pass([
+        packages(),
+        documentation_without_features(),
+        each_library_alone(),
+        each_feature_alone(),
+        example_programs::check() && example_programs::document_their_libraries(),
+    ])
 }
 
-/// Builds the documentation in `target/hosted`, with all features and their labels, as on docs.rs.
-fn hosted_documentation(libraries: &[&str]) -> bool {
-    let mut cargo = cargo_command();
-    cargo.args(["doc", "--quiet", "--no-deps", "--all-features"]).args(libraries);
-    // docs.rs has a nightly toolchain.
-    cargo.env("RUSTC_BOOTSTRAP", "1").env("RUSTDOCFLAGS", "-Zcrate-attr=feature(doc_cfg)");
-    succeeds(cargo.env("CARGO_TARGET_DIR", target().join("hosted")))
-}
-
-/// Whether the programs in the README, the tutorial, the pages on other stores, each library's page and `examples/`
-/// compile with the dependencies that they state. They are copied to a separate workspace in `target/outside`.
-pub(crate) fn programs() -> bool {
-    let directory = target().join("outside");
-    if let Err(error) = copy_programs(&directory) {
-        say(&format!("cannot copy the example programs to {}: {error}", directory.display()));
+/// Packages all crates, and then compiles and documents the packages with all features, as docs.rs does.
+///
+/// Cargo's own verification would reuse the packages of an earlier run that have the same version.
+fn packages() -> bool {
+    let mut packages = libraries(root());
+    packages.push("--package=quorate-node".to_owned());
+    let folder = target().join("packages");
+    // The directory is missing at the first call.
+    let _ = fs::remove_dir_all(&folder);
+    let mut package = cargo_in(root(), &folder);
+    package.args(["package", "--quiet", "--allow-dirty", "--no-verify", "--exclude-lockfile"]);
+    if !succeeds(package.args(&packages)) {
         return false;
     }
-    in_copy(&["check", "--quiet", "--workspace", "--all-targets"]) && in_copy(PAGES_WITH_FEATURES)
-}
 
-/// Calls cargo in the workspace of the copied programs.
-fn in_copy(call: &[&str]) -> bool {
-    let manifest = format!("--manifest-path={}", target().join("outside/Cargo.toml").display());
-    cargo(&[call, &[&manifest, &format!("--target-dir={}", target().display())]].concat())
-}
-
-fn copy_programs(directory: &Path) -> io::Result<()> {
-    let readme = fs::read_to_string(root().join("README.md"))?;
-    let mut names = vec!["readme".to_owned()];
-    copy(directory, "readme", &readme, &program(&readme, "readme")?)?;
-    names.extend(copy_tutorial(directory)?);
-    for (name, page) in PAGES_ON_STORES {
-        copy_examples_of_page(directory, name, page)?;
-        names.push((*name).to_owned());
-    }
-    for entry in fs::read_dir(root().join("crates"))? {
-        let path = entry?.path();
-        let library = path.file_name().unwrap_or_default().to_string_lossy();
-        if !is_library(&path) {
-            continue;
+    let mut members = Vec::new();
+    let mut patches = "[patch.crates-io]\n".to_owned();
+    for name in packages.iter().map(|option| option.trim_start_matches("--package=")) {
+        let member = format!("{name}-{}", env!("CARGO_PKG_VERSION"));
+        // With `-m`, the files are newer than any earlier build.
+        let unpack = ["-xzmf", &format!("package/{member}.crate")];
+        if !succeeds(Command::new("tar").args(unpack).current_dir(&folder)) {
+            return false;
         }
-        let source = fs::read_to_string(path.join("src/lib.rs"))?;
-        let page = head(&source);
-        if INTERNAL.contains(&&*library) && blocks(&page).all(|(kind, _)| kind != "toml") {
-            continue;
-        }
-        let name = format!("page-of-{library}");
-        copy(directory, &name, &page, &program(&page, &name)?)?;
-        names.push(name);
+        patches += &format!("{name}.path = \"{member}\"\n");
+        members.push(member);
     }
-    let examples = |package: &str| fs::read_dir(root().join(package).join("examples"));
-    for entry in examples("examples")?.chain(examples("examples/simulator")?) {
-        let path = entry?.path();
-        let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        let program = fs::read_to_string(&path)?;
-        copy(directory, &name, &head(&program), &program)?;
-        names.push(name);
-    }
-    // The same profiles as here, so that both workspaces share build results.
-    let manifest = fs::read_to_string(root().join("Cargo.toml"))?;
-    let profiles = manifest.split_once("[profile.dev]").map_or("", |(_, profiles)| profiles);
-    fs::write(
-        directory.join("Cargo.toml"),
-        format!("[workspace]\nresolver = \"3\"\nmembers = {names:?}\n\n[profile.dev]{profiles}"),
-    )?;
-    // The same versions as here, to avoid downloads.
-    fs::copy(root().join("Cargo.lock"), directory.join("Cargo.lock"))?;
-    Ok(())
+    write_workspace(&folder, &members, &patches).expect("the build directory is writable");
+
+    let cargo = || cargo_in(&folder, &target().join("hosted"));
+    succeeds(cargo().args(["check", "--quiet", "--all-features"]))
+        && succeeds(document_with(&mut cargo(), "-Zcrate-attr=feature(doc_cfg)"))
 }
 
-/// Creates a package for each state of the tutorial's project, and returns their names. A Rust block is the file that
-/// its first line names. A `diff` block replaces the removed lines of such a file with the added ones.
-fn copy_tutorial(directory: &Path) -> io::Result<Vec<String>> {
-    let text = fs::read_to_string(root().join("docs/tutorial.md"))?;
-    let mut files = BTreeMap::new();
-    let mut names = Vec::new();
-    for (kind, block) in blocks(&text).filter(|(kind, _)| ["rust", "diff"].contains(kind)) {
-        let (first, code) = block.split_once('\n').unwrap_or_default();
-        let path = first.rsplit(' ').next().unwrap_or_default();
-        let file: &mut String = files.entry(path).or_default();
-        let side = |sign| {
-            code.lines().filter_map(|line| line.strip_prefix(sign)).collect::<Vec<_>>().join("\n")
-        };
-        *file = match kind {
-            "rust" => code.to_owned(),
-            _ if file.contains(&side('-')) => file.replacen(&side('-'), &side('+'), 1),
-            _ => return Err(missing("the tutorial", "the lines that a later diff removes")),
-        };
-        let Some(main) = files.get("src/main.rs") else { continue };
-        let name = format!("tutorial-{}", names.len() + 1);
-        let package = directory.join(&name);
-        copy(directory, &name, &text, main)?;
-        let manifest = fs::read_to_string(package.join("Cargo.toml"))?;
-        fs::write(package.join("Cargo.toml"), manifest + "\n[lib]\nname = \"shop\"\n")?;
-        fs::create_dir_all(package.join("tests"))?;
-        for (path, code) in &files {
-            fs::write(package.join(path), code)?;
-        }
-        names.push(name);
-    }
-    Ok(names)
+/// Finds links to items that exist only with a feature.
+fn documentation_without_features() -> bool {
+    let mut call = vec!["doc", "--quiet", "--no-deps", "--no-default-features", API_VERSION];
+    let libraries = libraries(root());
+    call.extend(libraries.iter().map(String::as_str));
+    cargo(&call)
 }
 
-/// The name of a package, and its page. As doctests, these examples would add other clients to the project's
-/// dependencies.
-const PAGES_ON_STORES: &[(&str, &str)] = &[
-    ("postgres-guide", "docs/guides/postgres.md"),
-    ("postgres-readme", "crates/quorate-postgres/README.md"),
-    ("kubernetes-guide", "docs/guides/etcd-and-kubernetes.md"),
-];
-
-/// Creates a package with a module for each example of `page`.
-fn copy_examples_of_page(directory: &Path, name: &str, page: &str) -> io::Result<()> {
-    let text = fs::read_to_string(root().join(page))?;
-    let mut program = "#![allow(dead_code)]\nfn main() {}\n".to_owned();
-    let mut dependencies = BTreeSet::new();
-    for (index, (kind, block)) in blocks(&text).enumerate() {
-        match kind {
-            "rust" => program.push_str(&format!("mod example_{index} {{\n{block}\n}}\n")),
-            "toml" => dependencies.extend(block.lines().filter(|line| line.contains(" = "))),
-            _ => {}
-        }
-    }
-    let dependencies = Vec::from_iter(dependencies).join("\n");
-    copy(directory, name, &format!("\n```toml\n[dependencies]\n{dependencies}\n```"), &program)
+/// Finds a library that relies on a feature which only another crate enables.
+fn each_library_alone() -> bool {
+    all_pass(libraries(root()).iter().map(|library| cargo(&["check", "--quiet", library])))
 }
 
-/// Creates a package from `program` with the dependencies in `text`.
-fn copy(directory: &Path, name: &str, text: &str, program: &str) -> io::Result<()> {
-    let dependencies = blocks(text).find(|(kind, _)| *kind == "toml");
-    let (_, dependencies) = dependencies.ok_or_else(|| missing(name, "its dependencies"))?;
-    let dependencies = dependencies.replace("../quorate/", &format!("{}/", root().display()));
-    let package = directory.join(name);
-    fs::create_dir_all(package.join("src"))?;
-    let manifest = format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n\n{dependencies}");
-    fs::write(package.join("Cargo.toml"), manifest)?;
-    fs::write(package.join("src/main.rs"), program)
-}
-
-/// The documentation at the top of a source file.
-fn head(source: &str) -> String {
-    let lines = source.lines().map_while(|line| line.strip_prefix("//!"));
-    lines.flat_map(|line| [line.strip_prefix(' ').unwrap_or(line), "\n"]).collect()
-}
-
-/// The first Rust program after the dependencies in `text`, as a reader copies it: without the lines
-/// that rustdoc hides.
-fn program(text: &str, name: &str) -> io::Result<String> {
-    let is_rust = |kind: &str| kind.split(',').all(|it| ["", "rust", "no_run"].contains(&it));
-    let program = blocks(text).skip_while(|(kind, _)| *kind != "toml").find(|it| is_rust(it.0));
-    let (_, program) =
-        program.ok_or_else(|| missing(name, "its dependencies, followed by a program"))?;
-    let shown = program.lines().filter(|line| *line != "#" && !line.starts_with("# "));
-    Ok(shown.flat_map(|line| [line, "\n"]).collect())
-}
-
-/// The code blocks in `text`: the words after the opening quotes, and the code.
-fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    text.split("\n```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'))
-}
-
-fn missing(name: &str, what: &str) -> io::Error {
-    io::Error::other(format!("{name} has no code block with {what}"))
+fn each_feature_alone() -> bool {
+    let check = |package, feature| {
+        cargo(&["check", "--quiet", "--no-default-features", "-p", package, "--features", feature])
+    };
+    all_pass(FEATURES.map(|(package, all)| all_pass(all.iter().map(|it| check(package, it)))))
 }

@@ -1,14 +1,15 @@
 //! The earlier releases, built from the repository's history.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use xtask::root;
 
-use crate::cargo::{cargo_in, has_nextest, shared_target, succeeds, target};
+use crate::cargo::{has_nextest, succeeds, target};
 use crate::external;
 use crate::skips::skip;
+use crate::workspaces::{build_as_shipped, with_our_profiles};
 
 /// A commit whose programs, data and messages must keep working.
 #[derive(Debug, Clone, Copy)]
@@ -45,7 +46,7 @@ impl Release {
         tests.env("QUORATE_OLDER", programs.join("quorated"));
         tests.env("QUORATE_OLDER_FORMAT", self.format.to_string());
         if let Some(shop) = self.shop {
-            tests.env("QUORATE_OLDER_SHOP", programs.join(shop));
+            tests.env("QUORATE_OLDER_SHOP", programs.join("examples").join(shop));
         } else {
             tests.arg("--filterset=not binary(shop)");
         }
@@ -64,38 +65,47 @@ impl Release {
         is_missing
     }
 
-    /// The directory with this release's `quorated` and shop, which are built at the first call.
+    /// Builds this release's `quorated` and shop, and returns their directory.
     fn programs(self) -> Option<PathBuf> {
-        let kept = self.folder().join("programs");
-        if kept.join("quorated").is_file() {
-            return Some(kept);
-        }
         let mut targets = vec!["--package=quorate-node", "--bin=quorated"];
         if let Some(shop) = self.shop {
             targets.extend(["--package=quorate-examples", "--example", shop]);
         }
-        let built = build_unoptimised(&self.check_out()?, &targets)?;
-        fs::create_dir_all(&kept).expect("the build directory is writable");
-        let keep = |folder: &Path, name: &str| {
-            fs::rename(folder.join(name), kept.join(name)).expect("cargo has built the program");
-        };
-        if let Some(shop) = self.shop {
-            keep(&built.join("examples"), shop);
-        }
-        keep(&built, "quorated");
-        Some(kept)
+        let output = self.folder();
+        build_as_shipped(&self.check_out()?, &targets, &output).then(|| output.join("debug"))
     }
 
-    /// Checks the release out below `target`, and returns the directory.
+    /// Checks the release out below `target` at the first call, and returns the directory.
     pub(crate) fn check_out(self) -> Option<PathBuf> {
-        let source = self.folder().join("source");
-        // The directory is missing at the first call.
-        let _ = fs::remove_dir_all(&source);
+        let source = self.folder().join("checkout");
+        if source.is_dir() {
+            return Some(source);
+        }
+        let unfinished = self.folder().join("unfinished");
+        // The directory exists only after an interrupted call.
+        let _ = fs::remove_dir_all(&unfinished);
         let mut clone = Command::new("git");
-        clone.args(["clone", "--quiet", "--no-checkout"]).arg(root()).arg(&source);
+        clone.args(["clone", "--quiet", "--no-checkout"]).arg(root()).arg(&unfinished);
         let mut checkout = Command::new("git");
-        checkout.arg("-C").arg(&source).args(["checkout", "--quiet", self.commit]);
-        (succeeds(&mut clone) && succeeds(&mut checkout)).then_some(source)
+        checkout.arg("-C").arg(&unfinished).args(["checkout", "--quiet", self.commit]);
+        if !succeeds(&mut clone) || !succeeds(&mut checkout) {
+            return None;
+        }
+        let path = unfinished.join("Cargo.toml");
+        let manifest = fs::read_to_string(&path).expect("a release has a manifest");
+        fs::write(path, with_our_profiles(&self.with_own_version(&manifest)))
+            .and_then(|()| fs::rename(unfinished, &source))
+            .expect("the build directory is writable");
+        Some(source)
+    }
+
+    /// Appends the commit to the version in `manifest`. Cargo can't tell two checkouts of one version apart, and
+    /// would take the compiled crates of one for those of the other.
+    fn with_own_version(self, manifest: &str) -> String {
+        let line = manifest.lines().find(|line| line.starts_with("version = "));
+        let line = line.expect("the workspace has a version");
+        let own = format!("{}+{}\"", line.trim_end_matches('"'), self.commit);
+        manifest.replace(&format!("\n{line}\n"), &format!("\n{own}\n"))
     }
 
     /// The directory for everything that is made from this release.
@@ -104,9 +114,14 @@ impl Release {
     }
 }
 
-/// Builds `targets` of the checkout `source` with the features and the profile of a release, and returns their
-/// directory. It leaves out only the optimisation, which would take three quarters of the time.
-pub(crate) fn build_unoptimised(source: &Path, targets: &[&str]) -> Option<PathBuf> {
-    let mut cargo = cargo_in(source, "build")?;
-    succeeds(cargo.args(targets)).then(|| shared_target().join("release"))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkout_gets_its_own_version_and_keeps_its_requirements() {
+        let manifest = "a = { version = \"0.1.0\" }\nversion = \"0.1.0\"\n";
+        let expected = "a = { version = \"0.1.0\" }\nversion = \"0.1.0+5ac82e6\"\n";
+        assert_eq!(RELEASED[0].with_own_version(manifest), expected);
+    }
 }

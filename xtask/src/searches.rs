@@ -14,17 +14,20 @@ Usage: cargo xtask searches [OPTIONS OF `cargo nextest run`]
   cargo xtask searches -E 'package(quorate-election)'   one crate
   SEEDS=2000 cargo xtask searches convergence::         some tests, with more seeds";
 
-/// The packages that have no searches. `cargo test` and the external tests cover them completely.
+/// The packages that have no searches. Their tests would take longer to optimise than to run.
 const WITHOUT_SEARCHES: &[&str] = &[
     "quorate",
     "quorate-api",
     "quorate-client",
     "quorate-config",
     "quorate-core",
+    "quorate-dist-state",
     "quorate-etcd",
     "quorate-examples",
     "quorate-health",
     "quorate-kubernetes",
+    "quorate-lock",
+    "quorate-machine",
     "quorate-node",
     "quorate-postgres",
     "quorate-python",
@@ -58,6 +61,13 @@ pub(crate) fn all() -> bool {
         succeeds(&mut cargo(&["test", "--profile=search", "--doc", "--no-fail-fast"])),
         run(&[]) == ExitCode::SUCCESS,
     ])
+}
+
+/// Runs the slow tests that the searches leave out, in the build of `cargo test`.
+pub(crate) fn other_slow_tests() -> bool {
+    let packages = format!("--filterset=package(/^({})$/)", WITHOUT_SEARCHES.join("|"));
+    has_nextest()
+        && succeeds(cargo_command().args(["nextest", "run", "--run-ignored=only", &packages]))
 }
 
 /// Every call selects the same packages. Otherwise cargo would choose other features, and build everything again.
@@ -102,25 +112,22 @@ mod tests {
 
     use super::*;
 
-    /// Whether a test at or below `path` is ignored, or could run with only some of its seeds.
-    fn has_search(path: &Path) -> bool {
+    /// Whether a file at or below `path` contains `words`.
+    fn contains(path: &Path, words: &str) -> bool {
         match fs::read_dir(path) {
-            Ok(entries) => entries.flatten().any(|entry| has_search(&entry.path())),
-            Err(_) => fs::read_to_string(path).is_ok_and(|text| {
-                text.contains(concat!("#[ig", "nore")) || text.contains("quorate_testnet::")
-            }),
+            Ok(entries) => entries.flatten().any(|entry| contains(&entry.path(), words)),
+            Err(_) => fs::read_to_string(path).is_ok_and(|text| text.contains(words)),
         }
     }
 
     #[test]
-    fn no_package_that_is_left_out_has_a_search() {
-        assert!(has_search(&root().join("crates/quorate-election")));
+    fn no_package_that_is_left_out_runs_only_some_of_its_seeds() {
+        let has_seeds = |folder: &str| contains(&root().join(folder), "quorate-testnet =");
+        assert!(has_seeds("crates/quorate-election"));
         let crates = WITHOUT_SEARCHES.iter().map(|package| format!("crates/{package}"));
-        // The slow tests in `tests/tests/it` run with the external ones.
-        let others =
-            ["examples", "tests/src", "tests/tests/interface", "xtask/demo"].map(str::to_owned);
+        let others = ["examples", "tests/Cargo.toml", "xtask/demo"].map(str::to_owned);
         for folder in crates.chain(others) {
-            assert!(!has_search(&root().join(&folder)), "CI would not run a search in {folder}");
+            assert!(!has_seeds(&folder), "CI would not run all seeds in {folder}");
         }
     }
 }

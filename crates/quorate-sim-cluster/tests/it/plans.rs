@@ -1,5 +1,7 @@
 //! Regression tests: small plans in `tests/plans`, each of which once showed a bug.
 //!
+//! `quorate-tests` checks that all of them pass, so that plain `cargo test` includes that.
+//!
 //! A plan with the name of a seeded bug was minimised from a failing run by `cargo xtask sim
 //! --mutants --minimise --plans crates/quorate-sim-cluster/tests/plans`.
 
@@ -9,8 +11,6 @@ use std::path::{Path, PathBuf};
 
 use quorate_sim_cluster::{KvOperation, MUTANTS, Profile, run_plan, trace_plan};
 use quorate_sim_engine::Plan;
-
-use crate::tell;
 
 /// The plans by file name.
 fn plans() -> Vec<(String, Plan<KvOperation>)> {
@@ -27,15 +27,6 @@ fn plans() -> Vec<(String, Plan<KvOperation>)> {
         (file.file_stem().unwrap_or_default().to_string_lossy().into_owned(), plan)
     };
     files.iter().map(read).collect()
-}
-
-#[test]
-fn regression_plans_pass() {
-    let plans = plans();
-    assert!(plans.len() >= 15, "{} plans", plans.len());
-    for (name, plan) in plans {
-        assert!(tell(&run_plan(&plan, &Profile::short())), "{name}");
-    }
 }
 
 #[test]

@@ -119,6 +119,7 @@ fn a_node_with_a_full_disk_stops_and_loses_no_acknowledged_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_works_while_one_disk_is_full_and_that_node_catches_up_later() {
     let name = "a_cluster_works_while_one_disk_is_full_and_that_node_catches_up_later";
     let Some(mut disk) = small_disk(name) else { return };

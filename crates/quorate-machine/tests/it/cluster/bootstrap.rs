@@ -259,8 +259,9 @@ fn append_members(node: &mut TestNode, voters: &[&str]) {
 
 /// The contract of `Machine`, for a node during discovery and bootstrap.
 #[test]
+#[ignore = "slow"]
 fn a_node_without_a_cluster_keeps_the_machine_contract() {
-    for seed in quorate_testnet::seeds(60) {
+    for seed in 0..60 {
         let mut rng = Rng::stream(seed, "laws");
         let setups: [(usize, &[&str]); 4] =
             [(1, &[]), (2, &[A, B]), (2, &["name:7946"]), (3, &[B])];
