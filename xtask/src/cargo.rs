@@ -75,7 +75,8 @@ pub(crate) fn skipped_list() -> PathBuf {
     std::env::var_os(SKIPPED).map_or_else(|| target().join("skipped"), PathBuf::from)
 }
 
-const SKIPPED: &str = "QUORATE_SKIPPED";
+/// The variable that names that file.
+pub(crate) const SKIPPED: &str = "QUORATE_SKIPPED";
 
 /// The variables with which `cargo run` describes this program. The build script of `ring` runs again when they
 /// change. After a call of cargo without xtask, most crates would then be built again, which takes minutes.

@@ -65,7 +65,7 @@ fn dispatch(task: &str, options: &[String]) -> ExitCode {
         "extended" => parts::run(task, extended::PARTS, options),
         "searches" => searches::run(options),
         "fuzz" => fuzz::run(options),
-        "release-check" => parts::run(task, release_check::PARTS, options),
+        "release-check" => release_check::run(options),
         "python" => python::run(options),
         "sim" | "lin" => match Tools::checked() {
             Some(tools) => exit_code(tools.command().arg(task).args(options)),

@@ -17,17 +17,19 @@ pub(crate) struct Part {
 
 /// Runs the `parts` of `task` that `options` select. A failed part doesn't stop the others.
 pub(crate) fn run(task: &str, parts: &[Part], options: &[String]) -> ExitCode {
-    let selected: Vec<&Part> = match options {
-        [] => parts.iter().collect(),
-        [option, name] if option == "--only" => parts.iter().filter(|it| it.name == name).collect(),
+    let selected: Option<Vec<&Part>> = match options {
+        [] => Some(parts.iter().collect()),
+        [option, names] if option == "--only" => {
+            names.split(',').map(|name| parts.iter().find(|part| part.name == name)).collect()
+        }
         _ => return crate::print_help(options, &help(task, parts)),
     };
-    if selected.is_empty() {
+    let Some(selected) = selected else {
         say(&format!("there is no such part\n\n{}", help(task, parts)));
         return ExitCode::from(USAGE);
-    }
+    };
 
-    let mut summary = format!("\ncargo xtask {task}");
+    let mut summary = summary_heading(task);
     let mut code = ExitCode::SUCCESS;
     for Part { name, about, run } in selected {
         say(&format!("\n== {name}: {about}"));
@@ -51,8 +53,12 @@ pub(crate) fn run(task: &str, parts: &[Part], options: &[String]) -> ExitCode {
     code
 }
 
+pub(crate) fn summary_heading(task: &str) -> String {
+    format!("\ncargo xtask {task}")
+}
+
 fn help(task: &str, parts: &[Part]) -> String {
-    let mut help = format!("Usage: cargo xtask {task} [--only PART]\n");
+    let mut help = format!("Usage: cargo xtask {task} [--only PART,...]\n");
     for Part { name, about, .. } in parts {
         help += &format!("\n  {name:<10} {about}");
     }
@@ -78,6 +84,7 @@ mod tests {
         let only = |name: &str| run("task", PARTS, &["--only".to_owned(), name.to_owned()]);
         assert_eq!(run("task", PARTS, &[]), ExitCode::FAILURE);
         assert_eq!(only("good"), ExitCode::SUCCESS);
-        assert_eq!(only("misspelt"), ExitCode::from(64));
+        assert_eq!(only("good,bad"), ExitCode::FAILURE);
+        assert_eq!(only("good,misspelt"), ExitCode::from(64));
     }
 }

@@ -1,17 +1,22 @@
 //! `cargo xtask release-check`: the checks that a release needs in addition to CI. Each does a fixed amount of work.
 
-use std::process::{ExitCode, Stdio};
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Child, ExitCode, Stdio};
+use std::{env, io};
 
 use xtask::{root, say};
 
-use crate::cargo::{cargo, command, has_nextest, is_installed, succeeds, target};
-use crate::parts::{Part, all_pass};
+use crate::cargo::{SKIPPED, cargo, command, has_nextest, is_installed, succeeds, target};
+use crate::parts::{self, Part, all_pass};
 use crate::releases::{RELEASED, Release};
 use crate::searches::Tools;
 use crate::skips::skip;
 use crate::{bench, demo, external, outside, platforms, python};
 
-pub(crate) const PARTS: &[Part] = &[
+const TASK: &str = "release-check";
+
+const PARTS: &[Part] = &[
     Part { name: "workflow", about: "Checks the GitHub workflow with actionlint", run: workflow },
     Part {
         name: "deny",
@@ -49,6 +54,10 @@ pub(crate) const PARTS: &[Part] = &[
         about: "Installs the Python package as a wheel, and runs its tests at their full size",
         run: python::wheels,
     },
+];
+
+/// The parts that need only CPU time. They run at a low priority beside the others, which often wait.
+const SIMULATIONS: &[Part] = &[
     Part {
         name: "hashes",
         about: "Compares the simulated runs of two builds, with and without debug assertions",
@@ -57,7 +66,7 @@ pub(crate) const PARTS: &[Part] = &[
     Part {
         name: "bugs",
         about: "Finds each seeded bug of the cluster from random seeds, without debug assertions",
-        run: || simulate(Tools::unchecked(), &["--mutants", "--budget=10m"]),
+        run: || simulate(Tools::unchecked(), &["--mutants", "--seeds=0..20000"]),
     },
     Part {
         name: "exhaust",
@@ -76,6 +85,37 @@ pub(crate) const PARTS: &[Part] = &[
     },
 ];
 
+pub(crate) fn run(options: &[String]) -> ExitCode {
+    if !options.is_empty() {
+        return parts::run(TASK, &[PARTS, SIMULATIONS].concat(), options);
+    }
+    let log = target().join("simulations.log");
+    say(&format!("The simulations run in the background, and write to {}.", log.display()));
+    let simulations = start_simulations(&log);
+    let code = parts::run(TASK, PARTS, &[]);
+
+    say(&format!("Waiting for the simulations; see {}.", log.display()));
+    let status = simulations.and_then(|mut simulations| simulations.wait());
+    let output = fs::read_to_string(&log).unwrap_or_default();
+    say(output.rsplit(&parts::summary_heading(TASK)).next().unwrap_or_default());
+    match status {
+        Ok(status) if status.success() => return code,
+        Ok(status) => say(&format!("the simulations FAILED ({status})")),
+        Err(error) => say(&format!("cannot run the simulations with `nice`: {error}")),
+    }
+    ExitCode::FAILURE
+}
+
+fn start_simulations(log: &Path) -> io::Result<Child> {
+    let names: Vec<&str> = SIMULATIONS.iter().map(|part| part.name).collect();
+    let output = File::create(log)?;
+    let mut nice = command("nice");
+    nice.arg(env::current_exe()?).args([TASK, "--only", &names.join(",")]);
+    // With a shared list, their summary would show the skips of the other parts.
+    nice.env(SKIPPED, log.with_extension("skipped"));
+    nice.stdout(output.try_clone()?).stderr(output).spawn()
+}
+
 fn workflow() -> bool {
     if !is_installed("actionlint") {
         skip("the workflow", "actionlint is not installed");
@@ -91,7 +131,7 @@ fn deny() -> bool {
     }
     let mut checks = vec!["licenses", "bans", "sources"];
     // The weekly run of the workflow exists for the advisories, so they must not be skipped there.
-    let is_required = std::env::var_os("GITHUB_ACTIONS").is_some();
+    let is_required = env::var_os("GITHUB_ACTIONS").is_some();
     if is_required || cargo(&["deny", "fetch", "db"]) {
         checks.push("advisories");
     } else {
