@@ -66,7 +66,8 @@ pub(crate) fn check() -> bool {
     };
     call("fmt", &["--all", "--", "--check"])
         && call("clippy", &["--workspace", "--all-targets", "--", "-D", "warnings"])
-        && call("test", &["--workspace"])
+        // That package has no tests, and its dependencies take minutes to build.
+        && call("test", &["--workspace", "--exclude=quorate-bench-embedded"])
 }
 
 /// The benchmarks are a workspace of their own. They share the build directory, because they run `quorated`.

@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use xtask::{root, say};
 
-use crate::cargo::{cargo, command, succeeds, target};
+use crate::cargo::{WITHOUT_LINE_TABLES, cargo, command, succeeds, target};
 use crate::external;
 use crate::skips::skip;
 
@@ -114,7 +114,7 @@ fn wheel(interpreter: &str) -> bool {
     let module = |arguments: &[&str]| {
         let mut python = command(&python);
         python.arg("-m").args(arguments).current_dir(&folder);
-        succeeds(python.env("CARGO_TARGET_DIR", target()))
+        succeeds(python.env("CARGO_TARGET_DIR", target()).envs(WITHOUT_LINE_TABLES))
     };
     let package = root().join(PACKAGE);
     succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))

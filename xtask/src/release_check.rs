@@ -7,7 +7,10 @@ use std::{env, io};
 
 use xtask::{root, say};
 
-use crate::cargo::{SKIPPED, cargo, command, has_nextest, is_installed, succeeds, target};
+use crate::cargo::{
+    SKIPPED, WITHOUT_LINE_TABLES, cargo, cargo_command, command, has_nextest, is_installed,
+    succeeds, target,
+};
 use crate::parts::{self, Part, all_pass};
 use crate::releases::{RELEASED, Release};
 use crate::searches::Tools;
@@ -147,8 +150,9 @@ fn older() -> bool {
 
 fn release() -> bool {
     let quorated = target().join("release/quorated");
+    let build = ["build", "--release", "--package=quorate-node"];
     has_nextest()
-        && cargo(&["build", "--release", "--package=quorate-node"])
+        && succeeds(cargo_command().args(build).envs(WITHOUT_LINE_TABLES))
         && succeeds(
             external::nextest("processes").arg("--run-ignored=all").env("QUORATED", quorated),
         )

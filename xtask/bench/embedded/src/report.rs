@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use quorate_bench_report::{align_right, median, say, table, thousands};
+use quorate_bench_report::{align_right, median, micros, say, table, thousands};
 
 use crate::cluster::{Cluster, Measured};
 use crate::load::LOADS;
@@ -127,25 +127,4 @@ fn print_nodes(rows: &[Row]) {
     }
     align_right(&mut table, 1..=5);
     say(&table.to_string());
-}
-
-/// Formats microseconds with a fitting unit.
-fn micros(value: f64) -> String {
-    match value {
-        ..10.0 => format!("{value:.1} us"),
-        10.0..1_000.0 => format!("{value:.0} us"),
-        1_000.0..10_000.0 => format!("{:.1} ms", value / 1e3),
-        _ => format!("{:.0} ms", value / 1e3),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_have_a_fitting_unit() {
-        let texts = [0.42, 87.3, 1_234.0, 56_789.0].map(micros);
-        assert_eq!(texts, ["0.4 us", "87 us", "1.2 ms", "57 ms"]);
-    }
 }

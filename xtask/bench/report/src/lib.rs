@@ -59,6 +59,17 @@ pub fn say(line: &str) {
     println!("{line}");
 }
 
+/// Formats microseconds with a fitting unit.
+#[must_use]
+pub fn micros(value: f64) -> String {
+    match value {
+        ..10.0 => format!("{value:.1} us"),
+        10.0..1_000.0 => format!("{value:.0} us"),
+        1_000.0..10_000.0 => format!("{:.1} ms", value / 1e3),
+        _ => format!("{:.0} ms", value / 1e3),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -74,5 +85,11 @@ mod tests {
     fn thousands_are_separated() {
         let texts = [0.4, 999.0, 1_000.0, 1_234_567.8].map(thousands);
         assert_eq!(texts, ["0", "999", "1,000", "1,234,568"]);
+    }
+
+    #[test]
+    fn durations_have_a_fitting_unit() {
+        let texts = [0.42, 87.3, 1_234.0, 56_789.0].map(micros);
+        assert_eq!(texts, ["0.4 us", "87 us", "1.2 ms", "57 ms"]);
     }
 }
