@@ -179,8 +179,11 @@ fn hashes_of(tools: Tools) -> Option<Vec<String>> {
         say(&text);
         return None;
     }
-    let has_hash = |line: &&str| line.split_once(' ').is_some_and(|(_, hash)| hash.len() == 32);
-    Some(text.lines().filter(has_hash).map(str::to_owned).collect())
+    Some(text.lines().filter(|line| is_seed_and_hash(line)).map(str::to_owned).collect())
+}
+
+fn is_seed_and_hash(line: &str) -> bool {
+    line.split_once(' ').is_some_and(|(seed, hash)| seed.parse::<u64>().is_ok() && hash.len() == 32)
 }
 
 fn scenarios() -> bool {
@@ -191,4 +194,15 @@ fn scenarios() -> bool {
 
 fn simulate(tools: Option<Tools>, options: &[&str]) -> bool {
     tools.is_some_and(|tools| succeeds(tools.command().arg("sim").args(options)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_line_with_the_length_of_a_hash_is_not_compared() {
+        assert!(is_seed_and_hash("1 ae58fbb563a9f422221c6fa969bf2cf8"));
+        assert!(!is_seed_and_hash(&format!(" {:32}", " simulated hours  0.0")));
+    }
 }
