@@ -1,10 +1,12 @@
 //! Calls cargo, and the programs that cargo builds.
 
 use std::ffi::OsStr;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, ExitStatus};
+use std::time::Duration;
 
-use xtask::{root, say};
+use xtask::{now, root, say};
 
 /// A `--package` option for each library in the workspace at `source`.
 pub(crate) fn libraries(source: &Path) -> Vec<String> {
@@ -115,6 +117,25 @@ pub(crate) fn exit_code(command: &mut Command) -> ExitCode {
     }
     let code = status.ok().and_then(|status| status.code());
     code.and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
+}
+
+/// Runs `command`. Returns `None` if it had to be killed after `limit`.
+#[expect(clippy::disallowed_methods, reason = "a pause between two checks, not a fixed wait")]
+pub(crate) fn status_within(
+    command: &mut Command,
+    limit: Duration,
+) -> io::Result<Option<ExitStatus>> {
+    let mut child = command.spawn()?;
+    let deadline = now() + limit;
+    while now() < deadline {
+        if let Some(status) = child.try_wait()? {
+            return Ok(Some(status));
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    child.kill()?;
+    child.wait()?;
+    Ok(None)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ const WITHOUT_TLS: &str = r#"--config=build.rustflags=["--cfg", "quorate_without
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let program = target().join("demo").join("xtask-demo").with_extension(EXE_EXTENSION);
     if !program.is_file() {
-        say("Building the demo: about a minute the first time.");
+        say("Building the demo: one or two minutes the first time.");
     }
     let begun = now();
     let mut build = vec!["build", "--profile=demo", WITHOUT_TLS, "--package=xtask-demo"];

@@ -3,12 +3,12 @@
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
-use std::process::{Child, Command, ExitCode};
+use std::process::{Command, ExitCode};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use xtask::{USAGE, budget, now, root, say};
 
-use crate::cargo::{cargo_command, succeeds, target};
+use crate::cargo::{cargo_command, status_within, succeeds, target};
 use crate::searches::Tools;
 
 const HELP: &str = "\
@@ -141,28 +141,16 @@ fn run_and_keep_failure(
     fs::create_dir_all(folder)?;
     let mut output = File::create(folder.join(OUTPUT))?;
     writeln!(output, "{command:?}\n")?;
-    let mut child = command.stdout(output.try_clone()?).stderr(output.try_clone()?).spawn()?;
-    if !exits_within(&mut child, deadline)? {
-        child.kill()?;
+    command.stdout(output.try_clone()?).stderr(output.try_clone()?);
+    let status = status_within(&mut command, deadline)?;
+    if status.is_none() {
         writeln!(output, "killed after {deadline:?}")?;
     }
-    let has_passed = child.wait()?.success();
+    let has_passed = status.is_some_and(|status| status.success());
     if has_passed {
         fs::remove_dir_all(folder)?;
     }
     Ok(has_passed)
-}
-
-#[expect(clippy::disallowed_methods, reason = "a pause between two checks, not a fixed wait")]
-fn exits_within(child: &mut Child, deadline: Duration) -> io::Result<bool> {
-    let end = now() + deadline;
-    while now() < end {
-        if child.try_wait()?.is_some() {
-            return Ok(true);
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    Ok(false)
 }
 
 #[cfg(test)]

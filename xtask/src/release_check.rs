@@ -3,17 +3,18 @@
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, ExitCode, Stdio};
+use std::time::Duration;
 use std::{env, io};
 
 use xtask::{root, say};
 
 use crate::cargo::{
     SKIPPED, WITHOUT_LINE_TABLES, cargo, cargo_command, command, has_nextest, is_installed,
-    succeeds, target,
+    status_within, succeeds, target,
 };
 use crate::parts::{self, Part, all_pass};
 use crate::releases::{RELEASED, Release};
-use crate::searches::Tools;
+use crate::searches::{self, Tools};
 use crate::skips::skip;
 use crate::{bench, demo, external, outside, platforms, python};
 
@@ -68,18 +69,18 @@ const SIMULATIONS: &[Part] = &[
     },
     Part {
         name: "bugs",
-        about: "Finds each seeded bug of the cluster from random seeds, without debug assertions",
-        run: || simulate(Tools::unchecked(), &["--mutants", "--seeds=0..20000"]),
+        about: "Finds each seeded bug of the cluster with its plan, without debug assertions",
+        run: searches::seeded_bugs_without_assertions,
     },
     Part {
         name: "exhaust",
         about: "Model checks small clusters within large bounds",
-        run: || simulate(Tools::checked(), &["exhaust"]),
+        run: || simulate(&["exhaust"]),
     },
     Part {
         name: "members",
         about: "Simulates gossip in a cluster of 1,000 nodes",
-        run: || simulate(Tools::checked(), &["--members=1000"]),
+        run: || simulate(&["--members=1000"]),
     },
     Part {
         name: "scenarios",
@@ -188,12 +189,22 @@ fn is_seed_and_hash(line: &str) -> bool {
 
 fn scenarios() -> bool {
     // After its campaign, `sim` checks the expected result of a scenario with 20 seeds.
-    let run = |name| simulate(Tools::checked(), &["--scenario", name, "--seeds=0..1"]);
+    let run = |name| simulate(&["--scenario", name, "--seeds=0..1"]);
     all_pass(["leader-crash", "geo"].map(run))
 }
 
-fn simulate(tools: Option<Tools>, options: &[&str]) -> bool {
-    tools.is_some_and(|tools| succeeds(tools.command().arg("sim").args(options)))
+/// Several times what a simulation needs, even while the other parts keep all cores busy.
+const DEADLINE: Duration = Duration::from_secs(3 * 60 * 60);
+
+fn simulate(options: &[&str]) -> bool {
+    let Some(tools) = Tools::checked() else { return false };
+    let status = status_within(tools.command().arg("sim").args(options), DEADLINE);
+    match status {
+        Ok(Some(status)) => return status.success(),
+        Ok(None) => say(&format!("killed after {DEADLINE:?}")),
+        Err(error) => say(&format!("cannot run the simulator: {error}")),
+    }
+    false
 }
 
 #[cfg(test)]

@@ -78,23 +78,37 @@ fn cargo(arguments: &[&str]) -> Command {
     cargo
 }
 
+/// Replays the plan of each seeded bug of the cluster, in the build of [`Tools::unchecked`].
+pub(crate) fn seeded_bugs_without_assertions() -> bool {
+    let mut nextest = unchecked_cargo(&["nextest", "run", "--cargo-profile=unchecked"]);
+    nextest.args(["--test=it", "--run-ignored=all", "every_seeded_bug_is_found_by_its_plan"]);
+    has_nextest() && succeeds(&mut nextest)
+}
+
+/// As [`cargo`], for the profile `unchecked`.
+fn unchecked_cargo(arguments: &[&str]) -> Command {
+    let mut cargo = cargo_command();
+    cargo.args(arguments).args(["--package=quorate-sim-cluster", "--package=xtask-tools"]);
+    cargo
+}
+
 /// The built program `xtask-tools`, which has the tasks `sim` and `lin`.
 pub(crate) struct Tools(PathBuf);
 
 impl Tools {
     /// Builds the program with overflow checks and debug assertions.
     pub(crate) fn checked() -> Option<Self> {
-        // Building it for its test gives the dependencies the same features as in the searches.
-        Self::build("search", "--test=simulations")
+        Self::build("search", cargo)
     }
 
     /// Builds the program without those checks, as in a release.
     pub(crate) fn unchecked() -> Option<Self> {
-        Self::build("unchecked", "--bin=xtask-tools")
+        Self::build("unchecked", unchecked_cargo)
     }
 
-    fn build(profile: &str, selection: &str) -> Option<Self> {
-        let status = cargo(&["build", "--profile", profile, selection]).status().ok()?;
+    fn build(profile: &str, cargo: fn(&[&str]) -> Command) -> Option<Self> {
+        // Building it for its test gives the dependencies the same features as in the other tests.
+        let status = cargo(&["build", "--profile", profile, "--test=simulations"]).status().ok()?;
         status.success().then(|| Self(target().join(profile).join("xtask-tools")))
     }
 
