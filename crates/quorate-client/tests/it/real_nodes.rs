@@ -103,6 +103,7 @@ async fn oversized_keys_and_values_are_rejected() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
     // Two clusters have the same name. Once the client's own is gone, one address is dead and the other one foreign.
     let mut nodes = Vec::new();

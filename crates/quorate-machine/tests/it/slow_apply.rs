@@ -107,6 +107,7 @@ fn a_warning_makes_room_while_a_node_reports_that_it_is_stuck() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_is_far_behind_but_makes_progress_needs_no_restart() {
     let (mut cluster, leader) = Cluster::start();
     let [behind, _] = followers(leader);

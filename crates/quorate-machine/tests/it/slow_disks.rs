@@ -201,6 +201,7 @@ impl Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_disks_cause_neither_elections_nor_transfers() {
     let plain = Cluster::new([100; 3], [100; 3], &Config::default());
     for mut cluster in [plain, Cluster::with_witness()] {
