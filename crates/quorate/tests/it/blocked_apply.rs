@@ -186,7 +186,8 @@ async fn a_panic_of_the_last_command_is_not_a_clean_stop() {
         fn apply(&mut self, _: Applied, (): ()) {
             BEGAN.get_or_init(|| ());
             STOPPING.wait();
-            panic!("too late");
+            // This skips the panic hook. On a busy machine, its backtrace can take longer than a stopping node waits.
+            std::panic::resume_unwind(Box::new("too late"));
         }
     }
 
