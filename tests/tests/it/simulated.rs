@@ -22,6 +22,8 @@ fn regression_plans_pass() {
     for file in files {
         let plan = Plan::from_toml(&fs::read_to_string(&file).unwrap());
         let plan = plan.unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+        // A plan of the whole product has more nodes, and would pass here without testing anything.
+        assert!(plan.nodes <= 9, "{} is not a minimised plan of a cluster", file.display());
         assert_eq!(violation(run_plan(&plan, &Profile::short())), None, "{}", file.display());
     }
 }

@@ -7,6 +7,7 @@ use clap::builder::RangedU64ValueParser;
 
 use quorate_sim::Plan;
 use quorate_sim::cluster::{KvOperation, Profile};
+use quorate_sim_deployment::product;
 
 /// The first invalid seed: the largest integer of TOML is 2^63 - 1.
 pub(super) const SEEDS_END: u64 = 1 << 63;
@@ -84,7 +85,16 @@ pub(super) fn plan(text: &str, profile: &Profile) -> Result<Plan<KvOperation>, S
     }
     let plan = fs::read_to_string(text)
         .map_err(|error| format!("`{text}` is neither a seed nor a readable plan file: {error}"))?;
-    Plan::from_toml(&plan).map_err(|error| format!("{text}: {error}"))
+    let plan = Plan::from_toml(&plan).map_err(|error| format!("{text}: {error}"))?;
+    if is_of_product(&plan) {
+        return Err(format!("{text} is a plan of the whole product: add `--scenario product`"));
+    }
+    Ok(plan)
+}
+
+/// The simulation of the product has a fixed number of nodes, and its plans list no operations.
+pub(super) fn is_of_product<O>(plan: &Plan<O>) -> bool {
+    plan.nodes == product::plan(0, &[]).nodes && plan.operations.is_empty()
 }
 
 #[cfg(test)]

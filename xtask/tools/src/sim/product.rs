@@ -15,7 +15,7 @@ use quorate_sim_deployment::MUTANTS;
 use quorate_sim_deployment::product::{self, OPTIONS, Survey};
 
 use super::Sim;
-use super::args::SEEDS_END;
+use super::args::{SEEDS_END, is_of_product};
 use super::single_run::SingleRun;
 use xtask::{USAGE, say};
 
@@ -107,7 +107,7 @@ impl Sim {
             format!("`{text}` is neither a seed nor a readable plan file: {error}")
         })?;
         let plan = Plan::from_toml(&plan).map_err(|error| format!("{text}: {error}"))?;
-        if plan.nodes != self.plan_of(0).nodes {
+        if !is_of_product(&plan) {
             return Err(format!("{text} is a plan of another simulation"));
         }
         if !self.with.is_empty() {
