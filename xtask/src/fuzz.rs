@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use xtask::{USAGE, budget, now, root, say};
 
-use crate::cargo::{cargo_command, status_within, succeeds, target};
-use crate::searches::Tools;
+use crate::cargo::{has_nextest, status_within, succeeds, target};
+use crate::searches::{self, Tools};
 
 const HELP: &str = "\
 Runs the simulators and the property tests in turn, with seeds that are new at each call.
@@ -24,7 +24,7 @@ then continues. Exit code: 0 if nothing failed, 1 otherwise.";
 /// Some seeds of one search.
 struct Batch {
     name: &'static str,
-    /// Enough for about half a minute on two cores.
+    /// Enough for a minute or two on two cores.
     seeds: u64,
     search: Search,
 }
@@ -32,14 +32,16 @@ struct Batch {
 enum Search {
     /// `cargo xtask sim` with these options.
     Simulation(&'static [&'static str]),
-    PropertyTests,
+    /// This call of nextest, with a new seed for the property tests.
+    PropertyTests(fn() -> Command),
 }
 
 const BATCHES: &[Batch] = &[
-    Batch { name: "cluster", seeds: 500, search: Search::Simulation(&[]) },
-    Batch { name: "product", seeds: 50, search: Search::Simulation(&["--scenario=product"]) },
-    Batch { name: "long", seeds: 50, search: Search::Simulation(&["--long"]) },
-    Batch { name: "properties", seeds: 1, search: Search::PropertyTests },
+    Batch { name: "cluster", seeds: 1_000, search: Search::Simulation(&[]) },
+    Batch { name: "product", seeds: 100, search: Search::Simulation(&["--scenario=product"]) },
+    Batch { name: "long", seeds: 100, search: Search::Simulation(&["--long"]) },
+    Batch { name: "properties", seeds: 1, search: Search::PropertyTests(optimised_properties) },
+    Batch { name: "other-properties", seeds: 1, search: Search::PropertyTests(other_properties) },
 ];
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
@@ -52,7 +54,8 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     let Ok(budget) = budget(text).inspect_err(|error| say(error)) else {
         return ExitCode::from(USAGE);
     };
-    if !succeeds(property_tests().arg("--no-run")) {
+    let builds = |mut tests: Command| succeeds(tests.arg("--no-run"));
+    if !(has_nextest() && builds(optimised_properties()) && builds(other_properties())) {
         return ExitCode::FAILURE;
     }
     let Some(tools) = Tools::checked() else { return ExitCode::FAILURE };
@@ -105,8 +108,8 @@ impl Batch {
                 sim.arg("--report").arg(folder);
                 sim
             }
-            Search::PropertyTests => {
-                let mut tests = property_tests();
+            Search::PropertyTests(nextest) => {
+                let mut tests = nextest();
                 tests.env("PROPTEST_RNG_SEED", first.to_string());
                 tests
             }
@@ -114,21 +117,32 @@ impl Batch {
     }
 }
 
-/// Tests the crates that have property tests.
-fn property_tests() -> Command {
-    let mut cargo = cargo_command();
-    cargo.args(["test", "--tests", "--no-fail-fast"]);
+fn optimised_properties() -> Command {
+    let mut nextest = searches::optimised_tests();
+    nextest.args(["--filterset", &crates_with_properties()]);
+    nextest
+}
+
+fn other_properties() -> Command {
+    let mut nextest = searches::other_tests(&crates_with_properties());
+    nextest.arg("--run-ignored=all");
+    nextest
+}
+
+/// A filterset of nextest for the crates that have property tests.
+fn crates_with_properties() -> String {
+    let mut names = Vec::new();
     for folder in fs::read_dir(root().join("crates")).into_iter().flatten().flatten() {
         let manifest = fs::read_to_string(folder.path().join("Cargo.toml"));
         if manifest.is_ok_and(|text| text.contains("proptest")) {
-            cargo.arg("--package").arg(folder.file_name());
+            names.push(folder.file_name().display().to_string());
         }
     }
-    cargo
+    format!("package(/^({})$/)", names.join("|"))
 }
 
-/// A batch that takes this long has found a seed that never ends.
-const DEADLINE: Duration = Duration::from_secs(20 * 60);
+/// A batch that takes this long has found a seed that never ends. nextest kills a test that hangs before then.
+const DEADLINE: Duration = Duration::from_secs(30 * 60);
 
 const OUTPUT: &str = "output.txt";
 

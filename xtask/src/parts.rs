@@ -17,9 +17,10 @@ pub(crate) struct Part {
 
 /// Runs the `parts` of `task` that `options` select. A failed part doesn't stop the others.
 pub(crate) fn run(task: &str, parts: &[Part], options: &[String]) -> ExitCode {
-    let selected: Option<Vec<&Part>> = match options {
+    let words: Vec<&str> = options.iter().flat_map(|option| option.splitn(2, '=')).collect();
+    let selected: Option<Vec<&Part>> = match words[..] {
         [] => Some(parts.iter().collect()),
-        [option, names] if option == "--only" => {
+        ["--only", names] => {
             names.split(',').map(|name| parts.iter().find(|part| part.name == name)).collect()
         }
         _ => return crate::print_help(options, &help(task, parts)),
@@ -84,6 +85,7 @@ mod tests {
         let only = |name: &str| run("task", PARTS, &["--only".to_owned(), name.to_owned()]);
         assert_eq!(run("task", PARTS, &[]), ExitCode::FAILURE);
         assert_eq!(only("good"), ExitCode::SUCCESS);
+        assert_eq!(run("task", PARTS, &["--only=good".to_owned()]), ExitCode::SUCCESS);
         assert_eq!(only("good,bad"), ExitCode::FAILURE);
         assert_eq!(only("good,misspelt"), ExitCode::from(64));
     }

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
+use xtask::say;
+
 use crate::cargo::{cargo_command, command, exit_code, has_nextest, succeeds, target};
 use crate::parts::all_pass;
 
@@ -12,7 +14,12 @@ Tests the protocols and the simulators in an optimised build, with all seeds and
 Usage: cargo xtask searches [OPTIONS OF `cargo nextest run`]
 
   cargo xtask searches -E 'package(quorate-election)'   one crate
-  SEEDS=2000 cargo xtask searches convergence::         some tests, with more seeds";
+  SEEDS=2000 cargo xtask searches convergence::         some tests, with more seeds
+
+Only the crates with searches are in this build. For the others, use `cargo test -p CRATE -- --include-ignored NAME`.";
+
+/// The exit code of nextest if it has selected nothing.
+const NO_TESTS: u8 = 4;
 
 /// The packages that have no searches. Their tests would take longer to optimise than to run.
 const WITHOUT_SEARCHES: &[&str] = &[
@@ -51,8 +58,24 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let seeds = std::env::var_os("SEEDS").unwrap_or_else(|| "all".into());
-    let mut nextest = cargo(&["nextest", "run", "--cargo-profile=search", "--run-ignored=all"]);
-    exit_code(nextest.env("SEEDS", seeds).args(options))
+    let code = exit_code(optimised_tests().env("SEEDS", seeds).args(options));
+    if code == ExitCode::from(NO_TESTS) {
+        say(&format!("\n{HELP}\nThose are {}.", WITHOUT_SEARCHES.join(", ")));
+    }
+    code
+}
+
+/// Runs the tests of the packages that have searches, including the slow ones.
+pub(crate) fn optimised_tests() -> Command {
+    cargo(&["nextest", "run", "--cargo-profile=search", "--run-ignored=all"])
+}
+
+/// Runs the tests of the other packages that match `filterset`, in the build of `cargo test`.
+pub(crate) fn other_tests(filterset: &str) -> Command {
+    let mut cargo = cargo_command();
+    let packages = WITHOUT_SEARCHES.join("|");
+    cargo.args(["nextest", "run", &format!("--filterset=package(/^({packages})$/) & {filterset}")]);
+    cargo
 }
 
 /// Runs all searches, and the examples in the documentation of their packages.
@@ -63,11 +86,9 @@ pub(crate) fn all() -> bool {
     ])
 }
 
-/// Runs the slow tests that the searches leave out, in the build of `cargo test`.
+/// Runs the slow tests that the searches leave out.
 pub(crate) fn other_slow_tests() -> bool {
-    let packages = format!("--filterset=package(/^({})$/)", WITHOUT_SEARCHES.join("|"));
-    has_nextest()
-        && succeeds(cargo_command().args(["nextest", "run", "--run-ignored=only", &packages]))
+    has_nextest() && succeeds(other_tests("all()").arg("--run-ignored=only"))
 }
 
 /// Every call selects the same packages. Otherwise cargo would choose other features, and build everything again.

@@ -2,13 +2,27 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+
+const ECHO_CARGO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/echo-cargo");
 
 fn xtask(arguments: &[&str]) -> Command {
     let mut xtask = Command::new(env!("CARGO_BIN_EXE_xtask"));
     xtask.args(arguments).env("QUORATE_SKIPPED", concat!(env!("CARGO_TARGET_TMPDIR"), "/skipped"));
     xtask
+}
+
+/// A new build directory and a copy of xtask in it, which leaves the real directory alone.
+fn with_own_target(name: &str) -> (PathBuf, Command) {
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let _ = fs::remove_dir_all(&target);
+    fs::create_dir_all(target.join("debug")).expect("the directory is writable");
+    let program = target.join("debug/xtask");
+    fs::hard_link(env!("CARGO_BIN_EXE_xtask"), &program).expect("the directory is writable");
+    let mut xtask = Command::new(program);
+    xtask.env_clear().env("PATH", &target);
+    (target, xtask)
 }
 
 #[test]
@@ -33,17 +47,43 @@ fn asking_for_help_starts_no_campaign() {
 
 #[test]
 fn the_release_check_reports_the_parts_that_fail_in_the_background() {
-    // A copy takes its parent directory for the build directory, and so leaves the real one alone.
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("release-check/debug");
-    let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).unwrap();
-    fs::hard_link(env!("CARGO_BIN_EXE_xtask"), folder.join("xtask")).unwrap();
-    symlink("/usr/bin/nice", folder.join("nice")).unwrap();
-    let mut without_cargo = Command::new(folder.join("xtask"));
-    let output = without_cargo.arg("release-check").env_clear().env("PATH", &folder).output();
-    let text = String::from_utf8(output.unwrap().stdout).unwrap();
+    let (target, mut without_cargo) = with_own_target("release-check");
+    symlink("/usr/bin/nice", target.join("nice")).unwrap();
+    let output = without_cargo.arg("release-check").output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{text}");
     for part in ["benches", "hashes", "scenarios"] {
         assert!(text.contains(&format!("release-check --only {part}`")), "{text}");
     }
     assert!(text.contains("the simulations FAILED"), "{text}");
+}
+
+#[test]
+fn the_searches_include_all_seeds_and_the_slow_tests() {
+    let output =
+        xtask(&["searches"]).env("CARGO", ECHO_CARGO).env_remove("SEEDS").output().unwrap();
+    let call = String::from_utf8_lossy(&output.stdout);
+    assert!(call.starts_with("SEEDS=all nextest run "), "{call}");
+    assert!(call.contains(" --run-ignored=all "), "{call}");
+}
+
+#[test]
+fn a_search_that_selects_nothing_names_the_crates_that_it_leaves_out() {
+    let output = xtask(&["searches", "missing"]).env("CARGO", ECHO_CARGO).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(!output.status.success() && text.contains(", quorate-lock, "), "{text}");
+}
+
+#[test]
+fn fuzz_includes_the_slow_property_tests_and_fails_if_a_batch_does() {
+    for (simulator, code) in [("/bin/true", 0), ("/bin/false", 1)] {
+        let (target, mut xtask) = with_own_target("fuzz");
+        fs::create_dir(target.join("search")).unwrap();
+        symlink(simulator, target.join("search/xtask-tools")).unwrap();
+        let output = xtask.args(["fuzz", "--budget=1s"]).env("CARGO", ECHO_CARGO).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        let calls = text.lines().filter(|line| line.starts_with("SEEDS= nextest run "));
+        assert_eq!(calls.filter(|call| call.contains(" --run-ignored=all ")).count(), 2, "{text}");
+    }
 }
