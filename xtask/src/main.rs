@@ -45,7 +45,8 @@ Usage: cargo xtask <TASK> [OPTIONS]
   tidy            Checks the architecture rules
   bench           Compares the performance with other systems
 
-Aliases: `test` runs `cargo test`, `check` lints before that, and `campaign` runs `release-check` and `fuzz`.
+Aliases: `test` runs `cargo test`, `check` lints before that, and `campaign` runs `release-check`, a search for
+the seeded bugs (`campaign bugs`) and `fuzz`.
 
 `cargo xtask <TASK> --help` shows the options of a task.";
 

@@ -87,3 +87,22 @@ fn fuzz_includes_the_slow_property_tests_and_fails_if_a_batch_does() {
         assert_eq!(calls.filter(|call| call.contains(" --run-ignored=all ")).count(), 2, "{text}");
     }
 }
+
+#[test]
+fn a_failed_simulation_fails_the_release_check_and_the_search_for_seeded_bugs() {
+    for (arguments, checked, unchecked, code) in [
+        (["release-check", "--only=members"], "/bin/true", "/bin/true", 0),
+        (["release-check", "--only=members"], "/bin/false", "/bin/true", 1),
+        (["campaign", "bugs"], "/bin/true", "/bin/true", 0),
+        (["campaign", "bugs"], "/bin/false", "/bin/true", 1),
+        (["campaign", "bugs"], "/bin/true", "/bin/false", 1),
+    ] {
+        let (target, mut xtask) = with_own_target("simulations");
+        for (profile, simulator) in [("search", checked), ("unchecked", unchecked)] {
+            fs::create_dir(target.join(profile)).unwrap();
+            symlink(simulator, target.join(profile).join("xtask-tools")).unwrap();
+        }
+        let output = xtask.args(arguments).env("CARGO", ECHO_CARGO).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {output:?}");
+    }
+}
