@@ -45,8 +45,7 @@ const BATCHES: &[Batch] = &[
 ];
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
-    let words: Vec<&str> = options.iter().flat_map(|option| option.splitn(2, '=')).collect();
-    let text = match words[..] {
+    let text = match crate::split_options(options)[..] {
         [] => "30m",
         ["--budget", text] => text,
         _ => return crate::print_help(options, HELP),

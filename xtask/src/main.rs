@@ -102,3 +102,8 @@ fn print_help(options: &[String], help: &str) -> ExitCode {
 fn asks_for_help(options: &[String]) -> bool {
     options.iter().any(|option| option == "--help" || option == "-h")
 }
+
+/// Turns each `--name=value` into two words.
+fn split_options(options: &[String]) -> Vec<&str> {
+    options.iter().flat_map(|option| option.splitn(2, '=')).collect()
+}

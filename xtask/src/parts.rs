@@ -17,8 +17,7 @@ pub(crate) struct Part {
 
 /// Runs the `parts` of `task` that `options` select. A failed part doesn't stop the others.
 pub(crate) fn run(task: &str, parts: &[Part], options: &[String]) -> ExitCode {
-    let words: Vec<&str> = options.iter().flat_map(|option| option.splitn(2, '=')).collect();
-    let selected: Option<Vec<&Part>> = match words[..] {
+    let selected: Option<Vec<&Part>> = match crate::split_options(options)[..] {
         [] => Some(parts.iter().collect()),
         ["--only", names] => {
             names.split(',').map(|name| parts.iter().find(|part| part.name == name)).collect()
