@@ -24,10 +24,12 @@ fn choose(count: u64, wanted: Option<&str>) -> Range<u64> {
     match wanted {
         None => 0..count.min(2),
         Some("all") => 0..count,
-        Some(text) => match text.split_once("..") {
-            Some((start, end)) => number(start)..number(end),
-            None => 0..number(text),
-        },
+        Some(text) => {
+            let (start, end) = text.split_once("..").unwrap_or(("0", text));
+            let seeds = number(start)..number(end);
+            assert!(!seeds.is_empty(), "SEEDS={text} selects no seed: a range excludes its end");
+            seeds
+        }
     }
 }
 
@@ -39,6 +41,12 @@ mod tests {
     fn a_test_runs_two_seeds_unless_all_are_requested() {
         assert_eq!([choose(40, None), choose(40, Some("all"))], [0..2, 0..40]);
         assert_eq!(choose(1, None), 0..1);
+    }
+
+    #[test]
+    #[should_panic(expected = "SEEDS=140..140 selects no seed")]
+    fn an_empty_range_is_rejected() {
+        choose(40, Some("140..140"));
     }
 
     #[test]
