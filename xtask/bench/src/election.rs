@@ -103,7 +103,7 @@ impl Bench {
     /// Part 3: counts elections without a kill.
     async fn count_elections_under_load(&self, system: &System) -> Result<(), String> {
         let bar = progress(self.busy as usize);
-        let before = system.term()?;
+        let before = system.term().await?;
         let mut puts = 0;
         let mut broken = 0;
         for minute in 1..=self.busy {
@@ -123,7 +123,7 @@ impl Bench {
             bar.inc(1);
         }
         bar.finish_and_clear();
-        let elections = system.term()? - before;
+        let elections = system.term().await? - before;
         say(&format!(
             "\n{}: {elections} elections in {} minutes of full load, {CLIENTS} clients, {puts} puts; \
              puts failed in {broken} of the minutes",

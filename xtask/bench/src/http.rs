@@ -55,6 +55,23 @@ impl HttpConnection {
         self.exchange().await.map(drop)
     }
 
+    /// Watches the keys below `prefix`. The returned future discards the events.
+    pub(crate) async fn watch(
+        mut self,
+        prefix: &str,
+    ) -> Result<impl Future<Output = ()> + use<>, String> {
+        self.begin(format_args!("GET /v1/watch?prefix={prefix}"), "", b"");
+        self.stream.write_all(&self.request).await.map_err(lost)?;
+        let mut status = [0; 12];
+        self.stream.read_exact(&mut status).await.map_err(lost)?;
+        if !status.ends_with(b"200") {
+            return Err(format!("quorate refused a watch: {}", String::from_utf8_lossy(&status)));
+        }
+        Ok(async move {
+            let _ = tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await;
+        })
+    }
+
     /// The revision of this node's own state.
     pub(crate) async fn applied_revision(&mut self) -> Result<u64, String> {
         self.begin(format_args!("GET /v1/status"), "", b"");
@@ -65,7 +82,6 @@ impl HttpConnection {
 
     /// Sends `request`, and returns the body of an answer with status 200.
     async fn exchange(&mut self) -> Result<&[u8], String> {
-        let lost = |error: io::Error| format!("the connection to quorate was lost: {error}");
         self.stream.write_all(&self.request).await.map_err(lost)?;
         self.answer.clear();
         let (status, body, end) = loop {
@@ -98,6 +114,10 @@ impl HttpConnection {
         );
         self.request.extend_from_slice(body);
     }
+}
+
+fn lost(error: io::Error) -> String {
+    format!("the connection to quorate was lost: {error}")
 }
 
 /// The status, and the start and end of the body; `None` until the head is complete.

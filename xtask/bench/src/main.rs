@@ -23,6 +23,7 @@ mod replicated_system;
 mod replication;
 mod report;
 mod sizes;
+mod stalls;
 mod state;
 mod system;
 mod typed;
@@ -54,6 +55,7 @@ enum Bench {
     Locks(locks::Bench),
     Large(large::Bench),
     Election(election::Bench),
+    Stalls(stalls::Bench),
     Failover(failover::Bench),
     Merged(merged::Bench),
     Replication(replication::Bench),
@@ -69,6 +71,7 @@ impl Bench {
             Self::Locks(bench) => bench.run().await,
             Self::Large(bench) => bench.run().await,
             Self::Election(bench) => bench.run().await,
+            Self::Stalls(bench) => bench.run().await,
             Self::Failover(bench) => bench.run(),
             Self::Merged(bench) => bench.run().await,
             Self::Replication(bench) => bench.run().await,

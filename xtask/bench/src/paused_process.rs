@@ -10,8 +10,13 @@ pub(crate) struct PausedProcess(Vec<u32>);
 
 impl PausedProcess {
     pub(crate) fn pause(pid: u32) -> Result<Self, String> {
-        let held = Self(process_tree(pid));
-        if held.signal("-STOP") { Ok(held) } else { Err(format!("cannot stop process {pid}")) }
+        Self::pause_all(&[pid])
+    }
+
+    /// Pauses several nodes at once.
+    pub(crate) fn pause_all(pids: &[u32]) -> Result<Self, String> {
+        let held = Self(pids.iter().copied().flat_map(process_tree).collect());
+        if held.signal("-STOP") { Ok(held) } else { Err(format!("cannot stop {pids:?}")) }
     }
 
     fn signal(&self, signal: &str) -> bool {

@@ -101,7 +101,7 @@ impl System {
         Ok(Self { name: format!("etcd {}", cluster.version), kind: Kind::Etcd(cluster) })
     }
 
-    /// Three etcd processes with the heartbeat and the election timeout of quorate's preset `lan`.
+    /// Three etcd processes with a heartbeat and an election timeout like quorate's.
     pub(crate) async fn etcd_timed(binary: &std::path::Path) -> Result<Self, String> {
         let flags = &["--heartbeat-interval=50", "--election-timeout=300"];
         let cluster = EtcdCluster::start(binary, flags).await?;
@@ -188,10 +188,11 @@ impl System {
         }
     }
 
-    /// The highest term on any quorate node. Each election starts a new term.
-    pub(crate) fn term(&self) -> Result<u64, String> {
-        let Kind::Quorate(cluster) = &self.kind else {
-            return Err("only quorate reports its term".to_owned());
+    /// The highest term on any node. Each election starts a new term.
+    pub(crate) async fn term(&self) -> Result<u64, String> {
+        let cluster = match &self.kind {
+            Kind::Quorate(cluster) => cluster,
+            Kind::Etcd(cluster) => return cluster.term().await,
         };
         let terms = (0..cluster.len()).filter_map(|node| {
             let (_, status) = cluster.client(node).call("GET", "/v1/status", None)?;

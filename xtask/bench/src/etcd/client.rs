@@ -2,7 +2,7 @@
 
 use quorate_etcd::api::{
     self, Compare, Done, LeaseAnswer, LeaseGrant, Put, PutAnswer, Range, RangeAnswer, Request, Txn,
-    TxnAnswer,
+    TxnAnswer, Watch, WatchCreate, Watched,
 };
 use tonic::codegen::http::uri::PathAndQuery;
 
@@ -12,6 +12,7 @@ use crate::load::{Connection, LOCK_TTL};
 const PUT: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Put");
 const RANGE: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Range");
 const TXN: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Txn");
+const WATCH: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
 const STATUS: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.Maintenance/Status");
 const GRANT: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseGrant");
 const LOCK: PathAndQuery = PathAndQuery::from_static("/v3lockpb.Lock/Lock");
@@ -38,6 +39,17 @@ impl EtcdConnection {
     /// The revision of this node's own state.
     pub(crate) async fn applied_revision(&mut self) -> Result<u64, String> {
         Ok(self.status().await?.header.map_or(0, |header| header.revision as u64))
+    }
+
+    /// Watches the keys below `prefix`. The returned future discards the events.
+    pub(crate) async fn watch(
+        &mut self,
+        prefix: &str,
+    ) -> Result<impl Future<Output = ()> + use<>, String> {
+        let range_end = [prefix.as_bytes(), &[u8::MAX]].concat();
+        let create = Some(WatchCreate { key: prefix.into(), range_end, start_revision: 0 });
+        let mut events = self.api.stream::<_, Watched>(WATCH, Watch { create }).await?;
+        Ok(async move { while let Ok(Some(_)) = events.message().await {} })
     }
 
     /// Sets all `keys` to `value` in one transaction.

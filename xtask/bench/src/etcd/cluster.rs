@@ -142,6 +142,15 @@ impl EtcdCluster {
         }
     }
 
+    /// The highest term on any member.
+    pub(crate) async fn term(&self) -> Result<u64, String> {
+        let mut term = 0;
+        for member in &self.members {
+            term = term.max(EtcdConnection::open(member.api()).await?.status().await?.term);
+        }
+        Ok(term)
+    }
+
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.members.iter().map(|member| member.api().to_owned()).collect()
     }

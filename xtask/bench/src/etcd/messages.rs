@@ -16,6 +16,8 @@ pub(crate) struct StatusAnswer {
     /// The id of the leader; 0 if it is unknown.
     #[prost(uint64, tag = "4")]
     pub(crate) leader: u64,
+    #[prost(uint64, tag = "6")]
+    pub(crate) term: u64,
 }
 
 /// Waits for a lock.

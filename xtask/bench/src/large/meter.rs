@@ -61,7 +61,7 @@ impl Meter {
             Some(slowest) => format!("{} ms", slowest.as_millis()),
             None => String::new(),
         };
-        let term = system.term().map_or_else(|_| String::new(), |term| term.to_string());
+        let term = system.term().await.map_or_else(|_| String::new(), |term| term.to_string());
         say(&format!(
             "| {phase} | {:.1} s | {} MiB | {} MiB | {slowest} | {term} |",
             took.as_secs_f64(),
