@@ -67,6 +67,29 @@ fn too_many_api_connections_leave_files_for_the_journal() {
     assert_eq!(late.call("GET", "/v1/kv/0", "", b"").expect("an answer").status, 200);
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_node_outlasts_a_shortage_of_file_descriptors() {
+    let (cluster, _directory) = with_small_limits();
+    let limit_files = |count: u32| {
+        let options = [format!("--pid={}", cluster.pids()[0]), format!("--nofile={count}:")];
+        Command::new("prlimit").args(options).status().is_ok_and(|status| status.success())
+    };
+    let mut wire = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
+    wire.call("GET", "/livez", "", b"").expect("an answer");
+    if !limit_files(3) {
+        return skip(
+            "the shortage of file descriptors",
+            "prlimit, of util-linux, is not installed",
+        );
+    }
+    std::thread::scope(|scope| {
+        scope.spawn(|| change_segments(&mut wire));
+        assert_logged(&cluster, "wait for a free file descriptor");
+        assert!(limit_files(128));
+    });
+}
+
 #[test]
 fn idle_api_connections_make_room_and_busy_ones_stay() {
     let (cluster, _directory) = with_small_limits();

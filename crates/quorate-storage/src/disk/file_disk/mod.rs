@@ -1,5 +1,6 @@
 //! A data directory in the file system, locked by one process.
 
+mod descriptor_shortage;
 pub(crate) mod directory_lock;
 mod freeing;
 mod presence;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 
 use quorate_core::{Disk, DiskFile};
 
+use crate::disk::file_disk::descriptor_shortage::with_descriptor;
 use crate::disk::file_disk::directory_lock::{DirectoryLock, LOCK};
 use crate::disk::file_disk::freeing::Freeing;
 use crate::disk::file_disk::presence::Presence;
@@ -21,6 +23,8 @@ use crate::disk::platform::{self, FileExt as _, open_directory, private_file};
 ///
 /// The lock is an advisory lock of the operating system on the file `lock`. It is released when the
 /// process exits, even after a crash. Network file systems may ignore it.
+///
+/// If the process runs out of file descriptors, a call that needs one waits for up to a minute.
 #[derive(Debug)]
 pub struct FileDisk {
     path: PathBuf,
@@ -42,10 +46,10 @@ impl FileDisk {
     }
 
     /// Runs `act` on the file `name`. An error names the path.
-    fn on<T>(&self, name: &str, act: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
+    fn on<T>(&self, name: &str, act: impl Fn(&Path) -> io::Result<T>) -> io::Result<T> {
         let path = self.path_of(name)?;
         self.presence.check()?;
-        act(&path).map_err(|error| with_path(error, &self.path, &path))
+        with_descriptor(|| act(&path)).map_err(|error| with_path(error, &self.path, &path))
     }
 }
 
@@ -65,7 +69,7 @@ pub(crate) fn names(directory: &Path) -> io::Result<Vec<String>> {
 
 fn list(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
-    for item in fs::read_dir(directory)? {
+    for item in with_descriptor(|| fs::read_dir(directory))? {
         let item = item?;
         // The journal uses UTF-8 names only.
         if let Ok(name) = item.file_name().into_string()
@@ -92,7 +96,7 @@ impl Disk for FileDisk {
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
         let to = self.path_of(to)?;
-        self.on(from, |from| fs::rename(from, to))
+        self.on(from, |from| fs::rename(from, &to))
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {

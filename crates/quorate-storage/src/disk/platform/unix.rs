@@ -11,6 +11,12 @@ pub(crate) fn open_directory(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
+/// Whether the process or the system has reached its limit of open files.
+pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+}
+
 /// The device and the inode, which identify a file as long as it is open.
 pub(crate) fn file_id(file: &Metadata) -> (u64, u64) {
     (file.dev(), file.ino())

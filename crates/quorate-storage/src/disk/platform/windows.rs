@@ -95,3 +95,8 @@ impl FileExt for File {
         Ok(())
     }
 }
+
+/// A process may have millions of handles, so it doesn't run out of them briefly.
+pub(crate) const fn is_out_of_descriptors(_: &io::Error) -> bool {
+    false
+}
