@@ -107,6 +107,7 @@ pub use sans_io::contract_check::{ContractViolation, check_contract};
 pub use sans_io::lane::Lane;
 pub use sans_io::machine::{Machine, Outbox};
 pub use sans_io::persist_barrier::{PersistBarrier, Token};
+pub use sans_io::running_clock::RunningClock;
 pub use storage::bootstrap_promise::{BootstrapBallot, BootstrapPromise, BootstrapProposal};
 pub use storage::disk::{Disk, DiskFile};
 pub use storage::format_version::newest_format;

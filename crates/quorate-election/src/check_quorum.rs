@@ -96,11 +96,14 @@ impl Voter {
         }
     }
 
-    /// When this leader last heard `peer` in its term, if it has.
+    /// When this leader last heard `peer` in its term, if it has. Any stall that it has skipped since moves that
+    /// time forward.
     #[must_use]
     pub fn heard_at(&self, peer: &NodeId) -> Option<Instant> {
         match &self.state {
-            State::Leader(leadership) => leadership.heard.get(peer).copied(),
+            State::Leader(leadership) => {
+                leadership.heard.get(peer).map(|at| *at + self.clock.skipped())
+            }
             State::Follower | State::PreCandidate { .. } | State::Candidate { .. } => None,
         }
     }

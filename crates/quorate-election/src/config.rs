@@ -51,8 +51,15 @@ impl Config {
         Self::paced(20, 75, 150, 2_000)
     }
 
-    /// For one data centre, the default: 50 ms heartbeat, 150 to 300 ms timeout (the timeouts of
-    /// Ongaro and Ousterhout 2014, section 9.3).
+    /// For one data centre: 50 ms heartbeat, 270 to 320 ms timeout, so that a leader survives a pause of 200 ms. Nodes
+    /// use this by default.
+    #[must_use]
+    pub const fn steady() -> Self {
+        Self::paced(50, 270, 320, 5_000)
+    }
+
+    /// For one data centre with machines that don't pause: 50 ms heartbeat, 150 to 300 ms timeout (the timeouts of
+    /// Ongaro and Ousterhout 2014, section 9.3). Prefer [`steady`](Self::steady).
     #[must_use]
     pub const fn lan() -> Self {
         Self::paced(50, 150, 300, 5_000)

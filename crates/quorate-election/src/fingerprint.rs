@@ -24,6 +24,7 @@ impl Voter {
             me,
             config,
             rng: _,
+            clock,
             current_term,
             ballot,
             durable,
@@ -38,6 +39,7 @@ impl Voter {
             postponed_in,
             voted_at,
         } = self;
+        let now = clock.at(now);
         let age = |at: Instant| age(config, now, at);
         (me, current_term.current(), ballot, durable, leader, quorum_lost, doubts_disk)
             .hash(hasher);

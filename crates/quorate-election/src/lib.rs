@@ -72,7 +72,8 @@
 //!   electable voter has an equally up-to-date log.
 //! - **E9** Leadership moves to the healthy voter with the highest priority, in at most one transfer.
 //! - **E10** A node that returns from a partition does not depose a working leader.
-//! - **E11** A leader that has no contact with a quorum steps down within an election timeout.
+//! - **E11** A leader that has no contact with a quorum steps down within an election timeout, not counting its own
+//!   [stalls](Voter::skipping_stalls).
 //! - **E12** Nodes that share a seed list decide on at most one initial configuration.
 //! - **X10** A node whose disk was restored from an old copy takes no part in elections or replication once a peer
 //!   reports that it remembers more than the disk holds.

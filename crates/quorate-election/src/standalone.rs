@@ -80,6 +80,12 @@ impl StandaloneElection {
         Self { voter: Voter::new(me, config, ballot, rng, now), log: EmptyLog::new(configuration) }
     }
 
+    /// As [`Voter::skipping_stalls`].
+    #[must_use]
+    pub fn skipping_stalls(self, now: Instant) -> Self {
+        Self { voter: self.voter.skipping_stalls(now), ..self }
+    }
+
     /// The voter.
     #[must_use]
     pub const fn voter(&self) -> &Voter {

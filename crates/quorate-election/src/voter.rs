@@ -1,8 +1,11 @@
 //! The Raft voter: its state, its terms and roles, and the timers of a follower. Each step of the protocol, such as
 //! the pre-vote, the campaign or check-quorum, has a file of its own.
 
+use std::time::Duration;
+
 use quorate_core::{
-    Ballot, CurrentTerm, Instant, LogView, NodeId, Outbox, Rng, Term, VoteCertificate, mutant,
+    Ballot, CurrentTerm, Instant, LogView, NodeId, Outbox, Rng, RunningClock, Term,
+    VoteCertificate, mutant,
 };
 
 use crate::campaign::{State, Votes};
@@ -20,6 +23,8 @@ pub struct Voter {
     pub(crate) me: NodeId,
     pub(crate) config: Config,
     pub(crate) rng: Rng,
+    /// The public methods take and return real times. All other times in a voter are on this clock.
+    pub(crate) clock: RunningClock,
     /// Invariant: `current_term.current() == ballot.term`.
     pub(crate) current_term: CurrentTerm,
     /// The newest ballot, durable or not. Every change is an [`Output::Persist`] in the same step.
@@ -63,6 +68,7 @@ impl Voter {
             me,
             config,
             rng,
+            clock: RunningClock::new(now, Duration::MAX),
             current_term: CurrentTerm::new(ballot.term),
             durable: ballot.clone(),
             ballot,
@@ -77,6 +83,23 @@ impl Voter {
             transfer: None,
             doubts_disk: false,
         }
+    }
+
+    /// Makes a new voter count only the time in which its node runs, so that it doesn't take its own pause for the
+    /// silence of its peers. All of quorate's drivers use this.
+    ///
+    /// The voter's timers then advance by at most two heartbeats per call, so it must be woken at every
+    /// [`deadline`](Self::deadline).
+    #[must_use]
+    pub const fn skipping_stalls(mut self, now: Instant) -> Self {
+        self.clock = RunningClock::new(now, self.config.heartbeat.saturating_mul(2));
+        self
+    }
+
+    /// The clock of this voter's timers.
+    #[must_use]
+    pub const fn clock(&self) -> &RunningClock {
+        &self.clock
     }
 
     /// Sets whether the disk may lack records that peers rely on. If so, this voter follows leaders
@@ -125,7 +148,8 @@ impl Voter {
     pub fn deadline(&self) -> Option<Instant> {
         let transfer = self.transfer.as_ref().map(Transfer::due);
         let due = self.due();
-        Some(transfer.map_or(due, |transfer| transfer.min(due)))
+        let due = transfer.map_or(due, |transfer| transfer.min(due));
+        Some(self.clock.deadline().min(due + self.clock.skipped()))
     }
 
     fn due(&self) -> Instant {
@@ -146,6 +170,7 @@ impl Voter {
         log: &dyn LogView,
         out: &mut Outbox<Output>,
     ) {
+        let now = self.clock.advance(now);
         match input {
             Input::Received { from, message } => self.received(now, from, message, log, out),
             Input::TermSeen { term, .. } => self.observe_term(now, SeenTerm(term), out),
@@ -166,6 +191,10 @@ impl Voter {
 
     /// Handles all timers that are due at `now`.
     pub fn wake(&mut self, now: Instant, log: &dyn LogView, out: &mut Outbox<Output>) {
+        if self.deadline().is_some_and(|deadline| now < deadline) {
+            return;
+        }
+        let now = self.clock.advance(now);
         self.wake_transfer(now, log, out);
         if now < self.due() {
             return;

@@ -12,6 +12,10 @@ impl Config {
     /// When the role of the primary moves.
     #[must_use]
     pub fn failover_policy(&self) -> FailoverPolicy {
+        self.failover_policy_for(self.election_config().election_max)
+    }
+
+    pub(super) fn failover_policy_for(&self, election_max: Duration) -> FailoverPolicy {
         let FailoverConfig { health_check_interval, .. } = self.failover;
         let preset = match self.election.timing {
             Timing::Fast => Duration::from_millis(250),
@@ -26,7 +30,7 @@ impl Config {
         };
         // Adapt the preset: a longer timeout alone must not make the configuration invalid.
         match health_check_interval {
-            None => policy.for_elections(self.election_config().election_max),
+            None => policy.for_elections(election_max),
             Some(_) => policy,
         }
     }

@@ -85,7 +85,28 @@ impl Config {
     /// The election's configuration.
     #[must_use]
     pub fn election_config(&self) -> quorate_election::Config {
-        let mut config = self.election.timing.election();
+        let preset = self.election.timing.election();
+        let is_default = preset == quorate_election::Config::steady();
+        let config = self.with_election_options(preset);
+        if is_default && !self.has_room_for(&config) {
+            // Explicit options win, so the preset yields to shorter timeouts with a wider range.
+            return self.with_election_options(quorate_election::Config::lan());
+        }
+        config
+    }
+
+    /// Whether the timeouts of `config` agree with each other and with the options of failover.
+    fn has_room_for(&self, config: &quorate_election::Config) -> bool {
+        let longest = config.election_max;
+        let keeps_primary =
+            || self.failover_policy_for(longest).check_with_elections(longest).is_ok();
+        config.validate().is_ok() && (!self.failover.enabled || keeps_primary())
+    }
+
+    fn with_election_options(
+        &self,
+        mut config: quorate_election::Config,
+    ) -> quorate_election::Config {
         config.heartbeat = self.election.heartbeat.unwrap_or(config.heartbeat);
         config.election_min = self.election.timeout_min.unwrap_or(config.election_min);
         config.election_max = self.election.timeout_max.unwrap_or(config.election_max);
@@ -124,6 +145,32 @@ impl Config {
             self.election.lease.unwrap_or(preset)
         } else {
             Duration::ZERO
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_timeouts_yield_to_explicit_options_and_keep_the_lease() {
+        for (file, timeouts) in [
+            ("", (270, 320)),
+            ("election.timeout_min = '200ms'", (200, 320)),
+            ("election.timeout_max = '1s'", (270, 1_000)),
+            ("election.timeout_max = '200ms'", (150, 200)),
+            ("election.stabilisation = '300ms'", (150, 300)),
+            ("failover.health_check_interval = '480ms'", (150, 300)),
+            ("election = { timeout_min = '500ms', timeout_max = '700ms' }", (500, 700)),
+        ] {
+            let config = Config::builder().file(file).enable_failover().build().expect(file);
+            let quorate_election::Config { election_min, election_max, .. } =
+                config.election_config();
+            assert_eq!((election_min.as_millis(), election_max.as_millis()), timeouts, "{file}");
+            // Nodes with different leases refuse each other.
+            #[cfg(target_os = "linux")]
+            assert_eq!(config.lease(), Duration::from_millis(120), "{file}");
         }
     }
 }

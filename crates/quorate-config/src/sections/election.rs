@@ -58,7 +58,7 @@ impl Default for ElectionConfig {
 pub enum Timing {
     /// Heartbeat 20 ms, election timeout 75 to 150 ms: one rack, quiet machines.
     Fast,
-    /// Heartbeat 50 ms, election timeout 150 to 300 ms: one site.
+    /// Heartbeat 50 ms, election timeout 270 to 320 ms: one site.
     #[default]
     Lan,
     /// Heartbeat 300 ms, election timeout 1.5 to 3 s: several sites.
@@ -94,7 +94,7 @@ impl Timing {
     pub(crate) const fn election(self) -> quorate_election::Config {
         match self {
             Self::Fast => quorate_election::Config::fast(),
-            Self::Lan | Self::Dev => quorate_election::Config::lan(),
+            Self::Lan | Self::Dev => quorate_election::Config::steady(),
             Self::Wan | Self::Seed => quorate_election::Config::wan(),
         }
     }

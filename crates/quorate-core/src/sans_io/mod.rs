@@ -5,3 +5,4 @@ pub(crate) mod contract_check;
 pub(crate) mod lane;
 pub(crate) mod machine;
 pub(crate) mod persist_barrier;
+pub(crate) mod running_clock;

@@ -53,7 +53,8 @@ impl Elector {
         let others = voters.members.iter().filter(|(id, _)| **id != me);
         let others = others.map(|(id, member)| (id.clone(), member.priority)).collect();
         Self {
-            election: StandaloneElection::new(me.clone(), config.clone(), voters, ballot, rng, now),
+            election: StandaloneElection::new(me.clone(), config.clone(), voters, ballot, rng, now)
+                .skipping_stalls(now),
             me,
             config,
             health: LeaderHealth { priority, unfit: false },

@@ -36,7 +36,7 @@ impl Options {
             bind: SocketAddr::from(([127, 0, 0, 1], 0)),
             voters: BTreeMap::new(),
             priorities: BTreeMap::new(),
-            config: Config::default(),
+            config: Config::steady(),
         }
     }
 
@@ -74,7 +74,7 @@ impl Options {
         self
     }
 
-    /// The timing, the same on all voters. Default [`Config::lan`].
+    /// The timing, the same on all voters. Default [`Config::steady`].
     pub const fn config(mut self, config: Config) -> Self {
         self.config = config;
         self

@@ -73,11 +73,12 @@ impl Cluster {
         let mut net = Net::new(Rng::stream(seed, "slow"));
         for node in 0..syncs.len() {
             let id = node_id(node);
-            let config = Config::lan();
+            let config = Config::steady();
             let voters = voters.clone();
             let ballot = Ballot::default();
             let rng = net.rng.fork();
-            net.start(node, StandaloneElection::new(id, config, voters, ballot, rng, net.now));
+            let election = StandaloneElection::new(id, config, voters, ballot, rng, net.now);
+            net.start(node, election.skipping_stalls(net.now));
         }
         let disk =
             |sync: &u32| Disk { sync: MILLISECOND * *sync, is_busy: true, ..Disk::default() };
@@ -203,6 +204,35 @@ fn on_fast_disks_a_refused_connection_costs_a_heartbeat() {
     for voters in [3, 5] {
         let times = failovers(&vec![2; voters], Loss::None);
         assert!(times[20] < 30 && times[39] < 60, "{times:?}");
+    }
+}
+
+/// The default timeouts lie within 50 ms, and all followers have heard the last heartbeat at the same moment.
+#[test]
+fn after_a_silent_failure_five_or_seven_voters_seldom_split_their_votes() {
+    for (voters, sync) in [(5, 2), (7, 2), (5, 10), (7, 10)] {
+        let mut splits = 0;
+        let mut times = Vec::new();
+        for seed in 0..200 {
+            let mut cluster = Cluster::new(seed, &vec![sync; voters], &[]);
+            cluster.run_until_led(10_000);
+            cluster.run(50 + seed % 50);
+            let term = |cluster: &Cluster| {
+                cluster.net.machines().map(|(_, it)| it.voter().term()).max().unwrap()
+            };
+            let before = term(&cluster);
+            cluster.kill(cluster.leader().unwrap());
+            times.push(cluster.run_until_led(10_000));
+            splits += usize::from(term(&cluster) > before.next());
+        }
+        times.sort_unstable();
+        println!(
+            "{voters} voters, {sync} ms: {splits} splits, {:?}",
+            [times[100], times[197], times[199]]
+        );
+        assert!(splits <= 2, "{voters} x {sync} ms: {splits} of 200 needed a second term");
+        // The primary tolerates 400 ms without a leader.
+        assert!(times[100] < 350 && times[197] < 400, "{voters} x {sync} ms: {times:?}");
     }
 }
 

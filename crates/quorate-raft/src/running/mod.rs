@@ -89,7 +89,7 @@ impl<S: StateMachine> Raft<S> {
         election.validate().map_err(|error| StartError::Leadership(error.to_string()))?;
         let transfer_max = election.election_max * 2;
         let lead = |me: &NodeId, ballot, rng, now| {
-            Elected(Voter::new(me.clone(), election, ballot, rng, now))
+            Elected(Voter::new(me.clone(), election, ballot, rng, now).skipping_stalls(now))
         };
         let is_checked = spawn_blocking(move || mark_if_new(&data_dir)).await;
         let supervision = Supervision {

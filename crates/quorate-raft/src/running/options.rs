@@ -23,7 +23,7 @@ impl Options {
         let log = quorate_replication::Options::new(cluster_name, me, &data_dir);
         Self {
             log,
-            election: quorate_election::Config::default(),
+            election: quorate_election::Config::steady(),
             data_dir,
             drop_fields: Vec::new(),
         }
@@ -63,7 +63,7 @@ impl Options {
     }
 
     /// The timing of elections, the same on all nodes. Default
-    /// [`Config::lan`](quorate_election::Config::lan).
+    /// [`Config::steady`](quorate_election::Config::steady).
     ///
     /// A leader sends no heartbeats while it encodes its state for a snapshot. If that takes longer than
     /// [`election_min`](quorate_election::Config::election_min), choose longer timeouts, or a node of the

@@ -43,7 +43,8 @@ impl<S: RawStateMachine> Replica<S> {
         let recover = |recovered: &Recovered| {
             let ballot = recovered.ballot.clone();
             let timing = election::Config::fast();
-            let voter = Voter::new(me.clone(), timing, ballot, voter_rng.clone(), start.now);
+            let voter = Voter::new(me.clone(), timing, ballot, voter_rng.clone(), start.now)
+                .skipping_stalls(start.now);
             let node = (me.clone(), DiskId::NONE);
             Replicated::led_by(Elected(voter), node, config.clone(), recovered, make(), start.now)
         };
