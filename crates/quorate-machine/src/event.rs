@@ -120,9 +120,9 @@ pub enum NodeEvent {
         /// The violation.
         why: quorate_replication::Distrust,
     },
-    /// Writes in this node's log were rolled back. They are lost unless an operator has them
-    /// written again; the node keeps them for that. Reported once the loss is certain, and after
-    /// each start.
+    /// Writes in this node's log were rolled back, and may have been acknowledged at the level
+    /// `eventual`. The node keeps them, so that an operator can have them written again. Reported
+    /// once the loss is certain, and after each start.
     Rejected {
         /// The id of the batch: see [`Request::Rejected`](quorate_dist_state::Request::Rejected).
         id: LogId,
@@ -152,6 +152,9 @@ pub enum NodeEvent {
         /// The last entry of the snapshot.
         index: LogIndex,
     },
+    /// While this node was taking a snapshot or a backup, it found that its state in memory doesn't match its digest. It
+    /// made no copy, and restarts to load the state from its disk.
+    StateDamaged,
 }
 
 /// Why a leader transfers its leadership.
@@ -258,6 +261,7 @@ impl NodeEvent {
             Self::AnotherDisk { peer, .. } => describe_another_disk(peer),
             Self::SetBack { witness, leaves } => describe_set_back(witness, *leaves),
             Self::Diverged { at, leaves } => describe_diverged(*at, *leaves),
+            Self::StateDamaged => describe_state_damaged(),
             Self::StatesDiffer { peer, at } => describe_states_differ(peer, *at),
             Self::Distrusted { peer, why } => {
                 (ERROR, "distrusted", format!("{peer} violated the protocol: {why}"))
@@ -328,6 +332,13 @@ fn describe_diverged(at: LogIndex, leaves: bool) -> Parts {
     (Level::ERROR, "diverged", text)
 }
 
+fn describe_state_damaged() -> Parts {
+    let text = "the data in the memory of this node is damaged, so reads may have returned wrong \
+                values. The node restarts and loads its data from the disk. Test the memory of \
+                its machine, and see docs/operations/recovery.md";
+    (Level::ERROR, "state_damaged", text.to_owned())
+}
+
 fn describe_states_differ(peer: &NodeId, at: LogIndex) -> Parts {
     let text = format!(
         "the data of {peer} and this node differed at log index {at}. If a majority \
@@ -340,8 +351,8 @@ fn describe_states_differ(peer: &NodeId, at: LogIndex) -> Parts {
 fn describe_rejected(id: LogId, writes: usize) -> Parts {
     let text = format!(
         "{writes} writes of this node were rolled back after another node was elected. \
-         They are lost unless you write them again with \
-         /v1/replication/rejected/{}-{}/resubmit",
+         This matters only if clients use the level `eventual`, because no other write among \
+         them was acknowledged. /v1/replication/rejected/{}-{} lists them",
         id.term.0, id.index.0
     );
     (Level::WARN, "writes_rejected", text)

@@ -47,7 +47,9 @@ mod state_machine;
 mod status;
 
 pub use applier::StateImage;
-pub use applier::background_work::{DecodedState, EncodedState, ReplacedState};
+pub use applier::background_work::{BackgroundWork, ReplacedState, WorkResult};
+#[doc(hidden)]
+pub use deprecated::*;
 pub use effect::{Effect, NodeInput};
 pub use ephemeral::{Remedy, is_ephemeral, make_ephemeral};
 pub use event::{EventDescription, NodeEvent, TransferReason};
@@ -64,11 +66,11 @@ pub use status::{GossipStatus, MemberChanges, NodeState, NodeStatus, PeerStatus}
 pub mod internal {
     pub use quorate_raft::internal::*;
 
-    pub use crate::applier::Applier;
     pub use crate::applier::disk_task::{DiskTask, StateToLoad};
     pub use crate::applier::first_state::{Creator, FirstState};
     pub use crate::applier::loaded_state::LoadedState;
     pub use crate::applier::split_snapshot::SplitSnapshot;
+    pub use crate::applier::{Applier, SnapshotError};
     pub use crate::cluster::gossip_tags::{COPYING, left_to_copy};
     pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::cluster::state_cap::publish_state_cap;

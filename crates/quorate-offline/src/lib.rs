@@ -43,6 +43,7 @@
 mod backup_format;
 mod bootstrap_abort;
 mod data_dir;
+mod disk_tasks;
 mod error;
 mod inspection;
 mod load_state;
@@ -53,6 +54,7 @@ mod restore;
 pub use backup_format::{Backup, BackupFile, InvalidBackup};
 pub use bootstrap_abort::BootstrapAbort;
 pub use data_dir::{lock, log_of};
+pub use disk_tasks::{OpenedState, run_disk_task};
 pub use error::OfflineError;
 pub use inspection::{Aside, Inspection, inspect};
 pub use load_state::{LoadError, load_state};

@@ -194,7 +194,8 @@ impl Recovery {
             torn,
         };
         applier.begin_anew(last, next_revision, sole_member(members, &identity));
-        let snapshot = applier.image().split().map_err(OfflineError::Unsaved)?.into_source(drop);
+        let snapshot = applier.image().split().map_err(|why| RestoreError(why.to_string()));
+        let snapshot = snapshot.map_err(OfflineError::Unsaved)?.into_source(drop);
         let ballot = Ballot { term: next_term, vote: None };
         // Keep the promised round, and drop the accepted proposal of the old cluster's bootstrap.
         let pledge = BootstrapPromise { promised: recovered.pledge.promised, accepted: None };

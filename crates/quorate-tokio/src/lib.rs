@@ -82,6 +82,7 @@ mod deprecated;
 pub mod driver;
 mod ended;
 mod event_loop;
+mod histogram;
 mod keyring;
 mod peer_events;
 mod platform;
@@ -111,6 +112,8 @@ pub use boxed_future::BoxedFuture;
 pub use deprecated::*;
 pub use ended::Ended;
 pub use event_loop::{DriveEnd, IDLE_MAX, Perform, Pulse, WithPermit, drive, run};
+#[doc(hidden)]
+pub use histogram::DurationHistogram;
 pub use keyring::encryption::{OpenError, SealError};
 pub use keyring::{Key, KeyError, KeyId, Keyring, KeyringError, Plain};
 pub use peer_events::{PeerEvent, PeerEvents};

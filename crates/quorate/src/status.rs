@@ -31,7 +31,9 @@ pub use {
         OperationKindStats, OperationStats, is_primary_failing,
     },
     quorate_storage::{DataDirError, OpenError},
-    quorate_tokio::{BindError, KeyError, KeyringError as RingError, TransportStats},
+    quorate_tokio::{
+        BindError, DurationHistogram, KeyError, KeyringError as RingError, TransportStats,
+    },
 };
 #[doc(hidden)]
 pub use {quorate_machine::LimitUsage, quorate_membership::Counters as GossipCounters};

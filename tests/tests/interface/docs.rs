@@ -170,11 +170,20 @@ fn metrics_have_rows() {
     let page = "docs/reference/metrics.md";
     // `/metrics` adds these endings to the names in the code.
     let base = |name: &str| {
-        let ending = ["_total", "_info", "_seconds"].iter().find_map(|it| name.strip_suffix(it));
-        ending.unwrap_or(name).to_owned()
+        let endings = ["_total", "_info", "_seconds"];
+        endings.into_iter().fold(name, str::trim_end_matches).to_owned()
     };
-    let files =
-        ["mod", "gossip", "locks", "jobs", "limits", "failover", "multi_master", "certificates"];
+    let files = [
+        "mod",
+        "gossip",
+        "locks",
+        "jobs",
+        "limits",
+        "failover",
+        "multi_master",
+        "certificates",
+        "latency",
+    ];
     let code = files.map(|file| read(&format!("crates/quorate-api/src/metrics/{file}.rs")));
     let names =
         code.iter().flat_map(|text| text.split('"')).filter(|it| it.starts_with("quorate_"));

@@ -118,7 +118,7 @@ fn fields(event: &NodeEvent) -> Option<Value> {
         }
         NodeEvent::HandedOver { to, term } => json!({ "to": to, "term": term.0 }),
         NodeEvent::NotHandedOver { to } => json!({ "to": to }),
-        NodeEvent::QuorumLost | NodeEvent::QuorumRegained => json!({}),
+        NodeEvent::QuorumLost | NodeEvent::QuorumRegained | NodeEvent::StateDamaged => json!({}),
         NodeEvent::Founded { cluster } => json!({ "cluster_id": cluster.to_string() }),
         NodeEvent::TwoClusters { ours, theirs } => {
             json!({ "ours": ours.to_string(), "theirs": theirs.to_string() })

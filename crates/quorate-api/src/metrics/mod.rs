@@ -9,6 +9,7 @@ mod failover;
 mod gossip;
 mod jobs;
 pub(crate) mod labels;
+mod latency;
 pub(crate) mod legacy_text_format;
 mod limits;
 pub(crate) mod load_history;
@@ -96,9 +97,11 @@ metric_set! {
         single_copy: Gauge = "quorate_single_copy",
         /// leaders seen, one per term
         leader_changes: Counter = "quorate_leader_changes",
+        /// time in which this node did not run, beyond two heartbeats per stall
+        stalled: Counter<f64, AtomicU64> = "quorate_stalled" in Seconds,
         /// protocol violations by peers
         distrusted: Counter = "quorate_distrusted",
-        /// writes that were rolled back from the log of this node and saved for the operator
+        /// writes that were rolled back from the log of this node, and may have been acknowledged
         rolled_back_writes: Counter = "quorate_rejected_writes",
         /// committed entries that a replica has not applied; only on the leader
         lag_entries: Family<Peer, Gauge> = "quorate_replication_lag_entries",
@@ -149,6 +152,7 @@ impl Metrics {
         let info = Info::new(vec![("node", node.id().to_string()), ("cluster", cluster)]);
         registry.register("quorate_node", "id and cluster name of this node", info);
         self.own.register(registry);
+        latency::register(node, registry);
         self.gossip.register(registry);
         self.locks.register(registry);
         self.jobs.register(registry);
@@ -208,6 +212,8 @@ impl Metrics {
         gauge(&self.own.repairing, u64::from(status.is_repairing));
         gauge(&self.own.states_differ, status.states_differ);
         gauge(&self.own.single_copy, u64::from(status.has_single_copy));
+        let stalled = node.time_stalled().as_secs_f64();
+        self.own.stalled.inner().store(stalled.to_bits(), Ordering::Relaxed);
         // A leader may have been elected before we subscribed to the events.
         if status.leader.is_some() {
             self.count_leader(status.term.0);

@@ -137,6 +137,17 @@ impl Keys {
         true
     }
 
+    /// Inverts a byte of the first value, and leaves the digest as it is.
+    pub(crate) fn flip_a_byte(&mut self) {
+        let Some((key, mut item)) = self.map.get_min().cloned() else { return };
+        let mut value = item.value.to_vec();
+        if let Some(byte) = value.last_mut() {
+            *byte = !*byte;
+        }
+        Arc::make_mut(&mut item).value = value.into();
+        self.map.insert(key, item);
+    }
+
     /// Whether `key` meets the condition.
     pub(crate) fn matches(&self, key: &[u8], expected: &Expected) -> bool {
         let current = self.get(key);

@@ -172,6 +172,12 @@ impl Store {
         ImageItems(self.keys.take_map())
     }
 
+    /// Damages a value as faulty memory would, for simulations. Only restoring an image reveals that.
+    #[doc(hidden)]
+    pub fn flip_a_byte(&mut self) {
+        self.keys.flip_a_byte();
+    }
+
     /// What [`image`](Self::image) does not contain. O(1).
     #[must_use]
     pub fn image_parts(&self) -> ImageParts {

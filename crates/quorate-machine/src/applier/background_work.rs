@@ -15,7 +15,7 @@ use crate::state_machine::{NamedStateMachine, Unreadable};
 
 /// Slow work that yields a newer state: a snapshot from the leader, or commands for the program's state machine.
 #[derive(Debug, Clone)]
-pub struct EncodedState(Work);
+pub struct BackgroundWork(Work);
 
 #[derive(Debug, Clone)]
 enum Work {
@@ -26,7 +26,7 @@ enum Work {
     Disk(DiskTask),
 }
 
-impl EncodedState {
+impl BackgroundWork {
     pub(crate) const fn new(snapshot: Snapshot, own: Option<NamedStateMachine>) -> Self {
         Self(Work::Snapshot(snapshot, own))
     }
@@ -52,8 +52,8 @@ impl EncodedState {
 
     /// Does the work. O(state).
     #[must_use]
-    pub fn decode(self) -> DecodedState {
-        DecodedState(match self.0 {
+    pub fn decode(self) -> WorkResult {
+        WorkResult(match self.0 {
             Work::Snapshot(snapshot, own) => {
                 let mut applier = Applier::new(Limits::default()).with(own);
                 Done::Snapshot(
@@ -67,7 +67,7 @@ impl EncodedState {
     }
 }
 
-impl PartialEq for EncodedState {
+impl PartialEq for BackgroundWork {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Work::Snapshot(one, _), Work::Snapshot(other, _)) => one == other,
@@ -78,11 +78,17 @@ impl PartialEq for EncodedState {
     }
 }
 
-impl Eq for EncodedState {}
+impl Eq for BackgroundWork {}
 
-/// The result of [`EncodedState::decode`].
+/// The result of [`BackgroundWork::decode`].
 #[derive(Debug, Clone)]
-pub struct DecodedState(pub(crate) Done);
+pub struct WorkResult(pub(crate) Done);
+
+impl WorkResult {
+    /// Tells the node that encoding its state has failed with [`SnapshotError::Damaged`](super::SnapshotError::Damaged).
+    #[doc(hidden)]
+    pub const DAMAGED: Self = Self(Done::Damaged);
+}
 
 #[derive(Debug, Clone)]
 pub(crate) enum Done {
@@ -93,9 +99,11 @@ pub(crate) enum Done {
     Lazy(Box<LazySnapshot>),
     /// The state of a cluster that the node is to create.
     First(Box<FirstState>),
+    /// An image of the state did not match its digest.
+    Damaged,
 }
 
-impl PartialEq for DecodedState {
+impl PartialEq for WorkResult {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Done::Snapshot(last, one), Done::Snapshot(at, other)) => {
@@ -104,12 +112,13 @@ impl PartialEq for DecodedState {
             (Done::Batch(one), Done::Batch(other)) => one.after == other.after,
             (Done::Lazy(one), Done::Lazy(other)) => one.source.last() == other.source.last(),
             (Done::First(one), Done::First(other)) => one == other,
+            (Done::Damaged, Done::Damaged) => true,
             _ => false,
         }
     }
 }
 
-impl Eq for DecodedState {}
+impl Eq for WorkResult {}
 
 /// A state that a newer one has replaced.
 #[derive(Debug, Clone)]

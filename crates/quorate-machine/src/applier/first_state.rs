@@ -86,9 +86,9 @@ impl FirstState {
         state.begin_anew(LogId::new(0, index), Revision(revision), members);
         let image = state.image();
         let snapshot = if image.is_large() {
-            image.split().map_err(|why| why.0)?.into_source(drop)
+            image.split().map_err(|why| why.to_string())?.into_source(drop)
         } else {
-            image.try_encode().map_err(|why| why.0)?.into()
+            image.try_encode().map_err(|why| why.to_string())?.into()
         };
         Ok(Self { cluster, snapshot })
     }

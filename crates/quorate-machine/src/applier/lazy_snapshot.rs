@@ -13,9 +13,10 @@ use quorate_dist_state::{ImageItems, ImageStart};
 use quorate_replication::SnapshotHead;
 use quorate_wire::{decode_first, encode_into, encoded_len};
 
-use super::background_work::{DecodedState, Done};
-use super::snapshot_format::StateImage;
+use super::background_work::{Done, WorkResult};
+use super::snapshot_format::{SnapshotError, StateImage};
 use super::split_snapshot::SplitSnapshot;
+use crate::effect::NodeInput;
 
 /// The result of [`StateImage::encode_lazily`].
 #[derive(Debug, Clone)]
@@ -36,6 +37,28 @@ impl StateImage {
         self.image_bytes as u64 > large_state_bytes()
     }
 
+    /// Carries out [`Effect::Encode`](crate::Effect::Encode) for a node that streams large states, and returns the inputs
+    /// for that node. `free` is as for [`encode_lazily`](Self::encode_lazily).
+    #[doc(hidden)]
+    pub fn encode_for_node(
+        self,
+        free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
+    ) -> Result<Vec<NodeInput>, RestoreError> {
+        let inputs = if self.is_large() {
+            self.encode_lazily(free).map(|lazy| vec![NodeInput::Decoded(lazy)])
+        } else {
+            self.try_encode().map(|snapshot| {
+                let head = SnapshotHead::of(&snapshot);
+                vec![NodeInput::Encoded(snapshot), NodeInput::Described(head)]
+            })
+        };
+        match inputs {
+            Ok(inputs) => Ok(inputs),
+            Err(SnapshotError::Damaged) => Ok(vec![NodeInput::Decoded(WorkResult::DAMAGED)]),
+            Err(SnapshotError::Unencodable(error)) => Err(error),
+        }
+    }
+
     /// Like [`try_encode`](Self::try_encode), without a copy of the keys and values. Pass the result to a node that
     /// [streams large states](crate::NodeMachine::stream_large_states). O(state).
     ///
@@ -44,14 +67,14 @@ impl StateImage {
     pub fn encode_lazily(
         self,
         free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
-    ) -> Result<DecodedState, RestoreError> {
+    ) -> Result<WorkResult, SnapshotError> {
         let Self { is_for_journal, is_for_followers, .. } = self;
         let split = self.split()?;
         let other_bytes = split.rest.state.len() as u64;
         let source = split.into_source(free);
         let head = is_for_followers.then(|| SnapshotHead::of_source(&source));
         let lazy = LazySnapshot { source, head, is_for_journal, other_bytes };
-        Ok(DecodedState(Done::Lazy(Box::new(lazy))))
+        Ok(WorkResult(Done::Lazy(Box::new(lazy))))
     }
 }
 

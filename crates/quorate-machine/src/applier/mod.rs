@@ -16,14 +16,14 @@ pub(crate) mod split_snapshot;
 
 use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
-    should_diverge,
+    limit, should_diverge,
 };
 use quorate_dist_state::{Command, ImageItems, KeyChange, Limits, Reply, StateMachineOp, Store};
 
 pub(crate) use self::batch::Batch;
 use self::batch::Mode;
-pub use self::snapshot_format::StateImage;
 use self::snapshot_format::{Decoded, decode};
+pub use self::snapshot_format::{SnapshotError, StateImage};
 use self::split_snapshot::SplitSnapshot;
 use crate::state_machine::{NamedStateMachine, Prepared, Unreadable, named};
 
@@ -141,7 +141,7 @@ impl Applier {
     /// Applies the command `bytes` of `entry`, and records the keys that it changed.
     fn apply_command(&mut self, entry: &Entry, bytes: &[u8]) -> Result<Option<Reply>, Unreadable> {
         if should_diverge() {
-            self.store.advance_revision_to(self.store.revision().next());
+            self.simulate_faulty_memory();
         }
         let command = match quorate_wire::decode::<Command>(bytes) {
             Ok(command) => command,
@@ -182,6 +182,14 @@ impl Applier {
             self.changes = Some(changes);
         }
         Ok(Some(reply))
+    }
+
+    fn simulate_faulty_memory(&mut self) {
+        if limit("flipped-values", false, true) {
+            self.store.flip_a_byte();
+        } else {
+            self.store.advance_revision_to(self.store.revision().next());
+        }
     }
 
     /// Checks that this program could apply the state machine's commands in `entries`.

@@ -5,7 +5,7 @@ use quorate_core::{
     ClusterTime, Configuration, LogId, RestoreError, Snapshot, mutant, newest_format,
 };
 use quorate_dist_state::{
-    CallImage, Image, ImageParts, LockImage, SessionKeysImage, StateMachineRecord,
+    CallImage, Image, ImageParts, LockImage, SessionKeysImage, StateMachineRecord, Store,
 };
 use quorate_wire::{DecodeError, Limit};
 
@@ -48,9 +48,20 @@ pub struct StateImage {
     pub(crate) is_for_followers: bool,
 }
 
+/// Why a state was not encoded.
+#[derive(Debug, thiserror::Error)]
+pub enum SnapshotError {
+    /// No node could restore the snapshot.
+    #[error("the state in memory does not match its digest: test the memory of this machine")]
+    Damaged,
+    /// The state is too large, or the program's state machine cannot be saved.
+    #[error("{}", .0.0)]
+    Unencodable(#[from] RestoreError),
+}
+
 impl StateImage {
-    /// Encodes the state as a snapshot; `None` if it is too large, or if the program's state machine cannot read its own
-    /// encoding. O(state).
+    /// Encodes the state as a snapshot; `None` if it is too large or damaged, or if the program's state machine cannot
+    /// read its own encoding. O(state).
     #[must_use]
     pub fn encode(self) -> Option<Snapshot> {
         self.try_encode().ok()
@@ -58,7 +69,21 @@ impl StateImage {
 
     /// Like [`encode`](Self::encode), with the reason for a failure.
     #[doc(hidden)]
-    pub fn try_encode(self) -> Result<Snapshot, RestoreError> {
+    pub fn try_encode(self) -> Result<Snapshot, SnapshotError> {
+        self.verify()?;
+        Ok(self.encode_verified()?)
+    }
+
+    /// Runs the checks of a restore, so that a damaged state never replaces a good copy. Writes update the digest
+    /// incrementally, so nothing else compares it with the stored values. O(state), without copying the values.
+    pub(super) fn verify(&self) -> Result<(), SnapshotError> {
+        match Store::restore_parts(Image::clone(&self.image), self.parts.clone()) {
+            Err(_) if !mutant!("snapshot-not-verified") => Err(SnapshotError::Damaged),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn encode_verified(self) -> Result<Snapshot, RestoreError> {
         // A growing buffer would take up to three times the memory for a moment.
         let mut state = Vec::with_capacity(self.image_bytes);
         Limit::Record.encode_into(&self.image, &mut state).map_err(|_| too_large())?;

@@ -8,7 +8,7 @@ use quorate_dist_state::{ImageItems, ImageStart};
 use quorate_wire::{DecodeError, Limit, decode_first};
 use serde::de::DeserializeOwned;
 
-use super::snapshot_format::{StateImage, too_large};
+use super::snapshot_format::{SnapshotError, StateImage, too_large};
 
 /// A snapshot that takes no more memory than the state itself. Cloning is cheap.
 #[derive(Debug, Clone)]
@@ -62,10 +62,11 @@ impl StateImage {
     ///
     /// As [`try_encode`](Self::try_encode).
     #[doc(hidden)]
-    pub fn split(mut self) -> Result<SplitSnapshot, RestoreError> {
+    pub fn split(mut self) -> Result<SplitSnapshot, SnapshotError> {
+        self.verify()?;
         let items = self.image.replace_items(ImageItems::default());
         self.image_bytes = 0;
-        Ok(SplitSnapshot { items, rest: self.try_encode()? })
+        Ok(SplitSnapshot { items, rest: self.encode_verified()? })
     }
 }
 

@@ -75,7 +75,7 @@ impl NodeMachine {
     }
 
     /// From now on, large states are never encoded as a whole. The driver must use
-    /// [`encode_lazily`](StateImage::encode_lazily), and carry out [disk tasks](crate::EncodedState::into_disk_task).
+    /// [`encode_for_node`](StateImage::encode_for_node), and carry out [disk tasks](crate::BackgroundWork::into_disk_task).
     #[doc(hidden)]
     pub fn stream_large_states(&mut self) {
         self.raft.stream_large_states();
@@ -224,12 +224,12 @@ impl NodeMachine {
         self.raft.disk_trust().is_trusted()
     }
 
-    /// Whether the disk has a new id, durably, because it was restored from an old copy or its
-    /// state diverged ([`Self::has_diverged`]). The driver must restart the node, so that its
-    /// handshakes name the new id.
+    /// Whether the driver must restart the node. Either the disk has a new id, which the handshakes must name, because
+    /// it was restored from an old copy or its state [diverged](Self::has_diverged). Or the state
+    /// [is damaged](NodeEvent::StateDamaged) in memory, and must be loaded from the disk again.
     #[must_use]
     pub const fn must_restart(&self) -> bool {
-        self.raft.disk_trust().is_renamed()
+        self.raft.disk_trust().is_renamed() || self.raft.state().is_damaged()
     }
 
     /// Whether the disk was restored from an old copy or its state diverged, but the configuration
@@ -240,10 +240,10 @@ impl NodeMachine {
         self.raft.disk_trust().is_stranded()
     }
 
-    /// Whether this node's state differs from the one that a quorum computed from the same log.
+    /// Whether this node's state differs from the one that a quorum computed from the same log, or from its own digest.
     #[must_use]
     pub const fn has_diverged(&self) -> bool {
-        self.raft.replicator().has_diverged()
+        self.raft.replicator().has_diverged() || self.raft.state().is_damaged()
     }
 
     /// How long a leader's disk may hang before another voter should lead: the longest election

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use quorate_core::{Entry, Instant, LogIndex, LogView as _, mutant};
+use quorate_core::{Entry, Instant, LogIndex, LogView as _, RunningClock, mutant};
 use quorate_replication::Log;
 
 /// The gossip tag of a node whose state machine is behind. Its value is [`APPLY_STUCK`] or `slow`.
@@ -30,12 +30,6 @@ const UNAPPLIED_BYTES_MAX: usize = 64 << 20;
 /// Under overload the lag swings around [`BEHIND`]. Keeping the tag for a while stops it from flapping.
 const REPORTED_FOR: Duration = Duration::from_secs(3);
 
-/// How often the node measures the lag while a batch runs.
-const MEASURE_EVERY: Duration = Duration::from_millis(100);
-
-/// A longer gap between two measurements means that the whole process was paused, which is not the state machine's fault.
-const GAP_MAX: Duration = Duration::from_millis(250);
-
 /// The committed entries that are not applied yet.
 #[derive(Debug, Default)]
 pub(crate) struct ApplyLag {
@@ -45,7 +39,8 @@ pub(crate) struct ApplyLag {
     bytes: usize,
     /// The total time spent waiting for batches. All ages are measured on this clock.
     waited: Duration,
-    /// The time of the last measurement, if a batch was running then.
+    /// The time of the last measurement, if a batch was running then. It is on the voter's clock, because a stall of the
+    /// whole process is not the state machine's fault.
     measured_at: Option<Instant>,
     applied: LogIndex,
     /// The value of `waited` when `applied` last rose.
@@ -65,11 +60,18 @@ struct Commit {
 
 impl ApplyLag {
     /// Records that the entries of `log` are applied up to `applied`, and whether a batch is running.
-    pub(crate) fn measure(&mut self, now: Instant, applied: LogIndex, is_running: bool, log: &Log) {
+    pub(crate) fn measure(
+        &mut self,
+        now: Instant,
+        clock: &RunningClock,
+        applied: LogIndex,
+        is_running: bool,
+        log: &Log,
+    ) {
         if let Some(before) = self.measured_at {
-            self.waited += now.since(before).min(GAP_MAX);
+            self.waited += clock.at(now).since(before);
         }
-        self.measured_at = is_running.then_some(now);
+        self.measured_at = is_running.then(|| clock.at(now));
         if applied > self.applied {
             self.applied = applied;
             self.progressed_at = self.waited;
@@ -103,11 +105,6 @@ impl ApplyLag {
             self.bytes += bytes;
             self.commits.push_back(Commit { last, bytes, at: self.waited });
         }
-    }
-
-    /// When the next measurement is due.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.measured_at.map(|at| at + MEASURE_EVERY)
     }
 
     /// The age of the oldest committed entry that is not applied.

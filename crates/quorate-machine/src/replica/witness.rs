@@ -29,10 +29,10 @@ pub(crate) fn check_kind(is_witness: bool, recovered: &Recovered) -> Result<(), 
 }
 
 /// The request that a witness sends to the leader in place of `request`, since its own state is
-/// empty.
+/// empty. A local read keeps its level until it is forwarded.
 pub(crate) fn for_witness(request: Request) -> Request {
     match request {
-        Request::Read { query, level: ReadLevel::Local | ReadLevel::Bounded { .. } } => {
+        Request::Read { query, level: ReadLevel::Bounded { .. } } => {
             Request::Read { query, level: ReadLevel::Lease }
         }
         // A linearizable read includes every revision that any client has seen.

@@ -10,6 +10,7 @@ use quorate_replication::{ConsistencyLevel, Holder, WriteState, WriteStatus};
 
 use crate::replica::raft::RaftReplica;
 use crate::requests::context::RequestContext;
+use crate::requests::early_acknowledgements::EarlyAcknowledgements;
 use crate::requests::entry_holders;
 use crate::requests::pending::{Origin, Pending, Stage};
 
@@ -200,7 +201,12 @@ impl Levels {
     }
 
     /// Answers `eventual` writes that the leader's disk holds.
-    pub(crate) fn answer_eventual(&mut self, pending: &mut Pending, ctx: &mut RequestContext<'_>) {
+    pub(crate) fn answer_eventual(
+        &mut self,
+        pending: &mut Pending,
+        acknowledged: &mut EarlyAcknowledgements,
+        ctx: &mut RequestContext<'_>,
+    ) {
         let durable = ctx.raft.log().durable().index;
         let is_durable = |at: &LogId| at.index <= durable || mutant!("eventual-before-durable");
         while self.eventual.front().is_some_and(|(at, _)| is_durable(at))
@@ -208,6 +214,7 @@ impl Levels {
         {
             // The request may have been answered or may have expired.
             let Some(open) = pending.remove(number) else { continue };
+            acknowledged.add(at);
             let reply = Reply::Pending;
             let reached = ConsistencyLevel::Eventual;
             let acked = entry_holders::known_holders(ctx.raft, at.index);

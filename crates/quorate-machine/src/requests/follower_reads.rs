@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::Instant;
+use quorate_core::{Instant, mutant};
 use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request, Revision};
 
 use crate::replica::raft::RaftReplica;
@@ -26,6 +26,9 @@ pub(crate) struct FollowerReads {
     /// When this node last queried the leader, and a revision that includes all writes acknowledged
     /// before then.
     confirmed: Option<(Instant, Revision)>,
+    /// The newest revision that the leader has returned for a local read, because this node had no state. Local reads
+    /// must not go back in time, so they are forwarded until the state has reached it.
+    relayed: Revision,
     waiting: BTreeMap<ReadKey, WaitingRead>,
     deadlines: BTreeSet<(Instant, ReadKey)>,
     last_number: u64,
@@ -81,7 +84,25 @@ impl FollowerReads {
     }
 
     pub(crate) fn freshness(&self, raft: &RaftReplica) -> Option<Freshness> {
-        Freshness::of(raft, self.confirmed)
+        Freshness::of(raft, self.confirmed, self.relayed)
+    }
+
+    /// The leader has answered a local read of this node at `revision`.
+    pub(crate) fn relayed(&mut self, revision: Revision) {
+        if !mutant!("local-read-goes-back") {
+            self.relayed = self.relayed.max(revision);
+        }
+    }
+
+    /// Answers a local read at a new leader, which has nobody to forward it to.
+    pub(crate) fn read_when_caught_up(
+        &mut self,
+        client: RequestId,
+        deadline: Instant,
+        query: Query,
+        ctx: &mut RequestContext<'_>,
+    ) {
+        self.read_at(client, deadline, query, self.relayed, ctx);
     }
 
     /// Answers a read as soon as the local state has reached `wanted`.
@@ -161,6 +182,10 @@ pub(crate) fn leader_request(request: &Request) -> Request {
     match request {
         Request::Read { level: ReadLevel::Bounded { .. }, .. } => {
             Request::Read { query: Query::Revision, level: ReadLevel::Linearizable }
+        }
+        // A deposed leader must not answer it, because its state may be older than an earlier response.
+        Request::Read { query, level: ReadLevel::Local } => {
+            Request::Read { query: query.clone(), level: ReadLevel::Lease }
         }
         other => other.clone(),
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use quorate_core::{Change, Instant, NodeId, Outbox, Term, buggify, mutant};
-use quorate_dist_state::{Answer, Failure, Found, Request, UnknownOutcome};
+use quorate_dist_state::{Answer, Failure, Found, ReadLevel, Request, UnknownOutcome};
 
 use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
 use crate::effect::Effect;
@@ -299,6 +299,11 @@ impl Requests {
                 }
                 None => self.forwards.enqueue(waiting),
             }
+        } else if let Answer::Found { revision, .. } = answer
+            && let Request::Read { level: ReadLevel::Local, .. } = waiting.request
+        {
+            self.follower_reads.relayed(revision);
+            ctx.answer(waiting.client, answer);
         } else if let Answer::Found { found: Found::Revision, revision } = answer
             && waiting.request != leader_request(&waiting.request)
         {

@@ -7,6 +7,7 @@ mod admission;
 mod consistency_levels;
 pub(crate) mod context;
 mod deadlines;
+mod early_acknowledgements;
 mod entry_holders;
 mod follower_reads;
 mod forwarding;
@@ -16,11 +17,12 @@ mod queued_commands;
 pub(crate) mod read_view;
 pub(crate) mod rolled_back_writes;
 mod second_copy;
+mod stall_check;
 pub(crate) mod state_size_limit;
 mod writes;
 
 use quorate_core::{ChangeRefused, Instant, LogIndex, RolledBackEntries};
-use quorate_dist_state::{Answer, Failure, Limits, ReadLevel, Request};
+use quorate_dist_state::{Answer, Failure, Limits, ReadLevel, Request, Revision};
 use quorate_replication::{self as replication, ProposalId, ReadId};
 
 use crate::cluster::format_activation::activate_next_format;
@@ -31,12 +33,14 @@ use crate::request_id::RequestId;
 use crate::requests::admission::{may_read, may_write};
 use crate::requests::consistency_levels::Levels;
 use crate::requests::context::RequestContext;
+use crate::requests::early_acknowledgements::EarlyAcknowledgements;
 use crate::requests::follower_reads::FollowerReads;
 use crate::requests::forwarding::{Forwards, Waiting};
 use crate::requests::pending::{Open, Origin, Pending, Stage};
 use crate::requests::read_view::ReadView;
 use crate::requests::rolled_back_writes::RolledBackWrites;
 use crate::requests::second_copy::SecondCopies;
+use crate::requests::stall_check::StallCheck;
 
 /// How many requests a leader keeps open.
 const OPEN_MAX: usize = 65_536;
@@ -48,10 +52,12 @@ pub(crate) struct Requests {
     pending: Pending,
     levels: Levels,
     second_copies: SecondCopies,
+    stall_check: StallCheck,
     forwards: Forwards,
     follower_reads: FollowerReads,
     /// The requests that wait for the end of a leadership transfer, by number.
     transfers: Vec<u64>,
+    acknowledged: EarlyAcknowledgements,
     rolled_back: RolledBackWrites,
     activation: StateMachineActivation,
 }
@@ -70,9 +76,11 @@ impl Requests {
             pending: Pending::new(held_bytes_max),
             levels: Levels::default(),
             second_copies: SecondCopies::default(),
+            stall_check: StallCheck::default(),
             forwards: Forwards::new(first_forward),
             follower_reads: FollowerReads::default(),
             transfers: Vec::new(),
+            acknowledged: EarlyAcknowledgements::default(),
             rolled_back: RolledBackWrites::recovered(rejected),
             activation: StateMachineActivation::default(),
         }
@@ -106,9 +114,6 @@ impl Requests {
     }
 
     pub(crate) fn read_view(&self, raft: &RaftReplica) -> Option<ReadView> {
-        if !raft.has_state() {
-            return None;
-        }
         let freshness = self.follower_reads.freshness(raft)?;
         Some(ReadView::new(raft, freshness, self.limits.clone()))
     }
@@ -116,12 +121,14 @@ impl Requests {
     /// This node leads from now on.
     pub(crate) fn led(&mut self, ctx: &mut RequestContext<'_>) {
         self.levels.led(ctx.now);
+        self.stall_check.end(ctx.raft);
+        self.acknowledged.led(ctx.raft.voter().term());
         self.forward_queued(ctx);
     }
 
     /// Before the log drops `entries`: stores the writes among them.
     pub(crate) fn rolled_back(&mut self, entries: RolledBackEntries, ctx: &mut RequestContext<'_>) {
-        self.rolled_back.keep(entries, ctx.raft, ctx.out);
+        self.rolled_back.keep(entries, &self.acknowledged, ctx.raft, ctx.out);
     }
 
     /// A request of a client of this node.
@@ -135,7 +142,16 @@ impl Requests {
         if ctx.leadership.is_stopping() {
             return ctx.answer(client, Answer::Failed(Failure::Stopping));
         }
-        let request = if ctx.raft.has_state() { request } else { for_witness(request) };
+        let request = match request {
+            // This is how the Rust API asks for a local read. A witness forwards every read anyway.
+            Request::Read { query, level: ReadLevel::Session { seen: Revision::ZERO } }
+                if !ctx.raft.is_witness() =>
+            {
+                Request::Read { query, level: ReadLevel::Local }
+            }
+            request if ctx.raft.has_state() => request,
+            request => for_witness(request),
+        };
         if let Request::Read { query, .. } = &request
             && let Err(failure) = may_read(query, &self.limits)
         {
@@ -239,9 +255,12 @@ impl Requests {
                 let batches = self.rolled_back.list(settled, ctx.raft, ctx.out);
                 ctx.reply(origin, Answer::Rejected(batches));
             }
-            Request::Read { query, level: ReadLevel::Local } => {
-                ctx.reply(origin, ctx.raft.state().find(&query));
-            }
+            Request::Read { query, level: ReadLevel::Local } => match origin {
+                Origin::Client(client) => {
+                    self.follower_reads.read_when_caught_up(client, deadline, query, ctx);
+                }
+                Origin::Peer { .. } => ctx.reply(origin, ctx.raft.state().find(&query)),
+            },
             Request::Read { query, level: ReadLevel::Dirty } => {
                 ctx.reply(origin, ctx.raft.state().find_ahead(&query, ctx.raft.log()));
             }
@@ -272,6 +291,9 @@ impl Requests {
     }
 
     pub(crate) fn read_refused(&mut self, number: u64, ctx: &mut RequestContext<'_>) {
+        if number == StallCheck::READ {
+            return self.end_stall_check(ctx);
+        }
         if let Some(open) = self.pending.remove(number) {
             // A leader refuses reads only when too many wait.
             let leads = ctx.raft.is_leading();
@@ -296,12 +318,16 @@ impl Requests {
 
     /// The read `number` may be served once `index` is applied.
     pub(crate) fn readable(&mut self, number: u64, index: LogIndex, ctx: &mut RequestContext<'_>) {
+        if number == StallCheck::READ {
+            return self.end_stall_check(ctx);
+        }
         self.pending.readable(number, index);
         self.serve_reads(ctx);
     }
 
     /// The state has changed.
     pub(crate) fn state_changed(&mut self, ctx: &mut RequestContext<'_>) {
+        self.acknowledged.forget_up_to(ctx.raft.applier().applied());
         self.rolled_back.check(ctx.raft, ctx.out);
         self.serve_reads(ctx);
         self.follower_reads.serve(ctx);
@@ -332,7 +358,7 @@ impl Requests {
 
     /// Answers the requests that have reached their level.
     pub(crate) fn answer_levels(&mut self, ctx: &mut RequestContext<'_>) {
-        self.levels.answer_eventual(&mut self.pending, ctx);
+        self.levels.answer_eventual(&mut self.pending, &mut self.acknowledged, ctx);
         self.second_copies.answer(&mut self.pending, ctx);
         self.levels.answer_strong(&mut self.pending, ctx);
     }

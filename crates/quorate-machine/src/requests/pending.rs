@@ -33,8 +33,8 @@ pub(crate) enum Stage {
     Confirmed { at: LogId, reply: quorate_dist_state::Reply },
     /// A client that waits for a write to reach a level.
     Awaiting { at: LogId, level: ConsistencyLevel },
-    /// A write that waits for the end of a leadership transfer, for a format, or for room in the command window.
-    /// It is not in the log.
+    /// A write that waits for the end of a leadership transfer, for a format, for the check after a stall, or for room in
+    /// the command window. It is not in the log.
     Held { command: quorate_dist_state::Command, level: ConsistencyLevel, bytes: usize },
     /// A request to transfer leadership.
     Transferring,

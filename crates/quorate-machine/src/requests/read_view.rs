@@ -55,6 +55,8 @@ impl ReadView {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Freshness {
     here: Revision,
+    /// The revision that a local read must at least return.
+    relayed: Revision,
     /// A time, and a revision that includes all writes acknowledged before it.
     confirmed: Option<(Instant, Revision)>,
     /// Until then, the state of this leader includes every acknowledged write.
@@ -63,21 +65,31 @@ pub(crate) struct Freshness {
 
 impl Freshness {
     /// `None` if the state must not be read at all.
-    pub(crate) fn of(raft: &RaftReplica, confirmed: Option<(Instant, Revision)>) -> Option<Self> {
+    pub(crate) fn of(
+        raft: &RaftReplica,
+        confirmed: Option<(Instant, Revision)>,
+        relayed: Revision,
+    ) -> Option<Self> {
         let applier = raft.applier();
         let replicator = raft.replicator();
-        let is_applied = raft.has_state() && applier.applied().index >= raft.log().commit();
-        let leased = if is_applied { replicator.lease_renews_at() } else { None };
-        let here = applier.store().revision();
-        let is_readable = !replicator.has_diverged() && !applier.is_unloaded();
-        is_readable.then_some(Self { here, confirmed, leased })
+        if !raft.has_state() || replicator.has_diverged() {
+            return None;
+        }
+        let is_applied = applier.applied().index >= raft.log().commit();
+        let mut leased = if is_applied { replicator.lease_renews_at() } else { None };
+        if mutant!("lease-skips-stalls") {
+            leased = leased.map(|until| until + raft.voter().clock().skipped());
+        }
+        Some(Self { here: applier.store().revision(), relayed, confirmed, leased })
     }
 
     pub(crate) fn is_enough_for(&self, level: ReadLevel, now: impl FnOnce() -> Instant) -> bool {
         let is_leased =
             |now| self.leased.is_some_and(|until| now < until || mutant!("view-outlives-lease"));
         match level {
-            ReadLevel::Local => true,
+            ReadLevel::Local | ReadLevel::Session { seen: Revision::ZERO } => {
+                self.relayed <= self.here
+            }
             ReadLevel::Session { seen } => seen <= self.here || mutant!("session-read-goes-back"),
             ReadLevel::Lease => is_leased(now()),
             ReadLevel::Bounded { max_age_ms, max_entries } => {

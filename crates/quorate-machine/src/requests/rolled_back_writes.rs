@@ -1,14 +1,17 @@
 //! Rolled-back writes: entries that another leader's log replaced. The node keeps them until an
-//! operator writes them again or discards them.
+//! operator writes them again or discards them, but reports only those that may have been acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{Entry, LogId, Outbox, Payload, Record, RolledBackEntries};
 use quorate_dist_state::{Command, CommandOutcome};
+use quorate_replication::ConsistencyLevel::Eventual;
 
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::replica::raft::RaftReplica;
+use crate::requests::admission::level_of;
+use crate::requests::early_acknowledgements::EarlyAcknowledgements;
 
 /// The limits on the number and the size of stored batches, not counting the newest one. Batches
 /// are held in memory too, and must not fill the disk.
@@ -39,13 +42,18 @@ impl RolledBackWrites {
     pub(crate) fn keep(
         &mut self,
         mut rejected: RolledBackEntries,
+        acknowledged: &EarlyAcknowledgements,
         raft: &mut RaftReplica,
         out: &mut Outbox<Effect>,
     ) {
         let at = rejected.at;
-        rejected
-            .entries
-            .retain(|entry| command(entry).is_some_and(|command| command.op.changes_a_key()));
+        rejected.entries.retain(|entry| {
+            if can_be_eventual(entry) {
+                // An entry doesn't record its level, so a stored one would be reported after each restart.
+                return acknowledged.may_include(entry.id);
+            }
+            command(entry).is_some_and(|command| command.op.changes_a_key())
+        });
         // After a crash the log may drop the same entries again.
         if rejected.entries.is_empty() || self.batches.contains_key(&at) {
             return;
@@ -53,8 +61,11 @@ impl RolledBackWrites {
         while self.is_full()
             && let Some(oldest) = self.batches.keys().next().copied()
         {
-            let writes = self.forget(oldest, raft, out).map_or(0, |entries| entries.len());
-            out.push(Effect::Event(NodeEvent::RejectedForgotten { id: oldest, writes }));
+            if let Some(writes) =
+                self.forget(oldest, raft, out).and_then(|entries| count_to_report(&entries))
+            {
+                out.push(Effect::Event(NodeEvent::RejectedForgotten { id: oldest, writes }));
+            }
         }
         self.batches.insert(at, rejected.entries.clone());
         self.undecided.insert(at);
@@ -95,7 +106,7 @@ impl RolledBackWrites {
         }
     }
 
-    /// Drops the writes of batch `at` that took effect after all and counts the lost ones. A batch
+    /// Drops the writes of batch `at` that took effect after all and counts the lost ones to report. A batch
     /// without lost writes is forgotten.
     fn count_lost(
         &mut self,
@@ -107,12 +118,11 @@ impl RolledBackWrites {
         let applied = raft.applier().applied();
         let entries = self.batches.get_mut(&at)?;
         entries.retain(|entry| store.outcome_of(entry.id, applied) != CommandOutcome::Applied);
-        let writes = entries.len();
-        if writes == 0 {
+        if entries.is_empty() {
             self.forget(at, raft, out);
             return None;
         }
-        Some(writes)
+        count_to_report(entries)
     }
 
     /// The rolled-back writes that are lost, or may be. First forgets the batch `settled`.
@@ -135,6 +145,16 @@ impl RolledBackWrites {
             .map(|(at, entries)| RolledBackEntries { at: *at, entries: entries.clone() })
             .collect()
     }
+}
+
+/// How many of the stored `entries` may have been acknowledged, if any.
+fn count_to_report(entries: &[Entry]) -> Option<usize> {
+    let count = entries.iter().filter(|entry| can_be_eventual(entry)).count();
+    (count > 0).then_some(count)
+}
+
+fn can_be_eventual(entry: &Entry) -> bool {
+    command(entry).is_some_and(|command| level_of(&command, Eventual) == Eventual)
 }
 
 /// The command in `entry`, if it can be read. An unreadable command never takes effect.

@@ -50,8 +50,10 @@ impl Requests {
             return ctx.reply(origin, Answer::Failed(Failure::Overloaded));
         };
         let is_transferring = ctx.raft.is_transferring() && !mutant!("proposes-while-handing-over");
-        let may_propose = !is_transferring && can_be_read(&command.op, ctx.raft);
         let must_queue = is_command && !is_retry && !state.commands().has_room();
+        let may_propose = !is_transferring
+            && can_be_read(&command.op, ctx.raft)
+            && !self.stall_check.holds_writes(ctx.now, ctx.raft);
         if may_propose && !must_queue {
             let id = ProposalId(self.pending.add(origin, deadline, Stage::Offered(level)));
             ctx.raft.propose(ctx.now, id, bytes.into(), is_command);
@@ -71,7 +73,15 @@ impl Requests {
         propose_queued(&mut self.pending, ctx)
     }
 
-    /// Serves the writes that waited for the end of a leadership transfer, or for a format.
+    /// The log has confirmed or refused the check after a stall. A node that no longer leads forwards the held writes.
+    pub(super) fn end_stall_check(&mut self, ctx: &mut RequestContext<'_>) {
+        self.stall_check.end(ctx.raft);
+        if ctx.raft.is_leading() {
+            self.serve_held(ctx);
+        }
+    }
+
+    /// Serves the writes that waited for the end of a leadership transfer, for a format, or for the check after a stall.
     pub(crate) fn serve_held(&mut self, ctx: &mut RequestContext<'_>) {
         for Open { origin, deadline, stage } in self.pending.take_held() {
             if let Stage::Held { command, level, .. } = stage {

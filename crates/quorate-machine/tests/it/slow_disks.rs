@@ -201,6 +201,55 @@ impl Cluster {
 }
 
 #[test]
+fn a_write_that_waited_for_a_paused_leader_succeeds_whether_or_not_that_was_replaced() {
+    for (pause, new_leaders) in [(180_u32, 0), (1_000, 1)] {
+        let mut cluster = Cluster::new([100; 3], [100; 3], &Config::default());
+        cluster.run(2_000, 50);
+        cluster.seen = Seen::default();
+        let leader = cluster.leader().unwrap();
+        if new_leaders == 0 {
+            cluster.now += MILLISECOND * pause;
+        } else {
+            cluster.cut(leader, true);
+            cluster.run(pause.into(), 500);
+            cluster.cut(leader, false);
+        }
+        let mut out = Outbox::new();
+        cluster.nodes[leader].wake(cluster.now, &mut out);
+        cluster.perform(leader, &mut out);
+        cluster.asked.insert(0, cluster.now);
+        let deadline = cluster.now + Duration::from_secs(5);
+        cluster.handle(
+            leader,
+            NodeInput::Request { id: RequestId(0), deadline, request: set("k", "v") },
+        );
+        cluster.run(500, 500);
+        assert!(cluster.asked.is_empty());
+        assert_eq!((cluster.seen.elections, cluster.seen.unwritten), (new_leaders, 0));
+    }
+}
+
+#[test]
+fn a_pause_of_all_nodes_is_blamed_on_neither_peers_nor_disks() {
+    let mut cluster = Cluster::new([100; 3], [100; 3], &Config::default());
+    cluster.run(2_000, 50);
+    cluster.seen = Seen::default();
+    let leader = cluster.leader().unwrap();
+    // The followers have a write, and the leader's own sync ends only after the pause.
+    cluster.run(1, 50);
+    let pause = MILLISECOND * 2_500;
+    cluster.drives[leader].syncing.as_mut().unwrap().0 += pause + MILLISECOND * 100;
+    cluster.run(30, 50);
+    cluster.now += pause;
+    let mut out = Outbox::new();
+    cluster.nodes[leader].wake(cluster.now, &mut out);
+    cluster.perform(leader, &mut out);
+    cluster.run(1_000, 50);
+    let Seen { elections, transfers, unwritten, .. } = cluster.seen;
+    assert_eq!((elections, transfers, unwritten), (0, 0, 0));
+}
+
+#[test]
 #[ignore = "slow"]
 fn slow_disks_cause_neither_elections_nor_transfers() {
     let plain = Cluster::new([100; 3], [100; 3], &Config::default());

@@ -167,6 +167,29 @@ fn a_loading_node_has_freed_its_keys_and_neither_answers_from_them_nor_campaigns
 }
 
 #[test]
+fn local_reads_are_forwarded_until_the_state_is_as_new_as_the_last_response() {
+    let [old, new] = [snapshot(KEYS, 1, 100), snapshot(KEYS, 2, 200)];
+    for level in [ReadLevel::Local, ReadLevel::Session { seen: Revision::ZERO }] {
+        let mut node = follower();
+        let state = node.stream_from_b(&old);
+        assert_eq!(node.read_here(level), None);
+        let [(id, Request::Read { level: ReadLevel::Lease, .. })] = node.forwards("b")[..] else {
+            panic!("{:?}", node.forwards("b"));
+        };
+        node.load(state, &old);
+        let answer = Answer::Found { found: Found::Item(None), revision: Revision(200) };
+        node.receive("b", PeerMessage::Answer { id, answer });
+
+        assert_eq!(node.read_here(level), None);
+        assert_eq!(node.forwards("b").len(), 1);
+        assert_eq!(node.node.read_view().unwrap().read(&Query::Revision, level, || node.now), None);
+        let state = node.stream_from_b(&new);
+        node.load(state, &new);
+        assert_eq!(node.read_here(level), Some(2));
+    }
+}
+
+#[test]
 fn only_the_newest_snapshot_counts_whether_an_earlier_one_loads_or_fails() {
     let snapshots = [snapshot(KEYS, 1, 100), snapshot(KEYS, 2, 200), snapshot(KEYS, 3, 300)];
     let mut node = follower();

@@ -14,6 +14,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use quorate_core::{BootClock, Clock, Durability, Instant, Record, Token};
 use quorate_storage::{Journal, WriteError};
 
+use crate::histogram::DurationHistogram;
 #[cfg(feature = "simulated")]
 use crate::simulated::{DiskWork, SimulatedHost};
 use crate::storage_thread::group_commit::Batch;
@@ -181,6 +182,13 @@ impl StorageThread {
         self.gauges.snapshot()
     }
 
+    /// How long the syncs of the log take. The histogram keeps counting.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sync_durations(&self) -> DurationHistogram {
+        self.gauges.sync_durations.clone()
+    }
+
     /// Makes all submitted records durable, reports them, ends the thread and returns the journal;
     /// `None` if the thread panicked. An unfinished snapshot is discarded; the journal still has
     /// its entries.
@@ -327,8 +335,10 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
     }
 
     fn sync(&mut self) -> Result<(), WriteError> {
+        let began = BootClock.now();
         self.journal.sync()?;
         self.synced = BootClock.now();
+        self.gauges.sync_durations.record(self.synced - began);
         Ok(())
     }
 
@@ -491,6 +501,7 @@ struct Gauges {
     queued_bytes: AtomicU64,
     sync_last: AtomicU64,
     sync_longest: AtomicU64,
+    sync_durations: DurationHistogram,
     /// Nanoseconds on the boot clock; zero while idle.
     syncing_since: AtomicU64,
 }

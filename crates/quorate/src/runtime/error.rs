@@ -35,9 +35,9 @@ pub enum StopReason {
         DiskLossRisk::UnnamedDisk.why()
     )]
     Stranded,
-    /// The state of this node diverged from the others'. Its data was set aside, and the directory
-    /// has a new disk id: start the node again, and it rejoins by itself as a node that lost its
-    /// disk.
+    /// The state of this node diverged from the others'. Start the node again. If only its memory was
+    /// [damaged](quorate_machine::NodeEvent::StateDamaged), it loads the state from its disk. Otherwise its data was
+    /// set aside, and it rejoins by itself as a node that lost its disk.
     #[error(
         "the state of this node diverged from the others': start the node again, and it rejoins"
     )]

@@ -6,6 +6,7 @@ mod blocked_apply;
 mod common;
 mod everyday;
 mod failover;
+mod faulty_memory;
 #[cfg(feature = "health")]
 mod health;
 mod large_states;

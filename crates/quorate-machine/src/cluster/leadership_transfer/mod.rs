@@ -35,7 +35,8 @@ pub(crate) struct LeadershipTransfer {
     return_vote_at: Instant,
     /// Whether a client waits for the transfer.
     is_requested: bool,
-    /// Since when records have been in flight without the disk confirming any.
+    /// Since when records have been in flight without the disk confirming any. This is on the voter's clock, because
+    /// a stall of the whole process is not the disk's fault.
     disk_waits_since: Option<Instant>,
     follower_latency: FollowerLatency,
     standings: Standings,

@@ -38,13 +38,13 @@ impl LeadershipTransfer {
         if raft.records_in_flight() == 0 {
             self.disk_waits_since = None;
         } else {
-            self.disk_waits_since.get_or_insert(now);
+            self.disk_waits_since.get_or_insert_with(|| raft.voter().clock().at(now));
         }
     }
 
     /// `None` unless the leader's disk hangs.
     pub(super) fn disk_hang(&self, now: Instant, raft: &RaftReplica) -> Option<DiskHang> {
-        let duration = self.disk_waits_since.map_or(Duration::ZERO, |at| now.since(at));
+        let duration = raft.voter().clock().at(now).since(self.disk_waits_since?);
         let hangs = duration >= raft.config().election_max && !mutant!("disk-not-watched");
         hangs.then(|| DiskHang { duration, patience: self.disk_patience(now, raft) })
     }

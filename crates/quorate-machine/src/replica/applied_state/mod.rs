@@ -5,11 +5,11 @@ mod snapshots;
 
 use std::time::Duration;
 
-use quorate_core::{Entry, Instant, LogIndex, LogView as _, Outbox, Payload, mutant};
+use quorate_core::{Entry, Instant, LogIndex, LogView as _, Outbox, Payload, RunningClock, mutant};
 use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
-use crate::applier::background_work::EncodedState;
+use crate::applier::background_work::BackgroundWork;
 use crate::applier::journal_size::JournalSize;
 use crate::applier::loaded_state::LoadedState;
 use crate::applier::{Applier, Batch};
@@ -40,6 +40,8 @@ pub(crate) struct State {
     installing: LogIndex,
     /// Why no further entry can be applied.
     failure: Option<Unreadable>,
+    /// Whether the state in memory was found not to match its digest.
+    is_damaged: bool,
     /// When entries were applied last, and how many bytes of them at that moment.
     applied: (Instant, usize),
     /// When the rest of the committed entries is applied.
@@ -71,6 +73,7 @@ impl State {
             streams: false,
             installing: LogIndex::ZERO,
             failure: None,
+            is_damaged: false,
             applied: (Instant::ZERO, 0),
             resume_at: None,
             uses_batches: false,
@@ -132,10 +135,10 @@ impl State {
     }
 
     /// Measures how far the state machine is behind `log`.
-    pub(crate) fn measure_lag(&mut self, now: Instant, log: &Log) {
+    pub(crate) fn measure_lag(&mut self, now: Instant, clock: &RunningClock, log: &Log) {
         if self.runs_batches() && !self.applier.is_unloaded() {
             let applied = self.applier.applied().index;
-            self.lag.measure(now, applied, self.applier.waits_for_batch(), log);
+            self.lag.measure(now, clock, applied, self.applier.waits_for_batch(), log);
             self.commands.applied(applied);
         }
     }
@@ -148,7 +151,7 @@ impl State {
     /// Passes a new batch to the driver.
     pub(crate) fn send_batch(&mut self, out: &mut Outbox<Effect>) {
         if let Some(batch) = self.batch.take() {
-            out.push(Effect::Decode(EncodedState::of_batch(batch)));
+            out.push(Effect::Decode(BackgroundWork::of_batch(batch)));
         }
     }
 
@@ -165,9 +168,13 @@ impl State {
         self.failure.as_ref()
     }
 
-    /// When to apply more entries, or to measure the lag.
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        [self.resume_at, self.lag.deadline()].into_iter().flatten().min()
+    pub(crate) const fn is_damaged(&self) -> bool {
+        self.is_damaged
+    }
+
+    /// When to apply more entries.
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        self.resume_at
     }
 
     /// Whether more entries can be applied now, after [`apply_next`](Self::apply_next) had stopped early.

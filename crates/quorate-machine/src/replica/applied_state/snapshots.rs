@@ -4,10 +4,10 @@ use quorate_core::{LogIndex, Outbox, Snapshot, buggify, mutant};
 use quorate_dist_state::Store;
 use quorate_replication::Replicator;
 
-use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
+use crate::applier::background_work::{BackgroundWork, Done, ReplacedState, WorkResult};
 use crate::applier::disk_task::{DiskTask, StateToLoad};
 use crate::applier::lazy_snapshot::LazySnapshot;
-use crate::applier::{Applier, StateImage};
+use crate::applier::{Applier, SnapshotError, StateImage};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::replica::applied_state::State;
@@ -33,7 +33,7 @@ impl State {
             return out.push(DiskTask::Load(Box::new(state)).into());
         }
         let is_large = snapshot.state.len() as u64 > INLINE_STATE_BYTES_MAX;
-        let encoded = EncodedState::new(snapshot, own);
+        let encoded = BackgroundWork::new(snapshot, own);
         if is_large || buggify("a state is decoded apart") {
             out.push(Effect::Decode(encoded));
         } else {
@@ -42,7 +42,7 @@ impl State {
     }
 
     /// Replaces the state by a newer one of the leader, or takes back the state machine from a batch.
-    pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
+    pub(crate) fn decoded(&mut self, state: WorkResult, out: &mut Outbox<Effect>) {
         match state.0 {
             Done::Snapshot(_, Ok(newer)) => self.replace_state(*newer, out),
             // A later snapshot has replaced this one, and perhaps removed its file.
@@ -55,8 +55,14 @@ impl State {
                     self.failure = Some(error);
                 }
             }
+            Done::Damaged => self.found_damage(out),
             Done::Lazy(_) | Done::First(_) => unreachable!("the log takes it"),
         }
+    }
+
+    fn found_damage(&mut self, out: &mut Outbox<Effect>) {
+        self.is_damaged = true;
+        out.push(Effect::Event(NodeEvent::StateDamaged));
     }
 
     fn replace_state(&mut self, mut state: Applier, out: &mut Outbox<Effect>) {
@@ -128,7 +134,11 @@ impl State {
             out.push(Effect::Encode(image));
             return None;
         }
-        image.encode()
+        let encoded = image.try_encode();
+        if let Err(SnapshotError::Damaged) = encoded {
+            self.found_damage(out);
+        }
+        encoded.ok()
     }
 
     /// The log needs only a detached snapshot to free its entries. The state is encoded only if the journal or a follower

@@ -78,7 +78,8 @@ impl RaftReplica {
         let config = setup.election.clone();
         let ballot = recovered.ballot.clone();
         let rng = Rng::stream(seed, "election");
-        let mut voter = Voter::new(me.clone(), config.clone(), ballot, rng, now);
+        let mut voter =
+            Voter::new(me.clone(), config.clone(), ballot, rng, now).skipping_stalls(now);
         let replicator = Replicator::new(me.clone(), setup.replication.clone(), recovered, now)
             .on_disk(setup.disk);
         let replicator = if is_witness { replicator.as_witness() } else { replicator };
@@ -414,7 +415,8 @@ impl RaftReplica {
         if self.replicator().has_diverged() {
             self.state.forget_lag();
         } else {
-            self.state.measure_lag(now, self.consensus.replicator().log());
+            let clock = self.consensus.leadership().0.clock();
+            self.state.measure_lag(now, clock, self.consensus.replicator().log());
         }
     }
 

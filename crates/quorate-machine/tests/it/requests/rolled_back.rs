@@ -5,7 +5,7 @@ use quorate_core::{
     ClusterTime, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Record, Recovered,
     RolledBackEntries, Term,
 };
-use quorate_dist_state::{Answer, Command, Failure, Op, Rejection, Reply, Request, Tag};
+use quorate_dist_state::{Answer, Command, Failure, Op, Rejection, Reply, Request, SessionId, Tag};
 use quorate_election::Message as Vote;
 use quorate_machine::{Effect, NodeEvent, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log};
@@ -94,6 +94,35 @@ fn r11_rolled_back_writes_are_stored_first_and_reported() {
 }
 
 #[test]
+fn a_former_leader_reports_only_the_writes_that_it_has_acknowledged() {
+    let (mut node, at) = with_an_unreplicated_write();
+    node.ask(2, LATE, set_at(Level::Quorum, "k", "unknown"));
+    node.ask(3, LATE, set_at(Level::Eventual, "k", "not on the disk yet"));
+    node.run_until(node.now, false);
+    node.led_by_b(2, LogId::new(0, 1), Payload::Noop);
+    let [batch] = &node.rolled_back(4, None)[..] else { panic!("not one batch") };
+    assert_eq!(batch.entries.iter().map(|entry| entry.id).collect::<Vec<_>>(), [at]);
+    assert!(node.effects.contains(&Effect::Event(NodeEvent::Rejected { id: batch.at, writes: 1 })));
+}
+
+#[test]
+fn a_follower_lists_every_write_but_reports_only_those_that_can_be_eventual() {
+    let set = Op::Set { key: "k".into(), value: "v".into() };
+    let tag = Some(Tag { session: SessionId(1), seq: 1, acked: 0 });
+    for (tag, op, reports) in
+        [(None, set.clone(), 1), (tag, set, 0), (None, Op::Delete { key: "k".into() }, 0)]
+    {
+        let mut node = TestNode::new(&["a", "b", "c"]);
+        let command = quorate_wire::encode(&Command { tag, op }).unwrap();
+        node.led_by_b_alone(1, Payload::Command(command.into()));
+        node.led_by_b(2, LogId::new(0, 1), Payload::Noop);
+        assert_eq!(node.rolled_back(1, None).len(), 1);
+        let is_report = |it: &&Effect| matches!(it, Effect::Event(NodeEvent::Rejected { .. }));
+        assert_eq!(node.effects.iter().filter(is_report).count(), reports);
+    }
+}
+
+#[test]
 fn r11_a_write_that_is_committed_after_all_is_not_reported_as_lost() {
     let (mut node, at) = with_an_unreplicated_write();
     let entries: Vec<Entry> = node.node.log().entries(LogIndex(2)..=at.index).cloned().collect();
@@ -139,7 +168,10 @@ fn a_rolled_back_write_takes_effect_once_however_often_it_is_written_again() {
 #[test]
 fn dropping_the_oldest_rolled_back_writes_raises_an_event() {
     let mut node = leader_of_three(Config::default());
-    let command = |n: u8| Command { tag: None, op: Op::Delete { key: Bytes::from(vec![n]) } };
+    let command = |n: u8| Command {
+        tag: None,
+        op: Op::Set { key: Bytes::from(vec![n]), value: Bytes::new() },
+    };
     let payload = |n| Payload::Command(quorate_wire::encode(&command(n)).unwrap().into());
     for term in 2..=300 {
         node.led_by_b_alone(term, payload(1));
@@ -168,7 +200,7 @@ impl TestNode {
 
 #[test]
 fn rolled_back_writes_are_reported_again_after_a_restart() {
-    let command = Command { tag: None, op: Op::Delete { key: Bytes::from_static(b"k") } };
+    let command = Command { tag: None, op: Op::Set { key: "k".into(), value: "v".into() } };
     let payload = Payload::Command(quorate_wire::encode(&command).unwrap().into());
     let lost = Entry { id: LogId::new(0, 9), time: ClusterTime(1), payload };
     let batch = RolledBackEntries { at: LogId::new(1, 9), entries: vec![lost] };

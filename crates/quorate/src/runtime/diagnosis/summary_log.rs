@@ -34,26 +34,16 @@ pub(crate) async fn follow(node: Node) {
     }
 }
 
-/// Reports that a timer of the program's runtime was `late`.
+/// Reports that a timer of the program's runtime was `late` although the node's loop ran. The loop reports its own stalls.
 fn report_stall(node: &Node, late: Duration) {
-    if late < STALL_MIN {
-        return;
-    }
     if node.inner.symptoms.has_loop_run_for(late) {
         let text = format!(
-            "the tokio runtime of {} was blocked for at least {late:.1?}, so its locks were not renewed: use `spawn_blocking`",
+            "the tokio runtime of {} was blocked for at least {late:.1?}, so its locks were not renewed: reduce its load, or move blocking work to `spawn_blocking`",
             node.id()
         );
         node.inner.symptoms.incident("runtime", &text, Duration::from_secs(60));
-    } else {
-        tracing::warn!(
-            "the tokio runtime did not run for at least {late:.1?}: the process was paused, or a task blocked the runtime"
-        );
     }
 }
-
-/// A shorter stall causes no election.
-const STALL_MIN: Duration = Duration::from_millis(500);
 
 /// Decides which health summaries are worth a line.
 #[derive(Debug)]

@@ -237,7 +237,7 @@ async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer
         Ok(Ok(Ok(snapshot))) => snapshot,
         Ok(Ok(Err(error))) => {
             tracing::error!(
-                error = error.0,
+                %error,
                 "could not take a snapshot, so the next start replays the log"
             );
             return false;

@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{FORMAT_4_STATE_BYTES_MAX, Instant, LogIndex, RestoreError};
-use quorate_machine::{NodeInput, NodeMachine, StateImage};
-use quorate_replication::SnapshotHead;
+use quorate_core::{FORMAT_4_STATE_BYTES_MAX, Instant, LogIndex};
+use quorate_machine::{NodeMachine, StateImage};
 use quorate_storage::Journal;
 use quorate_tokio::blocking;
 use tokio::runtime::Handle;
@@ -29,8 +28,9 @@ impl Snapshots {
     pub(super) fn take(&self, now: Instant, image: StateImage, inner: Arc<Inner>) {
         let retry_at = self.retry_at.clone();
         let runtime = Handle::current();
+        let free = move |state| drop(runtime.spawn(blocking(|| drop(state))));
         tokio::spawn(async move {
-            let error = match blocking(|| catching(|| encode(image, runtime))).await {
+            let error = match blocking(|| catching(|| image.encode_for_node(free))).await {
                 Ok(Ok(Ok(inputs))) => {
                     for input in inputs {
                         // An error means that the node has stopped.
@@ -96,16 +96,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// The further wait after a discarded one, because each attempt may fill the disk.
 const RETRY_DISCARDED_AFTER: Duration = Duration::from_secs(90);
-
-fn encode(image: StateImage, runtime: Handle) -> Result<Vec<NodeInput>, RestoreError> {
-    if image.is_large() {
-        let free = move |state| drop(runtime.spawn(blocking(|| drop(state))));
-        return Ok(vec![NodeInput::Decoded(image.encode_lazily(free)?)]);
-    }
-    let snapshot = image.try_encode()?;
-    let head = SnapshotHead::of(&snapshot);
-    Ok(vec![NodeInput::Encoded(snapshot), NodeInput::Described(head)])
-}
 
 #[cfg(test)]
 mod tests {

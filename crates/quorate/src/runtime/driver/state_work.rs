@@ -1,12 +1,12 @@
 //! The driver's work on whole states: storing, receiving, loading and decoding them outside of the node's loop.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{Instant, SnapshotPiece};
-use quorate_machine::internal::{DiskTask, StateToLoad};
-use quorate_machine::{DecodedState, Effect, EncodedState, NodeInput, NodeMachine};
+use quorate_machine::internal::DiskTask;
+use quorate_machine::{BackgroundWork, Effect, NodeInput, NodeMachine, WorkResult};
+use quorate_offline::{OpenedState, run_disk_task};
 use quorate_storage::Journal;
 use quorate_tokio::{Perform as _, blocking};
 use tokio::sync::{mpsc, oneshot};
@@ -21,7 +21,7 @@ const TRANSFER_SHOWN_FOR: Duration = Duration::from_secs(5);
 
 impl Performer {
     /// Passes `work` to the storage thread if it needs the disk, and to another thread if not.
-    pub(super) fn start_work(&self, now: Instant, work: EncodedState) -> Result<(), StopReason> {
+    pub(super) fn start_work(&self, now: Instant, work: BackgroundWork) -> Result<(), StopReason> {
         match work.into_disk_task() {
             Ok(task) => self.run_on_disk(now, task),
             Err(work) => {
@@ -33,18 +33,20 @@ impl Performer {
     }
 
     fn run_on_disk(&self, now: Instant, task: DiskTask) -> Result<(), StopReason> {
-        match task {
-            DiskTask::Store(snapshot) => {
-                self.snapshots.submitted(now, snapshot.last().index);
-                self.storage.run(move |it| it.compact(&snapshot))
-            }
-            DiskTask::Receive(piece) => {
-                self.show_transfer(&piece);
-                self.storage.run(move |it| it.receive(&piece))
-            }
-            DiskTask::ReceiveWhole(whole) => self.storage.run(move |it| it.receive_whole(&whole)),
-            DiskTask::Load(state) => self.load_in_background(*state),
+        let (sender, opened) = oneshot::channel();
+        match &task {
+            DiskTask::Store(snapshot) => self.snapshots.submitted(now, snapshot.last().index),
+            DiskTask::Receive(piece) => self.show_transfer(piece),
+            DiskTask::ReceiveWhole(_) => {}
+            DiskTask::Load(_) => self.load_in_background(opened),
         }
+        self.storage.run(move |journal| {
+            if let Some(state) = run_disk_task(journal, task)? {
+                // An error means that the node has stopped.
+                let _ = sender.send(state);
+            }
+            Ok(())
+        })
     }
 
     /// Shows in the health summary how much of the leader's snapshot has arrived with `piece`.
@@ -61,20 +63,13 @@ impl Performer {
         self.inner.symptoms.incident("transfer", &text, shown_for);
     }
 
-    /// Loads the snapshot of the last record from its file, and passes the state to the node.
-    fn load_in_background(&self, state: StateToLoad) -> Result<(), StopReason> {
-        let last = state.snapshot().last;
-        let (opened, file) = oneshot::channel();
-        self.storage.run(move |journal| {
-            // An error means that the node has stopped.
-            let _ = opened.send(journal.open_snapshot(last));
-            Ok(())
-        })?;
+    /// Loads the leader's snapshot once its file is `opened`, and passes the state to the node.
+    fn load_in_background(&self, opened: oneshot::Receiver<OpenedState>) {
         let inner = self.inner.clone();
         let stop_sender = self.stop_sender.clone();
         tokio::spawn(async move {
             // If the storage thread has ended, it has stopped the node too.
-            let Ok(file) = file.await else { return };
+            let Ok(state) = opened.await else { return };
             let node = inner.clone();
             let load = move || {
                 let mut reporter = Reporter::new(|text| {
@@ -82,15 +77,12 @@ impl Performer {
                         format!("{} has received the leader's state, and is {text}", node.me);
                     node.symptoms.set_outside_problem("loading", Some(text));
                 });
-                let report = |done, total| reporter.report("snapshot", done, total);
-                let loaded =
-                    state.load(file.map(|it| it.reporting(report)).map_err(io::Error::other));
+                let loaded = state.load(|done, total| reporter.report("snapshot", done, total));
                 node.symptoms.set_outside_problem("loading", None);
                 loaded
             };
             decode(load, inner, stop_sender).await;
         });
-        Ok(())
     }
 
     /// Repeats a snapshot that failed or was discarded, and switches the format when the state has outgrown it.
@@ -121,7 +113,7 @@ impl Performer {
 
 /// Runs `work` outside of the loop, and passes the state to the node.
 async fn decode(
-    work: impl FnOnce() -> DecodedState + Send + 'static,
+    work: impl FnOnce() -> WorkResult + Send + 'static,
     inner: Arc<Inner>,
     stop_sender: mpsc::Sender<StopReason>,
 ) {

@@ -13,7 +13,7 @@ use quorate_lock::Job;
 use quorate_machine::{NodeEvent, NodeStatus};
 use quorate_raft::StateMachine;
 use quorate_tls::{ServerTls, Validity};
-use quorate_tokio::{BootClock, TransportStats};
+use quorate_tokio::{BootClock, DurationHistogram, TransportStats};
 use tokio::sync::broadcast;
 
 use super::cluster::Cluster;
@@ -197,6 +197,27 @@ impl<S> Node<S> {
     #[doc(hidden)]
     pub fn operation_stats(&self) -> OperationStats {
         self.inner.calls.stats()
+    }
+
+    /// How long the reads and writes take, by kind. The histograms keep counting.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn request_durations(&self) -> [(&'static str, DurationHistogram); 2] {
+        self.inner.calls.durations()
+    }
+
+    /// How long the syncs of the log take. The histogram keeps counting.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn sync_durations(&self) -> DurationHistogram {
+        self.inner.sync_durations.clone()
+    }
+
+    /// The time that the election's timers have skipped since the start, because this node did not run.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn time_stalled(&self) -> Duration {
+        self.inner.symptoms.time_stalled()
     }
 
     /// The locks in the state of this node.

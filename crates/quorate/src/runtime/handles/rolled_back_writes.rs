@@ -17,7 +17,8 @@ use crate::runtime::inner::Inner;
 /// replaced them. Other nodes may hold further ones.
 ///
 /// Among them are writes that only a lost leader had on disk, including acknowledged
-/// [`Eventual`](ConsistencyLevel::Eventual) ones, and writes with an unknown outcome.
+/// [`Eventual`](ConsistencyLevel::Eventual) ones, and writes with an unknown outcome. A former leader leaves out
+/// a plain `set` without a session if it knows that it never acknowledged it.
 ///
 /// Unless they say otherwise, the methods are cancel safe, and fail only with [`Stopping`](Failure::Stopping) if the
 /// node is stopping.

@@ -22,7 +22,7 @@ use std::time::Duration;
 use quorate_config::Config;
 use quorate_core::NodeId;
 use quorate_machine::{NodeInput, NodeStatus};
-use quorate_tokio::Transport;
+use quorate_tokio::{DurationHistogram, Transport};
 use tokio::time::Sleep;
 
 use crate::runtime::error::StopReason;
@@ -61,6 +61,7 @@ pub(crate) struct Inner {
     pub(crate) network: Arc<Network>,
     pub(crate) discovery: Discovery,
     pub(crate) symptoms: Arc<Symptoms>,
+    pub(crate) sync_durations: DurationHistogram,
     pub(crate) health: NodeHealth,
     pub(crate) stop: Stop,
     pub(crate) tasks: Tasks,

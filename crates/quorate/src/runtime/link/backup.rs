@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_dist_state::running::CopyState;
-use quorate_machine::NodeMachine;
+use quorate_machine::internal::SnapshotError;
+use quorate_machine::{NodeInput, NodeMachine, WorkResult};
 use quorate_offline::Backup;
 
 use super::embedded::Embedded;
@@ -25,6 +26,12 @@ pub enum BackupError {
     /// The program's state machine cannot be saved.
     #[error("{0}")]
     StateMachine(String),
+    /// The state in this node's memory doesn't match its digest. The node stops with
+    /// [`StopReason::Diverged`](crate::errors::StopReason::Diverged), and loads the state from its disk at its next start.
+    #[error(
+        "the state in this node's memory is damaged: back up another node, and test this machine's memory"
+    )]
+    Damaged,
 }
 
 impl CopyState for Embedded {
@@ -39,13 +46,18 @@ impl CopyState for Embedded {
         let image = image.ok_or(BackupError::Incomplete)?;
         let cluster = self.inner.published.status().cluster.ok_or(BackupError::Incomplete)?;
         let encoding = quorate_tokio::blocking(move || image.split());
-        let snapshot = encoding.await.map_err(|_| BackupError::Incomplete)?.map_err(|error| {
-            if self.inner.dry_runs.is_some() {
-                BackupError::StateMachine(error.0)
-            } else {
-                BackupError::TooLarge
+        match encoding.await.map_err(|_| BackupError::Incomplete)? {
+            Ok(snapshot) => Ok(Backup::new(cluster, newest, snapshot)),
+            Err(SnapshotError::Damaged) => {
+                let input = NodeInput::Decoded(WorkResult::DAMAGED);
+                // An error means that the node has stopped.
+                let _ = self.inner.calls.inputs().send(input.into()).await;
+                Err(BackupError::Damaged)
             }
-        })?;
-        Ok(Backup::new(cluster, newest, snapshot))
+            Err(SnapshotError::Unencodable(error)) if self.inner.dry_runs.is_some() => {
+                Err(BackupError::StateMachine(error.0))
+            }
+            Err(SnapshotError::Unencodable(_)) => Err(BackupError::TooLarge),
+        }
     }
 }

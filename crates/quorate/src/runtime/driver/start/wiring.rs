@@ -78,6 +78,8 @@ impl WiredNode {
             stop_sender.clone(),
             replayed.symptoms.clone(),
         )?;
+        let sync_durations = storage.sync_durations();
+        let storage = Storage::new(storage);
         let identity = data_dir.identity;
         let Credentials { keyring, tls } = port.credentials;
         let calls = Calls::new(sender, replayed.state_machine_calls, Handle::current());
@@ -100,6 +102,7 @@ impl WiredNode {
             ),
             network: Arc::new(Network::new(port.transport, identity.boot, keyring, tls)),
             symptoms: replayed.symptoms,
+            sync_durations,
             health: NodeHealth::default(),
             stop,
             tasks,
@@ -194,7 +197,7 @@ fn start_storage(
     inputs: mpsc::Sender<WithPermit<NodeInput>>,
     stop_sender: mpsc::Sender<StopReason>,
     symptoms: Arc<Symptoms>,
-) -> Result<Storage, StartError> {
+) -> Result<StorageThread, StartError> {
     let thread = StorageThread::start(journal, durability, move |done| match done {
         Ok(token) => {
             symptoms.disk().finish(token);
@@ -208,7 +211,7 @@ fn start_storage(
         }
         Err(error) => drop(stop_sender.try_send(storage_failed(&error))),
     });
-    thread.map(Storage::new).map_err(StartError::Thread)
+    thread.map_err(StartError::Thread)
 }
 
 /// Spawns the tasks that poll the named master, the peer source and the other ephemeral nodes, where these exist.

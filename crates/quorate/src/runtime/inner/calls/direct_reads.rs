@@ -17,7 +17,7 @@ use quorate_machine::{NodeInput, NodeMachine, RequestId};
 use quorate_tokio::{BootClock, Ended, ViewSlots};
 use tokio::sync::Notify;
 
-use super::{Caller, Calls};
+use super::{Caller, Calls, Operation};
 
 #[derive(Debug, Default)]
 pub(crate) struct DirectReads {
@@ -83,15 +83,25 @@ impl Calls {
     pub(crate) async fn read(&self, query: Query, level: ReadLevel, wait: Duration) -> Answer {
         // A loop of reads that never wait must still let other tasks run.
         tokio::task::coop::consume_budget().await;
-        match self.direct.read(&query, level) {
-            Some(found) => self.found(found),
-            // Boxed, so that the future of a direct read stays small.
-            None => Box::pin(self.read_slowly(query, level, wait)).await,
+        if let Some((found, revision)) = self.direct.read(&query, level) {
+            self.operations.count_read();
+            return Answer::Found { found, revision };
         }
+        let began = BootClock.now();
+        // Boxed, so that the future of a direct read stays small.
+        let answer = Box::pin(self.read_slowly(query, level, began, wait)).await;
+        self.operations.end(Operation::read(began), &answer, BootClock.now());
+        answer
     }
 
-    async fn read_slowly(&self, query: Query, mut level: ReadLevel, wait: Duration) -> Answer {
-        let end = BootClock.now() + wait;
+    async fn read_slowly(
+        &self,
+        query: Query,
+        mut level: ReadLevel,
+        began: Instant,
+        wait: Duration,
+    ) -> Answer {
+        let end = began + wait;
         let is_get = matches!(query, Query::Get { .. });
         if is_get
             && level == ReadLevel::Linearizable
@@ -101,11 +111,11 @@ impl Calls {
         }
         if is_get
             && !matches!(level, ReadLevel::Linearizable | ReadLevel::Dirty)
-            && let Some(found) = self.read_next_view(&query, level, end).await
+            && let Some((found, revision)) = self.read_next_view(&query, level, end).await
         {
-            return self.found(found);
+            return Answer::Found { found, revision };
         }
-        self.request(Request::Read { query, level }, end.since(BootClock.now())).await
+        self.send_request(Request::Read { query, level }, end.since(BootClock.now())).await
     }
 
     /// A revision that includes every write acknowledged before the call; `None` unless this node leads.
@@ -160,11 +170,6 @@ impl Calls {
             self.callers.lock().remove(&id);
         }
         round
-    }
-
-    fn found(&self, (found, revision): (Found, Revision)) -> Answer {
-        self.operations.count_read();
-        Answer::Found { found, revision }
     }
 }
 

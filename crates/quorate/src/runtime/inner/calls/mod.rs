@@ -15,7 +15,7 @@ use quorate_core::Clock as _;
 use quorate_dist_state::running::Pools;
 use quorate_dist_state::{Answer, Failure, Request, Revision, UnknownOutcome};
 use quorate_machine::{NodeInput, RequestId};
-use quorate_tokio::{BootClock, WithPermit};
+use quorate_tokio::{BootClock, DurationHistogram, WithPermit};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Sleep;
@@ -158,6 +158,10 @@ impl Calls {
 
     pub(crate) fn stats(&self) -> OperationStats {
         self.operations.stats()
+    }
+
+    pub(crate) fn durations(&self) -> [(&'static str, DurationHistogram); 2] {
+        self.operations.durations()
     }
 
     /// Sleeps for a caller, which may be outside of any runtime.

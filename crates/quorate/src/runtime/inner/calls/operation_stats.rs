@@ -1,10 +1,11 @@
-//! Counts the reads and writes of the shared state, and the time that writes took.
+//! Counts the reads and writes of the shared state, and the time that they took.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::Instant;
 use quorate_dist_state::{Answer, Request};
+use quorate_tokio::DurationHistogram;
 
 /// The reads and writes of the shared state that a node has received.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
@@ -41,6 +42,10 @@ enum Kind {
 }
 
 impl Operation {
+    pub(crate) const fn read(began: Instant) -> Self {
+        Self(Some((Kind::Read, began)))
+    }
+
     pub(crate) const fn begin(request: &Request, now: Instant) -> Self {
         Self(match request {
             Request::Read { .. } => Some((Kind::Read, now)),
@@ -62,6 +67,7 @@ struct KindCounts {
     ok: AtomicU64,
     failed: AtomicU64,
     unknown: AtomicU64,
+    durations: DurationHistogram,
 }
 
 impl OperationCounts {
@@ -74,12 +80,18 @@ impl OperationCounts {
             _ => &counts.ok,
         };
         count.fetch_add(1, Ordering::Relaxed);
+        counts.durations.record(now.since(begun));
         if kind == Kind::Write && !matches!(answer, Answer::Failed(_) | Answer::Unknown(_)) {
             let took = u64::try_from(now.since(begun).as_nanos()).unwrap_or(u64::MAX);
             self.write_nanos.fetch_add(took, Ordering::Relaxed);
         }
     }
 
+    pub(crate) fn durations(&self) -> [(&'static str, DurationHistogram); 2] {
+        [("read", self.reads.durations.clone()), ("write", self.writes.durations.clone())]
+    }
+
+    /// Counts a read that didn't wait. Timing it would take about as long as the read.
     pub(crate) fn count_read(&self) {
         self.reads.ok.fetch_add(1, Ordering::Relaxed);
     }

@@ -3,6 +3,7 @@
 mod disk_progress;
 mod failing_jobs;
 mod refusals;
+mod stalls;
 mod udp_loss;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use quorate_machine::{LimitUsage, NodeMachine};
 
 use self::disk_progress::DiskProgress;
 use self::refusals::Refusals;
+use self::stalls::Stalls;
 use self::udp_loss::GossipHeard;
 
 pub use self::failing_jobs::{FailingJob, JobProblem};
@@ -26,14 +28,6 @@ pub(crate) enum StoreCheck {
     Pending,
     Passed,
     Failed,
-}
-
-#[derive(Clone, Copy)]
-struct LoopTurns {
-    /// The last turn of the node's loop.
-    last: Instant,
-    /// When the loop last resumed after a stall.
-    resumed: Instant,
 }
 
 /// The signs of trouble that the status does not show.
@@ -48,7 +42,7 @@ pub(crate) struct Symptoms {
     /// The newest incident of each kind, and until when the health summary shows it.
     incidents: Mutex<BTreeMap<&'static str, (String, Instant)>>,
     failing_jobs: Mutex<Vec<FailingJob>>,
-    turns: Mutex<LoopTurns>,
+    stalls: Mutex<Stalls>,
     limits: Mutex<Option<[LimitUsage; 3]>>,
     /// Whether the crate `quorate-api` serves this node.
     has_api: AtomicBool,
@@ -69,7 +63,7 @@ impl Symptoms {
             outside: Mutex::default(),
             incidents: Mutex::default(),
             failing_jobs: Mutex::default(),
-            turns: Mutex::new(LoopTurns { last: now, resumed: now }),
+            stalls: Mutex::new(Stalls::new(now)),
             limits: Mutex::default(),
             has_api: AtomicBool::new(false),
             is_primary_optional: AtomicBool::new(false),
@@ -150,11 +144,11 @@ impl Symptoms {
     pub(crate) fn turned(&self, now: Instant, machine: &NodeMachine) {
         *self.limits.lock() = Some(LimitUsage::of(machine.store()));
         self.apply_needs_restart.store(machine.apply_needs_restart(), Ordering::Relaxed);
-        let mut turns = self.turns.lock();
-        if now.since(turns.last) >= TURN_EVERY {
-            turns.resumed = now;
-        }
-        turns.last = now;
+        self.stalls.lock().turned(now, machine.voter().clock().skipped());
+    }
+
+    pub(crate) fn time_stalled(&self) -> Duration {
+        self.stalls.lock().total()
     }
 
     pub(crate) fn apply_needs_restart(&self) -> bool {
@@ -163,9 +157,7 @@ impl Symptoms {
 
     /// Whether the node's loop has run without a stall during the last `span`.
     pub(crate) fn has_loop_run_for(&self, span: Duration) -> bool {
-        let now = BootClock.now();
-        let LoopTurns { last, resumed } = *self.turns.lock();
-        span >= TURN_EVERY && now.since(last) < TURN_EVERY && now.since(resumed) > span
+        self.stalls.lock().has_run_for(BootClock.now(), span)
     }
 
     /// Returns whether `part` has begun or ceased to have a problem.
@@ -184,6 +176,3 @@ impl Symptoms {
         self.has_api.store(true, Ordering::Relaxed);
     }
 }
-
-/// Even an idle loop runs more often.
-const TURN_EVERY: Duration = quorate_tokio::IDLE_MAX.saturating_add(Duration::from_millis(200));
