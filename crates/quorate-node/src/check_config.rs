@@ -27,8 +27,7 @@ pub(crate) async fn checked_builder(
     config: quorate::Config,
     purpose: Purpose,
 ) -> Result<NodeBuilder, Failure> {
-    // Nothing in this program blocks the runtime.
-    let node = Node::builder(config).share_runtime();
+    let node = Node::builder(config);
     let node = external_store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
     node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
     Ok(node)

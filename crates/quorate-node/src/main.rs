@@ -98,9 +98,8 @@ fn run(cli: &Cli) -> Result<End, Failure> {
     ended
 }
 
-/// The number of threads for sockets, API and event loop: half of the cores, because the storage
-/// thread and the kernel's network stack need cores, too. Few threads also pass requests to the
-/// event loop in batches, without waking another thread for each request.
+/// The number of threads for the API: half of the cores, because the node's own thread, the storage
+/// thread and the kernel's network stack need cores, too.
 fn workers() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| cores.get() / 2).clamp(1, WORKERS_MAX)
 }

@@ -3,4 +3,5 @@
 pub(crate) mod bad_days;
 pub(crate) mod full_disk;
 pub(crate) mod overload;
+pub(crate) mod stalls;
 pub(crate) mod unusable_data_dir;

@@ -22,6 +22,7 @@ pub(super) async fn read_at(
         refuse_forwarding(app, headers)?;
     }
     let state = app.node.state().within(deadline(app, headers)?);
+    gather_requests().await;
     state.read_at(query, level).await.map_err(|error| Problem::from_read_error(app, &error))
 }
 
@@ -49,6 +50,7 @@ pub(super) async fn write_command(
     if let Some(level) = level {
         state = state.at_level(level);
     }
+    gather_requests().await;
     state.write(command).await.map_err(|error| {
         let problem = Problem::of_write_error(app, &error);
         // An earlier attempt with this sequence number may have taken effect. Only the state machine knows.
@@ -62,4 +64,10 @@ pub(super) fn wrong_reply(app: &App) -> Problem {
     let what = (500, "internal", "internal error");
     let detail = "the reply does not match the request; please report this bug";
     Problem::new(app, what, RequestOutcome::Unknown, detail)
+}
+
+/// Lets the other connections parse their requests first, so that all reach the node's thread together and share one
+/// sync and one round trip. Otherwise that thread would wake up for each of them.
+async fn gather_requests() {
+    tokio::task::yield_now().await;
 }
