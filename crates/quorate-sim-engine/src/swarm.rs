@@ -97,6 +97,22 @@ impl Swarm {
         }
     }
 
+    /// In half of the plans with pauses, adds one of all nodes at once, as if they shared a host that stalls.
+    pub fn add_host_pause<O>(&self, plan: &mut Plan<O>) {
+        let kinds = self.draw_kinds(plan.seed);
+        let mut draw = Draw { rng: Rng::stream(plan.seed, "host pause"), nodes: plan.nodes, kinds };
+        if !kinds.contains(FaultKind::Pause) || draw.rng.chance(500_000) {
+            return;
+        }
+        let at = draw.rng.below(plan.calm_at);
+        let lasting = draw.lasting();
+        for seat in SeatSet::first(plan.nodes).iter() {
+            let fault = Fault::Pause { target: Target::Seat(seat), lasting };
+            plan.faults.push(PlannedFault { at, fault });
+        }
+        plan.faults.sort_by_key(|planned| planned.at);
+    }
+
     /// The kinds of faults that `seed` enables.
     #[must_use]
     pub fn draw_kinds(&self, seed: u64) -> FaultSet {

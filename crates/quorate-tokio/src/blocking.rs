@@ -3,7 +3,7 @@
 use std::io;
 
 /// Runs `work`, which may block on a disk or compute for a long time, outside of the runtime's
-/// threads. A simulated process runs it at once, because it has one thread.
+/// threads. A simulated process has only one thread, so it runs `work` at once and delays the result.
 ///
 /// # Errors
 ///
@@ -17,9 +17,26 @@ pub async fn blocking<T: Send + 'static>(
 ) -> io::Result<T> {
     #[cfg(feature = "simulated")]
     if crate::simulated::SimulatedHost::current().is_some() {
-        return Ok(work());
+        let result = work();
+        if let Some(time) = simulated_duration() {
+            tokio::time::sleep(time).await;
+        }
+        return Ok(result);
     }
     Ok(tokio::task::spawn_blocking(work).await?)
+}
+
+/// How long simulated work takes, drawn from the seed of the run. Most work needs less than the timer's resolution of
+/// 1 ms, but some outlasts an election.
+#[cfg(feature = "simulated")]
+fn simulated_duration() -> Option<std::time::Duration> {
+    let mut rng = quorate_core::Rng::seeded(quorate_core::entropy());
+    let longest_ms = match rng.below(50) {
+        0 => 700,
+        1..10 => 20,
+        _ => return None,
+    };
+    Some(std::time::Duration::from_millis(rng.between(1, longest_ms)))
 }
 
 /// The disk of the simulated process that this thread runs; `None` on a real machine.

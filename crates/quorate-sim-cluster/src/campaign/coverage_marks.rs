@@ -2,6 +2,8 @@
 
 /// The marks that every campaign of some hundred short runs reaches.
 pub(crate) const MARKS: &[&str] = &[
+    "a command ran in a batch",
+    "a snapshot was streamed",
     "a damaged journal was moved aside",
     "a joint configuration during a partition",
     "a new leader has uncommitted entries",

@@ -50,7 +50,7 @@ const WORDS: &[(&str, &str)] = &[
     ("K2", "A transaction executes its first list of changes only if all its conditions are true."),
     (
         "K3",
-        "Reads in a session never go back in time, and a session that is used does not expire early.",
+        "Reads in a session and local reads at a node never go back in time, and a session that is used does not expire early.",
     ),
     ("K4", "A watch reports every change once, in order and without gaps."),
     ("K5", "Nodes that have applied the same entries have the same state."),

@@ -6,7 +6,7 @@ use quorate_sim_engine::{FaultKind, FaultSet, Plan, Swarm};
 use crate::campaign::scenarios::Scenario;
 use crate::campaign::workload;
 use crate::clients::operation::KvOperation;
-use crate::settings::{OLDER, WITNESS, releases};
+use crate::settings::{FLIPPED_VALUES, OLDER, STATE_MACHINE, STREAMED, WITNESS, releases};
 
 /// How long runs are, how many operations they have, and which faults.
 #[derive(Debug, Clone)]
@@ -165,7 +165,17 @@ impl Profile {
             plan.variant |= OLDER;
             plan.faults.extend(releases::draw(seed, plan.nodes, plan.calm_at));
             plan.faults.sort_by_key(|planned| planned.at);
+        } else {
+            let mut rng = Rng::stream(seed, "variant");
+            for (bit, share) in
+                [(STREAMED, 500_000), (STATE_MACHINE, 300_000), (FLIPPED_VALUES, 500_000)]
+            {
+                if rng.chance(share) {
+                    plan.variant |= bit;
+                }
+            }
         }
+        self.swarm.add_host_pause(&mut plan);
         plan.operations = workload::draw(self, kinds, &plan);
         plan
     }

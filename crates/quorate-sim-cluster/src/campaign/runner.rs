@@ -1,9 +1,11 @@
 //! Runs one seed or one plan, and reports the outcome.
 
+use quorate_core::shrink_limits;
 use quorate_sim_engine::{Plan, Report, Sim, Tally, TraceEvent, Violation};
 
 use crate::campaign::profile::Profile;
 use crate::clients::operation::KvOperation;
+use crate::settings::{FLIPPED_VALUES, STREAMED};
 use crate::world::Cluster;
 
 /// The outcome of one run.
@@ -88,8 +90,13 @@ pub(crate) fn run_world(
     profile: &Profile,
     tail: usize,
 ) -> (Report, Cluster) {
+    let switches = [(STREAMED, "small-snapshots"), (FLIPPED_VALUES, "flipped-values")];
+    let on = switches.into_iter().filter(|(bit, _)| plan.variant & bit != 0);
+    shrink_limits(on.map(|(_, name)| name).collect());
     let sim = Sim::new(Cluster::new(plan), plan).with_event_limit(profile.events_max);
-    if tail > 0 { sim.with_tail(tail).run_caught() } else { sim.run_caught() }
+    let ended = if tail > 0 { sim.with_tail(tail).run_caught() } else { sim.run_caught() };
+    shrink_limits(Vec::new());
+    ended
 }
 
 fn summarise(plan: &Plan<KvOperation>, report: Report, cluster: &Cluster) -> Outcome {

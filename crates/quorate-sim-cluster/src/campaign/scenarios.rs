@@ -207,7 +207,7 @@ const SCENARIOS: &[Scenario] = &[
 /// All nodes are first members, timeouts fit a data centre, and no limit is so low that requests
 /// are refused without a fault.
 fn is_plain(settings: &Settings) -> bool {
-    has_room(settings) && has_timing(settings, quorate_election::Config::lan())
+    has_room(settings) && has_timing(settings, quorate_election::Config::steady())
 }
 
 fn spans_regions(settings: &Settings) -> bool {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{LogId, LogView as _, NodeId, Term};
+use quorate_dist_state::Revision;
 use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::{Seat, SeatSet, Violation};
 
@@ -88,9 +89,13 @@ impl Checks {
                 mark("snapshot installed");
                 Ok(())
             }
-            NodeAction::Compacted => {
-                mark("log compacted");
+            NodeAction::FoundDamage => self.check_found_damage(seat, mark),
+            NodeAction::Reached(situation) => {
+                mark(situation);
                 Ok(())
+            }
+            NodeAction::ReadLocally { revision, before } => {
+                self.check_local_read(seat, revision, before)
             }
             NodeAction::Forwarded(id) => self.check_forward_number(seat, id),
             NodeAction::AnsweredTwice(id) => {
@@ -201,6 +206,23 @@ impl Checks {
         }
         let message = format!("{seat} served a read before a majority confirmed its leadership");
         Err(Violation::new("K1", message))
+    }
+
+    /// K3: successive local reads at one node don't go back in time.
+    fn check_local_read(
+        &mut self,
+        seat: Seat,
+        revision: Revision,
+        before: Revision,
+    ) -> Result<(), Violation> {
+        count!(self, "K3");
+        if revision >= before || self.may_have_diverged() {
+            return Ok(());
+        }
+        Err(Violation::new(
+            "K3",
+            format!("a local read at {seat} returned {revision:?} after {before:?}"),
+        ))
     }
 
     /// M5: every datagram fits into one packet.

@@ -205,7 +205,7 @@ impl Configurations {
         }
         let now = known.views.last().map(|view| view.at);
         if now != top {
-            known.since = program.now;
+            known.since = program.ran_until;
         }
         let changes = Some(log.configuration_changes());
         if now == top && changes == known.changes {

@@ -67,6 +67,22 @@ impl Checks {
         Ok(())
     }
 
+    /// X20: a node calls its state damaged only after a fault.
+    pub(super) fn check_found_damage(
+        &self,
+        seat: Seat,
+        mark: &mut impl FnMut(&'static str),
+    ) -> Result<(), Violation> {
+        mark("a flipped byte was detected");
+        if self.states.diverging.contains(seat) {
+            return Ok(());
+        }
+        Err(Violation::new(
+            "X20",
+            format!("{seat} found its state damaged, which no fault has harmed"),
+        ))
+    }
+
     /// X21: two snapshots up to the same entry are equal byte for byte, so that a transfer can
     /// continue from another node.
     pub(super) fn check_snapshot_digest(

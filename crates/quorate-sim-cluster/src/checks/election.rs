@@ -21,7 +21,7 @@ pub(super) struct ElectionCheck {
     /// The candidate in each voter's durable ballot.
     ballots: BTreeMap<(Term, Seat, DiskId), NodeId>,
     nodes: Vec<NodeTerms>,
-    /// How long a leader may lead without hearing a majority, in nanoseconds of its own clock.
+    /// How long a leader may lead without hearing a majority, in nanoseconds in which it ran.
     unheard_max: u64,
     heard: Vec<u64>,
     /// The nodes that believe they lead.
@@ -105,7 +105,7 @@ impl ElectionCheck {
                 // Votes may have arrived long before the election was won, so the time counts from
                 // the start of the leadership.
                 self.look_again[seat.index()] =
-                    program.now + Duration::from_nanos(self.unheard_max);
+                    program.ran_until + Duration::from_nanos(self.unheard_max);
             }
             self.leading = self.leading.with(seat);
         } else {
@@ -115,7 +115,7 @@ impl ElectionCheck {
         if leads {
             self.check_disk(seat, program)?;
         }
-        if leads && program.now >= self.look_again[seat.index()] {
+        if leads && program.ran_until >= self.look_again[seat.index()] {
             self.check_quorum_heard(seat, program, view, since)?;
         } else if !leads && program.machine.replicator().is_leading() {
             let message = format!("{seat} has stepped down, but its log still leads");
@@ -132,7 +132,7 @@ impl ElectionCheck {
         view: Option<&ConfigurationView>,
         since: Instant,
     ) -> Result<(), Violation> {
-        let now = program.now;
+        let now = program.ran_until;
         let Some(view) = view else { return Ok(()) };
         let mut silence = 0;
         for half in &view.halves {
@@ -163,7 +163,7 @@ impl ElectionCheck {
     fn check_disk(&self, seat: Seat, program: &NodeProgram) -> Result<(), Violation> {
         let election = &self.election;
         let hangs =
-            program.disk_busy_since.map_or(Duration::ZERO, |since| program.now.since(since));
+            program.disk_busy_since.map_or(Duration::ZERO, |since| program.ran_until.since(since));
         // A leader waits longer if the disks of the others are as slow.
         let patience = program.machine.disk_patience(program.now).max(election.election_max);
         if hangs <= patience * 2 + election.heartbeat {

@@ -31,7 +31,9 @@ use eventual_writes::EventualWrites;
 use gossip::MembersCheck;
 use locks::LockBeliefs;
 use log::LogCheck;
-use quorate_core::{Configuration, DiskId, LogId, LogView as _, Member, NodeId, Recovered, Term};
+use quorate_core::{
+    Configuration, DiskId, LogId, LogView as _, Member, NodeId, Recovered, Snapshot, Term,
+};
 use quorate_sim_engine::{Fault, Seat, SeatSet, Violation};
 
 use crate::node::program::NodeProgram;
@@ -221,8 +223,12 @@ impl Checks {
             return Err(Violation::new("F1", format!("{seat} did not answer r{id} in time")));
         }
         self.check_leadership(seat, program, &mut mark)?;
+        // A streamed snapshot is read back from the disk, so a harmed disk can spoil it.
+        let may_fail = program.is_outdated()
+            || (self.atlas.is_harmed(seat)
+                && program.machine.log().snapshot().is_some_and(Snapshot::is_detached));
         if let Some(failure) = program.machine.failure()
-            && !program.is_outdated()
+            && !may_fail
         {
             return Err(Violation::new("R6", format!("{seat} cannot restore: {failure}")));
         }
@@ -283,10 +289,7 @@ impl Checks {
                 mark("a leader removed itself");
             }
         }
-        if let Some(until) = program.lease_until()
-            && program.has_turned
-            && program.now < until
-        {
+        if program.has_turned && program.holds_lease() {
             count!(self, "E2");
             mark("a leader holds a lease");
             self.log.check_lease(seat, program)?;

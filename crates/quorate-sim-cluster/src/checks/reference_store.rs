@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, Entry, LogId, LogIndex, Payload, Term};
 use quorate_dist_state::{
-    Command, CommandOutcome, Expected, Item, Limits, Op, Reply, SessionId, Store, Tag,
+    Command, CommandOutcome, Expected, Item, Limits, Op, Reply, SessionId, StateMachineOp, Store,
+    Tag,
 };
 use quorate_sim_engine::Violation;
 
@@ -31,6 +32,8 @@ pub(super) struct ReferenceStore {
     /// The newest session.
     newest: Option<SessionId>,
     locks: AppliedLocks,
+    /// How many commands the program's state machine has run.
+    counted: u64,
     /// The term and the time of each applied entry.
     times: Vec<(Term, ClusterTime)>,
 }
@@ -49,6 +52,7 @@ impl ReferenceStore {
             resubmitted: BTreeSet::new(),
             newest: None,
             locks: AppliedLocks::default(),
+            counted: 0,
             times: Vec::new(),
         }
     }
@@ -103,7 +107,13 @@ impl ReferenceStore {
         let at = Applied { id: entry.id, time: entry.time };
         // The clone is cheap: it shares all unchanged data.
         let before = self.store.clone();
-        let reply = self.store.apply(at, command.clone());
+        let reply = self.store.apply_with(at, command.clone(), &mut |_, op| match op {
+            StateMachineOp::Begin { .. } => Bytes::new(),
+            StateMachineOp::Apply { .. } => {
+                self.counted += 1;
+                quorate_raft::encode(&self.counted).expect("it is a number")
+            }
+        });
         self.check_command(at, &before, command, &reply).map_err(|(invariant, what)| {
             let message =
                 format!("the entry {} {what}: {command:?} was answered {reply:?}", entry.id);

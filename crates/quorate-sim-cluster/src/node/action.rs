@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{Ballot, ClusterId, LogId, LogIndex, NodeId, RolledBackEntries, Term};
+use quorate_dist_state::Revision;
 use quorate_machine::TransferReason;
 use quorate_replication::WriteStatus;
 use quorate_sim_engine::{Seat, SeatSet};
@@ -22,7 +23,8 @@ pub(crate) enum NodeAction {
     /// Its journal reports these records as durable.
     Ballot(Ballot),
     Entries(Vec<LogId>),
-    /// The last entry of a snapshot and the digest of its state. A witness has no state.
+    /// The last entry of a snapshot and the digest of its state. The record of a witness or of a streamed snapshot has no
+    /// state.
     Snapshot(LogId, Option<u64>),
     Commit(LogIndex),
     /// The node belongs to this cluster, or heard that it exists.
@@ -71,8 +73,15 @@ pub(crate) enum NodeAction {
     ForgotRolledBack(LogId),
     /// A snapshot replaced its state.
     Installed,
-    /// It compacted its log.
-    Compacted,
+    /// Its state did not match its digest.
+    FoundDamage,
+    /// It reached a situation that counts for coverage.
+    Reached(&'static str),
+    /// A local read returned `revision`, and the one before it `before`.
+    ReadLocally {
+        revision: Revision,
+        before: Revision,
+    },
     /// It sent a message of the rollback check, or (`Some`) a message that its disk does not
     /// permit: X10.
     RollbackMessage(Option<String>),

@@ -1,6 +1,6 @@
 //! K1 for one node: tracks whether a majority has confirmed its leadership since a linearizable read arrived.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{Configuration, Instant, NodeId, Term};
 use quorate_dist_state::Answer;
@@ -17,6 +17,8 @@ pub(super) type ReadId = (Option<NodeId>, u64);
 pub(super) struct Reads {
     /// When each read arrived.
     arrivals: BTreeMap<ReadId, Instant>,
+    /// The reads that a majority has confirmed. The members may change while they wait for the state machine.
+    confirmed_reads: BTreeSet<ReadId>,
     /// When each of the last probe rounds began.
     rounds: BTreeMap<(Term, u64), Instant>,
     /// For each peer, the start of the newest probe round that it answered.
@@ -57,19 +59,24 @@ impl Reads {
         }
     }
 
-    /// Forgets an answered read. Returns when it arrived, if the node served it from its own state.
-    pub(super) fn served(&mut self, read: &ReadId, answer: &Answer) -> Option<Instant> {
-        let arrived = self.arrivals.remove(read)?;
-        (!self.is_relayed && matches!(answer, Answer::Found { .. })).then_some(arrived)
+    /// Notes the reads that a majority of the `configuration` in force has confirmed by now.
+    pub(super) fn note_confirmed(&mut self, me: &NodeId, configuration: &Configuration) {
+        for (read, arrived) in &self.arrivals {
+            if self.is_confirmed(me, configuration, *arrived) {
+                self.confirmed_reads.insert(read.clone());
+            }
+        }
+    }
+
+    /// Forgets an answered read. Returns whether it was confirmed, if the node served it from its own state.
+    pub(super) fn served(&mut self, read: &ReadId, answer: &Answer) -> Option<bool> {
+        self.arrivals.remove(read)?;
+        let is_confirmed = self.confirmed_reads.remove(read);
+        (!self.is_relayed && matches!(answer, Answer::Found { .. })).then_some(is_confirmed)
     }
 
     /// Whether a majority of each half of `configuration` has confirmed the leadership of `me` since `since`.
-    pub(super) fn is_confirmed(
-        &self,
-        me: &NodeId,
-        configuration: &Configuration,
-        since: Instant,
-    ) -> bool {
+    fn is_confirmed(&self, me: &NodeId, configuration: &Configuration, since: Instant) -> bool {
         let mut halves = std::iter::once(&configuration.members).chain(&configuration.outgoing);
         halves.all(|half| {
             let mut voters = 0;

@@ -25,6 +25,12 @@ use releases::Releases;
 pub(crate) const WITNESS: u64 = 1;
 /// The bit in `Plan::variant` that makes all nodes start with an older release.
 pub(crate) const OLDER: u64 = 2;
+/// The bit in `Plan::variant` that makes even a small state count as large, so that nodes stream it.
+pub(crate) const STREAMED: u64 = 4;
+/// The bit in `Plan::variant` that gives the program a state machine, whose commands run in batches.
+pub(crate) const STATE_MACHINE: u64 = 8;
+/// The bit in `Plan::variant` that makes faulty memory flip a byte of a value, instead of changing the revision.
+pub(crate) const FLIPPED_VALUES: u64 = 16;
 
 /// The configuration of nodes and clients in a run.
 #[derive(Debug, Clone)]
@@ -57,10 +63,14 @@ pub(crate) struct Settings {
     pub(crate) waits_for_gossip: bool,
     /// How long a session lives after its last use, in milliseconds.
     pub(crate) session_ttl_ms: u64,
+    /// The size of most values.
+    small_value_bytes: usize,
     /// The size of the larger values.
     value_bytes: usize,
     /// Whether a few values have the largest permitted size.
     is_huge: bool,
+    /// Whether the program has a state machine of its own.
+    pub(crate) has_state_machine: bool,
     /// The witness, if there is one.
     pub(crate) witness: Option<Seat>,
     /// Whether all clocks stay within the drift bound of leases and of reads with a maximum age.
@@ -96,8 +106,10 @@ impl Settings {
             ids,
             waits_for_gossip: rng.chance(330_000),
             session_ttl_ms: [1_000, 3_000, 60_000][rng.index(3)],
+            small_value_bytes: 8,
             value_bytes: [8, 200, 3_000][rng.index(3)],
             is_huge: rng.chance(20_000),
+            has_state_machine: false,
             witness: None,
             is_steady: steady,
         }
@@ -118,6 +130,15 @@ impl Settings {
         }
         self.witness = Some(last);
         self.replication.single_copy_after = self.election.election_max;
+    }
+
+    /// Makes the state large enough to be streamed, and the log so short that followers often need it.
+    pub(crate) fn stream_often(&mut self) {
+        self.replication.compact_log_entries = self.replication.compact_log_entries.min(12);
+        self.replication.keep_log_bytes = 0;
+        self.small_value_bytes = 300;
+        // Streaming such values in tiny pieces would take minutes.
+        self.is_huge = false;
     }
 
     /// The members of `seats` that hold data.
@@ -157,7 +178,7 @@ impl Settings {
             // The largest permitted size.
             _ if self.is_huge && number.is_multiple_of(40) => 1 << 20,
             _ if number.is_multiple_of(5) => self.value_bytes,
-            _ => 8,
+            _ => self.small_value_bytes,
         };
         let mut bytes = vec![number as u8; size];
         bytes[..8].copy_from_slice(&number.to_le_bytes());
@@ -233,7 +254,8 @@ fn draw_lease(
 const fn draw_election(rng: &mut Rng) -> quorate_election::Config {
     match rng.below(5) {
         0 => quorate_election::Config::fast(),
-        1 | 2 => quorate_election::Config::lan(),
+        1 => quorate_election::Config::lan(),
+        2 => quorate_election::Config::steady(),
         3 => quorate_election::Config::wan(),
         _ => quorate_election::Config {
             heartbeat: Duration::from_millis(100),

@@ -30,7 +30,7 @@ use crate::clients::locks::{FIRST_LOCK_ID, LockClients};
 use crate::clients::operation::{Act, KINDS, KvOperation};
 use crate::node::describe;
 use crate::node::program::{FOREIGN_CLUSTER, KvRequest, NodeProgram};
-use crate::settings::{OLDER, Settings, WITNESS};
+use crate::settings::{OLDER, STATE_MACHINE, STREAMED, Settings, WITNESS};
 use departures::Departures;
 use failover_times::Failovers;
 
@@ -95,6 +95,10 @@ impl Cluster {
         if plan.variant & OLDER != 0 {
             settings.releases.begin_older(plan.seed);
         }
+        if plan.variant & STREAMED != 0 {
+            settings.stream_often();
+        }
+        settings.has_state_machine = plan.variant & STATE_MACHINE != 0;
         let is_operated =
             plan.faults.iter().any(|planned| planned.fault.kind() == FaultKind::Members);
         if is_operated {

@@ -6,6 +6,8 @@ use quorate_sim_engine::{DiskLoss, Fault, MemberAct, Plan, PlannedFault, Seat, T
 use crate::tell;
 
 const SECOND: u64 = 1_000_000_000;
+/// A bit of `Plan::variant`.
+const FLIPPED_VALUES: u64 = 16;
 
 /// Three to five nodes without other faults.
 fn profile() -> Profile {
@@ -59,6 +61,7 @@ fn a_node_with_a_damaged_disk_is_restored_and_votes_again() {
 #[ignore = "slow"]
 fn comparing_states_finds_a_diverged_replica() {
     let alter = |plan: &mut Plan<KvOperation>| {
+        plan.variant &= !FLIPPED_VALUES;
         let at = plan.calm_at / 2;
         let fault = Fault::Astray { target: target(plan) };
         plan.faults.push(PlannedFault { at, fault });
@@ -67,6 +70,20 @@ fn comparing_states_finds_a_diverged_replica() {
     let [found, passed_on] = count(60, alter, marks);
     // Half of the seeds compare the states of replicas.
     assert!(found >= 8 && passed_on <= 3, "{found} found, {passed_on} passed on");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_flipped_byte_is_found_before_it_is_copied() {
+    let flip = |plan: &mut Plan<KvOperation>| {
+        plan.variant |= FLIPPED_VALUES;
+        let fault = Fault::Astray { target: target(plan) };
+        plan.faults.push(PlannedFault { at: 2 * SECOND, fault });
+    };
+    let [found, passed_on] =
+        count(60, flip, ["a flipped byte was detected", "a diverged state was copied"]);
+    // Some seeds take no snapshots, and in others a comparison comes first.
+    assert!(found >= 15 && passed_on == 0, "{found} found, {passed_on} passed on");
 }
 
 /// In this run, a node recovers from its own corruption and later installs the corrupted snapshot of another.

@@ -5,6 +5,7 @@ mod plans;
 mod releases;
 mod rollback_check;
 mod scenarios;
+mod stalls;
 mod witness;
 
 use std::collections::BTreeSet;

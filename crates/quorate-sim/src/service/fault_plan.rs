@@ -76,6 +76,7 @@ impl Shape {
                 *lasting = plan.calm_at.saturating_sub(planned.at).min(*lasting);
             }
         }
+        swarm.add_host_pause(&mut plan);
 
         let mut rng = Rng::stream(seed, "variant");
         let aim = [

@@ -198,10 +198,10 @@ fn no_finished_step_is_repeated_whatever_the_clocks_say() {
 }
 
 /// Long pauses are too rare to leave to a few random seeds. In these two, a fast clock has moved the
-/// job's record ahead by about one minute and by three minutes.
+/// job's record so far ahead that it pauses for about one minute and for nine.
 #[test]
 fn a_job_resumes_within_its_bound_after_a_fast_clock() {
-    for seed in [10, 26] {
+    for seed in [30, 37] {
         let plan = plan_with_time_to_catch_up(seed);
         let usual_end = plan.calm_at + nanos(RECOVERY_MS);
         let hunt = payrolls_with_wrong_clocks().plan(plan);

@@ -70,7 +70,7 @@ fn a_turn_takes_four_log_entries_and_the_time_of_two_writes() {
 
 #[test]
 fn a_turn_of_a_client_takes_the_time_of_three_writes() {
-    let notes = play((1, 20), &[], |me| async move {
+    let notes = play((2, 20), &[], |me| async move {
         let _node = node(&me).await?;
         if me.index() == 1 {
             let cost = pass_a_lock_around(client_of(&me, 0).await?).await?;

@@ -188,7 +188,7 @@ fn a_full_state_rejects_a_burst_after_at_most_two_attempts_each() {
 
 /// The leader's process and a follower's keep the key busy, while a client of the third node updates it now and then.
 fn share_a_key() {
-    let notes = play((1, 10), &[], |me| async move {
+    let notes = play((3, 10), &[], |me| async move {
         let counters = node(&me).await?.state().collection::<u32>("n/");
         let keep_updating = |counters: Collection<u32, _>| async move {
             let mut slowest = 0;

@@ -223,7 +223,7 @@ fn a_link_with_only_the_required_methods_passes() {
 
 #[test]
 fn each_planted_defect_is_named() {
-    let notes = play((1, 200), &[], |me| async move {
+    let notes = play((2, 200), &[], |me| async move {
         let _node = node(&me).await?;
         if me.index() > 0 || now() > 5_000 {
             return Ok(());

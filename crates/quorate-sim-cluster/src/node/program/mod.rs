@@ -1,32 +1,38 @@
 //! Runs the production node (`NodeMachine`, wire codec, journal) as a program of the simulator.
 
+mod boot;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use quorate_core::{
-    Ballot, BootEpoch, ClusterId, DiskId, Entry, Identity, Instant, LogIndex, LogView as _,
-    Machine as _, NodeId, Outbox, Record, Recovered, Rng, Term, Token, inject_divergence,
+    Ballot, ClusterId, DiskId, Entry, Instant, LogIndex, LogView as _, Machine as _, NodeId,
+    Outbox, Record, Rng, Term, Token, inject_divergence,
 };
-use quorate_dist_state::{Answer, Request};
-use quorate_election::{BootstrapConfig, PeerMemory};
+use quorate_dist_state::{Answer, Query, ReadLevel, Request};
+use quorate_machine::internal::DiskTask;
 use quorate_machine::{
-    Effect as NodeEffect, EncodedState, NodeError, NodeEvent, NodeInput, NodeMachine, NodeSetup,
-    PeerMessage, RequestId, StateImage,
+    Effect as NodeEffect, NodeEvent, NodeInput, NodeMachine, PeerMessage, RequestId,
 };
-use quorate_membership::{Channel, Packet, Tags};
+use quorate_membership::{Channel, Packet};
+use quorate_offline::run_disk_task;
+use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::internal::digest;
-use quorate_sim_engine::{Boot, BootRefused, Effects, Halt, Input, Program, Seat, SeatSet};
-use quorate_storage::{Journal, OpenError, WriteError};
+use quorate_sim_engine::{Effects, Halt, Input, Program, Seat, SeatSet};
+use quorate_storage::{Journal, WriteError};
 use quorate_wire::{
     DATAGRAM_HEADER_BYTES, FrameKind, Limit, decode_datagram, encode_datagram, encode_frame,
 };
 
 use crate::node::action::NodeAction;
+use crate::node::background::{Background, Job};
+use crate::node::counter;
 use crate::node::disk_promises::DiskPromises;
 use crate::node::inspect::{
     copies, eventual_ack, forbidden_record, is_linearizable, read_message, write_status,
 };
+use crate::node::local_reader::LocalReader;
 use crate::node::reads::{ReadId, Reads};
 use crate::settings::Settings;
 use crate::settings::releases::can_decode;
@@ -34,6 +40,15 @@ use crate::settings::releases::can_decode;
 /// The short cluster id in datagrams of another cluster. The real id equals it with a chance of
 /// 2^-32.
 pub(crate) const FOREIGN_CLUSTER: u32 = u32::MAX;
+
+/// The program's own commands have the id of a client's request with this bit set.
+const OWN_COMMAND: u64 = 1 << 62;
+
+/// What waits for the storage thread.
+enum DiskWork {
+    Write(Token, Record),
+    Task(DiskTask),
+}
 
 /// A client's request and its timeout.
 #[derive(Debug, Clone)]
@@ -58,12 +73,9 @@ pub(crate) struct NodeProgram {
     outbox: Outbox<NodeEffect>,
     /// Names that it wants to have resolved.
     lookups: Vec<String>,
-    /// Snapshots that are being encoded.
-    images: Vec<StateImage>,
-    /// The snapshots of leaders that wait to be decoded.
-    states: Vec<EncodedState>,
-    encoder: Rng,
-    queue: Vec<(Token, Record)>,
+    background: Background,
+    local_reader: LocalReader,
+    queue: Vec<DiskWork>,
     /// The last record that was written and is not synced yet.
     written: Option<Token>,
     unsynced: Vec<NodeAction>,
@@ -73,7 +85,7 @@ pub(crate) struct NodeProgram {
     /// The highest term in any message it sent. Other nodes may rely on that term, so a restart
     /// must keep it.
     pub(crate) highest_sent_term: Term,
-    /// When it last heard each peer, on its own clock.
+    /// When it last heard each peer, on the scale of `ran_until`.
     pub(crate) heard: Vec<Instant>,
     /// The leader that it heard last, by heartbeat: node, term and time.
     led_by: Option<(NodeId, Term, Instant)>,
@@ -81,6 +93,8 @@ pub(crate) struct NodeProgram {
     term_before: Term,
     /// Its own clock at the last step.
     pub(crate) now: Instant,
+    /// Like `now`, without its stalls: a gap between two steps counts for two heartbeats at most.
+    pub(crate) ran_until: Instant,
     /// Whether the last step ran the node itself, rather than its storage thread, which has no clock.
     pub(crate) has_turned: bool,
     /// Requests without an answer, by deadline.
@@ -92,7 +106,7 @@ pub(crate) struct NodeProgram {
     needs_new_disk_id: bool,
     /// The damage in the journal that it moved aside at its start, if any.
     pub(crate) put_aside: Option<String>,
-    /// Since when a write to its disk is outstanding.
+    /// Since when a write to its disk is outstanding, on the scale of `ran_until`.
     pub(crate) disk_busy_since: Option<Instant>,
     last_token: Token,
 }
@@ -104,113 +118,10 @@ impl std::fmt::Debug for NodeProgram {
 }
 
 impl NodeProgram {
-    /// Opens the journal and starts the node from it.
-    pub(crate) fn boot(
-        boot: &Boot,
-        settings: Rc<Settings>,
-        out: &mut Effects<Answer>,
-    ) -> Result<(Self, Recovered), BootRefused> {
-        let releases = &settings.releases;
-        releases.start(boot.seat);
-        let _release = releases.simulate(boot.seat);
-        let next = DiskId(Rng::stream(boot.seed, "next disk").next_u64().max(1));
-        let disk = boot.disk.attach();
-        let opened = Journal::open_or_put_aside(disk, settings.journal.clone(), next);
-        let (mut journal, mut recovered) = opened.map_err(|error| match error {
-            OpenError::Full { .. } | OpenError::Disk { .. } => {
-                BootRefused::Later(format!("{error:?}"))
-            }
-            OpenError::UnknownFormat { .. } if releases.is_older(boot.seat) => {
-                releases.refuse(boot.seat, &error)
-            }
-            error => BootRefused::Damaged(error.to_string()),
-        })?;
-        let put_aside = journal.opened().put_aside.as_ref().map(|aside| aside.why.clone());
-        let me = settings.ids[boot.seat.index()].clone();
-        let known = recovered.identity.take();
-        let disk = settings.disk_ids.start(boot.seat, known.as_ref().map(|known| known.disk));
-        let identity = Identity {
-            node: me.clone(),
-            cluster: known.as_ref().map_or(ClusterId::NONE, |known| known.cluster),
-            boot: BootEpoch(u64::from(boot.life) + 1),
-            disk,
-            lease: settings.replication.lease_terms(),
-        };
-        // As in every driver, the disk stores its identity before the node sends anything.
-        journal
-            .write(&Record::Identity(identity.clone()))
-            .and_then(|()| journal.sync())
-            .map_err(|error| BootRefused::Later(format!("{error:?}")))?;
-        let epoch = identity.boot;
-        recovered.identity = Some(identity);
-        let priority = settings.priorities[boot.seat.index()];
-        let setup = NodeSetup {
-            me,
-            election: quorate_election::Config { priority, ..settings.election.clone() },
-            replication: settings.replication.clone(),
-            limits: settings.limits.clone(),
-            membership: quorate_membership::Config {
-                address: settings.addresses.of(boot.seat).to_string(),
-                ..settings.membership.clone()
-            },
-            tags: Tags { priority, kind: settings.kind(boot.seat), ..Tags::default() },
-            bootstrap: BootstrapConfig::new(settings.min_nodes),
-            boot: epoch,
-            disk,
-            was_used: known.is_some(),
-            instance: boot.seed,
-            founders: settings.founders.clone(),
-            autopilot: settings.autopilot.clone(),
-        };
-        let mut outbox = Outbox::new();
-        let machine = NodeMachine::new(setup, &recovered, boot.seed, boot.now, &mut outbox)
-            .map_err(|error| match &error {
-                // The older release received a snapshot of a later format and stopped for that reason.
-                NodeError::Snapshot(why) if settings.releases.is_older(boot.seat) => {
-                    settings.releases.refuse(boot.seat, why)
-                }
-                _ => BootRefused::Never(error.to_string()),
-            })?;
-        let found = known.map(|_| PeerMemory::of_disk(&recovered.ballot, machine.log()));
-        let mut program = Self {
-            machine,
-            seat: boot.seat,
-            disk,
-            cluster: ClusterId::NONE,
-            journal,
-            rng: Rng::stream(boot.seed, "storage thread"),
-            outbox,
-            lookups: Vec::new(),
-            images: Vec::new(),
-            states: Vec::new(),
-            encoder: Rng::stream(boot.seed, "encoder"),
-            queue: Vec::new(),
-            written: None,
-            unsynced: Vec::new(),
-            synced: None,
-            actions: Vec::new(),
-            highest_sent_term: Term::ZERO,
-            led_by: None,
-            term_before: Term::ZERO,
-            heard: vec![boot.now; settings.ids.len()],
-            now: boot.now,
-            has_turned: true,
-            open: BTreeSet::new(),
-            deadlines: BTreeMap::new(),
-            reads: Reads::default(),
-            disk_promises: DiskPromises::new(epoch, found),
-            needs_new_disk_id: false,
-            put_aside,
-            disk_busy_since: None,
-            last_token: Token(0),
-            settings,
-        };
-        program.pass_on(out);
-        Ok((program, recovered))
-    }
-
     /// Carries out the node's effects in the simulator.
     fn pass_on(&mut self, out: &mut Effects<Answer>) {
+        let me = &self.settings.ids[self.seat.index()];
+        self.reads.note_confirmed(me, self.machine.log().configuration());
         let mut outbox = std::mem::take(&mut self.outbox);
         for effect in outbox.drain() {
             match effect {
@@ -220,9 +131,9 @@ impl NodeProgram {
                         Record::Entries(entries) => self.begin_formats(entries),
                         _ => {}
                     }
-                    self.disk_busy_since.get_or_insert(self.now);
+                    self.disk_busy_since.get_or_insert(self.ran_until);
                     self.last_token = token;
-                    self.queue.push((token, record));
+                    self.queue.push(DiskWork::Write(token, record));
                     out.persist();
                 }
                 NodeEffect::Send { to, lane, message } => {
@@ -248,8 +159,16 @@ impl NodeProgram {
                     self.actions.push(NodeAction::Datagram { over });
                 }
                 NodeEffect::Resolve { name } => self.lookups.push(name),
-                NodeEffect::Encode(image) => self.images.push(image),
-                NodeEffect::Decode(state) => self.states.push(state),
+                NodeEffect::Encode(image) => {
+                    self.background.start(self.now, Job::Encode(image.into()));
+                }
+                NodeEffect::Decode(work) => match work.into_disk_task() {
+                    Ok(task) => {
+                        self.queue.push(DiskWork::Task(task));
+                        out.persist();
+                    }
+                    Err(work) => self.background.start(self.now, Job::Decode(work.into())),
+                },
                 // The simulator connects all nodes and runs one cluster.
                 NodeEffect::Connect { .. }
                 | NodeEffect::Disconnect { .. }
@@ -258,6 +177,14 @@ impl NodeProgram {
                 NodeEffect::Belong { cluster } => {
                     self.cluster = cluster;
                     self.bootstrapped(cluster);
+                }
+                NodeEffect::Reply { id: LocalReader::ID, answer } => {
+                    self.actions.extend(self.local_reader.answered(&answer));
+                }
+                NodeEffect::Reply { id, answer } if id.0 & OWN_COMMAND != 0 => {
+                    if let Answer::Written { .. } = answer {
+                        self.actions.push(NodeAction::Reached("a command ran in a batch"));
+                    }
                 }
                 NodeEffect::Reply { id, answer } => {
                     self.answered((None, id.0), &answer);
@@ -282,7 +209,10 @@ impl NodeProgram {
                     }
                     NodeEvent::Member(event) => self.actions.push(NodeAction::Member(event)),
                     NodeEvent::Installed { .. } => self.actions.push(NodeAction::Installed),
-                    NodeEvent::Compacted { .. } => self.actions.push(NodeAction::Compacted),
+                    NodeEvent::Compacted { .. } => {
+                        self.actions.push(NodeAction::Reached("log compacted"));
+                    }
+                    NodeEvent::StateDamaged => self.actions.push(NodeAction::FoundDamage),
                     _ => {}
                 },
             }
@@ -325,19 +255,47 @@ impl NodeProgram {
         }
     }
 
-    /// Finishes the encoding and decoding of some snapshots, in any order. The node may have applied many
-    /// entries since.
-    fn encode(&mut self, now: Instant, out: &mut Effects<Answer>) {
-        while !self.images.is_empty() && self.encoder.chance(300_000) {
-            let image = self.images.swap_remove(self.encoder.index(self.images.len()));
-            let snapshot = image.encode().expect("a simulated state is small");
-            self.machine.handle(now, NodeInput::Encoded(snapshot), &mut self.outbox);
-            self.pass_on(out);
+    fn begin_step(&mut self, now: Instant) {
+        self.ran_until += now.since(self.now).min(self.settings.election.heartbeat * 2);
+        self.now = now;
+        self.has_turned = true;
+    }
+
+    /// Carries out the effects of a step, and lets the rest of the process run.
+    fn finish_step(&mut self, now: Instant, out: &mut Effects<Answer>) {
+        self.pass_on(out);
+        self.look_up(now, out);
+        for input in self.background.finish(now) {
+            self.machine.handle(now, input, &mut self.outbox);
         }
-        while !self.states.is_empty() && self.encoder.chance(300_000) {
-            let state = self.states.swap_remove(self.encoder.index(self.states.len())).decode();
-            self.machine.handle(now, NodeInput::Decoded(state), &mut self.outbox);
-            self.pass_on(out);
+        if let Some(read) = self.local_reader.read(now, &self.machine) {
+            self.machine.handle(now, read, &mut self.outbox);
+        }
+        self.pass_on(out);
+        if self.must_exit() {
+            // Only the storage thread can end a simulated process.
+            out.persist();
+        }
+    }
+
+    /// Whether the real driver would stop the node, because its state is damaged or could not be loaded.
+    fn must_exit(&self) -> bool {
+        self.machine.must_restart() || (self.machine.failure().is_some() && !self.is_outdated())
+    }
+
+    /// A program with a state machine counts the writes that its clients send.
+    fn count_write(&mut self, input: &NodeInput) {
+        if self.settings.has_state_machine
+            && let NodeInput::Request { id, deadline, request: Request::Write { .. } } = *input
+        {
+            let id = RequestId(id.0 | OWN_COMMAND);
+            let request =
+                Request::Write { command: counter::increment(), level: ConsistencyLevel::Quorum };
+            self.machine.handle(
+                self.now,
+                NodeInput::Request { id, deadline, request },
+                &mut self.outbox,
+            );
         }
     }
 
@@ -436,10 +394,13 @@ impl NodeProgram {
         }
     }
 
-    /// Until when its read lease lasts.
-    pub(crate) fn lease_until(&self) -> Option<Instant> {
+    /// Whether it would serve a lease read now, in its loop or on a caller's thread.
+    pub(crate) fn holds_lease(&self) -> bool {
         let _release = self.settings.releases.simulate(self.seat);
-        self.machine.replicator().lease_until()
+        let Some(until) = self.machine.replicator().lease_until() else { return false };
+        let read =
+            || self.machine.read_view()?.read(&Query::Revision, ReadLevel::Lease, || self.now);
+        self.now < until || read().is_some()
     }
 
     /// Whether it runs an older release and has stopped because of a snapshot of a later format.
@@ -456,7 +417,7 @@ impl NodeProgram {
     ) -> Option<NodeInput> {
         let input = match input {
             Input::Message { from, bytes } => {
-                self.heard[from.index()] = now;
+                self.heard[from.index()] = self.ran_until;
                 // As in every driver, an unreadable message closes the stream.
                 let message =
                     read_message(bytes, self.cluster).filter(|(_, message)| can_decode(message));
@@ -492,7 +453,7 @@ impl NodeProgram {
             Input::Stop => NodeInput::Stop,
             Input::Persisted => {
                 let token = self.synced.take()?;
-                self.disk_busy_since = (token < self.last_token).then_some(now);
+                self.disk_busy_since = (token < self.last_token).then_some(self.ran_until);
                 NodeInput::Persisted(token)
             }
             Input::Request { id, request: KvRequest { request, wait } } => {
@@ -540,9 +501,7 @@ impl NodeProgram {
 
     /// A read is answered. A leader may do that only if a majority has confirmed its leadership since the read arrived.
     fn answered(&mut self, read: ReadId, answer: &Answer) {
-        let Some(arrived) = self.reads.served(&read, answer) else { return };
-        let configuration = self.machine.log().configuration();
-        let confirmed = self.reads.is_confirmed(self.id(), configuration, arrived);
+        let Some(confirmed) = self.reads.served(&read, answer) else { return };
         self.actions.push(NodeAction::ServedRead { confirmed });
     }
 
@@ -582,6 +541,42 @@ impl NodeProgram {
         }
     }
 
+    fn write_record(&mut self, token: Token, record: Record) -> Result<(), WriteError> {
+        let is_witness = self.settings.witness == Some(self.seat);
+        self.actions.extend(forbidden_record(is_witness, &record).map(NodeAction::WroteForbidden));
+        self.journal.write(&record)?;
+        self.written = Some(token);
+        match record {
+            Record::Ballot(ballot) => self.unsynced.push(NodeAction::Ballot(ballot)),
+            Record::Entries(entries) => {
+                let ids = entries.iter().map(|entry| entry.id).collect();
+                self.unsynced.push(NodeAction::Entries(ids));
+            }
+            Record::Snapshot(snapshot) => {
+                let of_state =
+                    (!is_witness && !snapshot.is_detached()).then(|| digest(&snapshot.state));
+                self.unsynced.push(NodeAction::Snapshot(snapshot.last, of_state));
+            }
+            Record::Commit(index) => self.unsynced.push(NodeAction::Commit(index)),
+            Record::Identity(identity) => self.needs_new_disk_id |= identity.disk != self.disk,
+            Record::Anew(_) => self.needs_new_disk_id = true,
+            Record::Pledge(_) => {}
+            Record::Rejected(tail) => self.unsynced.push(NodeAction::RolledBack(tail)),
+            Record::Settled(at) => {
+                self.unsynced.push(NodeAction::ForgotRolledBack(at));
+            }
+        }
+        Ok(())
+    }
+
+    fn run_task(&mut self, task: DiskTask) -> Result<(), WriteError> {
+        if let Some(state) = run_disk_task(&mut self.journal, task)? {
+            self.actions.push(NodeAction::Reached("a snapshot was streamed"));
+            self.background.start(self.now, Job::Load(state.into()));
+        }
+        Ok(())
+    }
+
     /// The process ends, and an operator installs the newer release.
     fn upgrade(&self) -> Halt {
         self.settings.releases.install(self.seat, false);
@@ -589,7 +584,10 @@ impl NodeProgram {
     }
 
     fn halt(&mut self, error: &WriteError) -> Halt {
-        if let WriteError::Misplaced { .. } | WriteError::TooLarge { .. } = error {
+        if let WriteError::Misplaced { .. }
+        | WriteError::TooLarge { .. }
+        | WriteError::Unencodable = error
+        {
             self.actions.push(NodeAction::JournalRefused(error.to_string()));
         }
         Halt(format!("{error:?}"))
@@ -610,8 +608,7 @@ impl Program for NodeProgram {
     type Answer = Answer;
 
     fn input(&mut self, now: Instant, input: Input<'_, KvRequest>, out: &mut Effects<Answer>) {
-        self.now = now;
-        self.has_turned = true;
+        self.begin_step(now);
         if self.is_outdated() {
             return;
         }
@@ -619,15 +616,14 @@ impl Program for NodeProgram {
         let Some(input) = self.node_input(now, input, out) else { return };
         let refused_before = self.foreign_datagrams_before(&input);
         self.track_received(&input);
+        self.count_write(&input);
         let heartbeat = heartbeat_in(&input);
         self.act(|machine, outbox| machine.handle(now, input, outbox));
         if let Some(before) = refused_before {
             let refused = self.machine.membership().counters().foreign_cluster > before;
             self.actions.push(NodeAction::ForeignDatagram { refused });
         }
-        self.pass_on(out);
-        self.look_up(now, out);
-        self.encode(now, out);
+        self.finish_step(now, out);
         let voter = self.machine.voter();
         if let Some((leader, term)) = heartbeat
             && voter.term() == term
@@ -639,21 +635,18 @@ impl Program for NodeProgram {
     }
 
     fn wake(&mut self, now: Instant, out: &mut Effects<Answer>) {
-        self.now = now;
-        self.has_turned = true;
+        self.begin_step(now);
         if self.is_outdated() {
             return;
         }
         let _release = self.settings.releases.simulate(self.seat);
         self.reads.is_relayed = false;
         self.act(|machine, outbox| machine.wake(now, outbox));
-        self.pass_on(out);
-        self.look_up(now, out);
-        self.encode(now, out);
+        self.finish_step(now, out);
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let deadline = self.machine.deadline();
+        let deadline = self.machine.deadline().into_iter().chain(self.background.deadline()).min();
         if self.is_outdated() { None } else { deadline }
     }
 
@@ -663,33 +656,15 @@ impl Program for NodeProgram {
         if self.is_outdated() && self.rng.chance(500_000) {
             return Err(self.upgrade());
         }
-        for (token, record) in std::mem::take(&mut self.queue) {
-            let is_witness = self.settings.witness == Some(self.seat);
-            self.actions
-                .extend(forbidden_record(is_witness, &record).map(NodeAction::WroteForbidden));
-            if let Err(error) = self.journal.write(&record) {
-                return Err(self.halt(&error));
-            }
-            self.written = Some(token);
-            match record {
-                Record::Ballot(ballot) => self.unsynced.push(NodeAction::Ballot(ballot)),
-                Record::Entries(entries) => {
-                    let ids = entries.iter().map(|entry| entry.id).collect();
-                    self.unsynced.push(NodeAction::Entries(ids));
-                }
-                Record::Snapshot(snapshot) => {
-                    let of_state = (!is_witness).then(|| digest(&snapshot.state));
-                    self.unsynced.push(NodeAction::Snapshot(snapshot.last, of_state));
-                }
-                Record::Commit(index) => self.unsynced.push(NodeAction::Commit(index)),
-                Record::Identity(identity) => self.needs_new_disk_id |= identity.disk != self.disk,
-                Record::Anew(_) => self.needs_new_disk_id = true,
-                Record::Pledge(_) => {}
-                Record::Rejected(tail) => self.unsynced.push(NodeAction::RolledBack(tail)),
-                Record::Settled(at) => {
-                    self.unsynced.push(NodeAction::ForgotRolledBack(at));
-                }
-            }
+        if self.must_exit() {
+            return Err(Halt("it must load its state again".to_owned()));
+        }
+        for work in std::mem::take(&mut self.queue) {
+            let done = match work {
+                DiskWork::Write(token, record) => self.write_record(token, record),
+                DiskWork::Task(task) => self.run_task(task),
+            };
+            done.map_err(|error| self.halt(&error))?;
         }
         Ok(())
     }
