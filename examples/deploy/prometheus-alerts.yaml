@@ -53,7 +53,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has seen more than 3 leader changes in 10 minutes"
-          description: "Look for overload, or use a slower timing: docs/guides/leadership.md#timing"
+          description: >-
+            Look for stalls and slow syncs, or raise the election timeouts in a rolling restart:
+            docs/guides/leadership.md#stalls
+
+      - alert: QuorateNodeStalling
+        expr: increase(quorate_stalled_seconds_total[5m]) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps being paused or left without CPU time"
+          description: "Check its CPU limit, swapping and the load of its host: docs/guides/leadership.md#stalls"
 
       - alert: QuorateLimitAlmostReached
         expr: quorate_limit_used / quorate_limit_max > 0.8
@@ -109,7 +119,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} rolled back writes after a leader change"
-          description: "Inspect them, then resubmit or discard them: docs/operations/recovery.md#writes-were-rolled-back"
+          description: >-
+            This matters only if clients write at the level `eventual`. Inspect the writes:
+            docs/operations/recovery.md#writes-were-rolled-back
 
       - alert: QuorateReplicaLagging
         expr: quorate_replication_lag_seconds > 10

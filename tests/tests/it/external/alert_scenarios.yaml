@@ -68,3 +68,13 @@ tests:
         exp_samples:
           - { labels: '{alertname="QuorateJobLate"}', value: 1 }
           - { labels: '{alertname="QuoratePrimaryFailing"}', value: 1 }
+
+  - name: one node stalls once, and another one every minute
+    interval: 1m
+    input_series:
+      - { series: 'quorate_stalled_seconds_total{job="quorate", instance="a"}', values: 0x9 30x30 }
+      - { series: 'quorate_stalled_seconds_total{job="quorate", instance="b"}', values: 0+0.2x40 }
+    promql_expr_test:
+      - expr: count by (instance) (max_over_time(ALERTS{alertname="QuorateNodeStalling", alertstate="firing"}[40m]))
+        eval_time: 40m
+        exp_samples: [{ labels: '{instance="b"}', value: 1 }]
