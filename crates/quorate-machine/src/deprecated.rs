@@ -2,11 +2,7 @@
 
 use quorate_core::{Instant, renamed};
 
-use crate::applier::background_work::{BackgroundWork, WorkResult};
 use crate::node::NodeMachine;
-
-renamed!(type EncodedState = BackgroundWork);
-renamed!(type DecodedState = WorkResult);
 
 impl NodeMachine {
     renamed!(

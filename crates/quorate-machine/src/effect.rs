@@ -8,7 +8,7 @@ use quorate_membership::{Channel, HealthDigest, Packet};
 use quorate_replication::SnapshotHead;
 
 use crate::applier::StateImage;
-use crate::applier::background_work::{BackgroundWork, Done, ReplacedState, WorkResult};
+use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
 use crate::applier::disk_task::DiskTask;
 use crate::applier::first_state::FirstState;
 use crate::event::NodeEvent;
@@ -49,7 +49,7 @@ pub enum NodeInput {
     /// too. Without it the loop stops for 0.2 ms for each MB when it first sends the snapshot.
     Described(SnapshotHead),
     /// The answer to [`Effect::Decode`].
-    Decoded(WorkResult),
+    Decoded(DecodedState),
     /// Any other input for the gossip.
     Gossip(quorate_membership::Input),
     /// This node's stream to a peer is up.
@@ -93,7 +93,7 @@ pub enum NodeInput {
 impl From<FirstState> for NodeInput {
     fn from(state: FirstState) -> Self {
         // `NodeInput` is exhaustive, so it cannot get a variant for this.
-        Self::Decoded(WorkResult(Done::First(Box::new(state))))
+        Self::Decoded(DecodedState(Done::First(Box::new(state))))
     }
 }
 
@@ -141,7 +141,7 @@ pub enum Effect {
     Encode(StateImage),
     /// Decode a state of the leader outside of the node's loop, because it is large, and answer with
     /// [`NodeInput::Decoded`].
-    Decode(BackgroundWork),
+    Decode(EncodedState),
     /// Drop a large state outside of the node's loop.
     Discard(ReplacedState),
     /// Keep a stream to `peer` from now on. A new address replaces the stream. The same address
@@ -178,6 +178,6 @@ pub enum Effect {
 
 impl From<DiskTask> for Effect {
     fn from(task: DiskTask) -> Self {
-        Self::Decode(BackgroundWork::on_disk(task))
+        Self::Decode(EncodedState::on_disk(task))
     }
 }

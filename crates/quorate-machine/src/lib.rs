@@ -47,9 +47,7 @@ mod state_machine;
 mod status;
 
 pub use applier::StateImage;
-pub use applier::background_work::{BackgroundWork, ReplacedState, WorkResult};
-#[doc(hidden)]
-pub use deprecated::*;
+pub use applier::background_work::{DecodedState, EncodedState, ReplacedState};
 pub use effect::{Effect, NodeInput};
 pub use ephemeral::{Remedy, is_ephemeral, make_ephemeral};
 pub use event::{EventDescription, NodeEvent, TransferReason};

@@ -11,12 +11,9 @@ pub use quorate_dist_state::{
     SequenceNumbers, SessionId, StateMachineOp, Tag, TicketState, WaitCall, lock_calls,
 };
 pub use quorate_machine::{
-    AutopilotConfig, BackgroundWork, Effect, EventDescription, GossipStatus, MemberChanges,
-    NamedStateMachine, NodeError, NodeEvent, NodeInput, NodeMachine, NodeSetup, NodeState,
-    NodeStatus, PeerMessage, PeerStatus, ReplacedState, RequestId, StateImage, TransferReason,
-    WorkResult, is_ephemeral, make_ephemeral,
+    AutopilotConfig, DecodedState, Effect, EncodedState, EventDescription, GossipStatus,
+    MemberChanges, NamedStateMachine, NodeError, NodeEvent, NodeInput, NodeMachine, NodeSetup,
+    NodeState, NodeStatus, PeerMessage, PeerStatus, ReplacedState, RequestId, StateImage,
+    TransferReason, is_ephemeral, make_ephemeral,
 };
-#[doc(hidden)]
-#[expect(deprecated, reason = "the old names stay available")]
-pub use quorate_machine::{DecodedState, EncodedState};
 pub use quorate_wire::CLIENT_VERSIONS;

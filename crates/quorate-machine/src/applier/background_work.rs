@@ -15,7 +15,8 @@ use crate::state_machine::{NamedStateMachine, Unreadable};
 
 /// Slow work that yields a newer state: a snapshot from the leader, or commands for the program's state machine.
 #[derive(Debug, Clone)]
-pub struct BackgroundWork(Work);
+#[doc(alias = "BackgroundWork")]
+pub struct EncodedState(Work);
 
 #[derive(Debug, Clone)]
 enum Work {
@@ -26,7 +27,7 @@ enum Work {
     Disk(DiskTask),
 }
 
-impl BackgroundWork {
+impl EncodedState {
     pub(crate) const fn new(snapshot: Snapshot, own: Option<NamedStateMachine>) -> Self {
         Self(Work::Snapshot(snapshot, own))
     }
@@ -52,8 +53,8 @@ impl BackgroundWork {
 
     /// Does the work. O(state).
     #[must_use]
-    pub fn decode(self) -> WorkResult {
-        WorkResult(match self.0 {
+    pub fn decode(self) -> DecodedState {
+        DecodedState(match self.0 {
             Work::Snapshot(snapshot, own) => {
                 let mut applier = Applier::new(Limits::default()).with(own);
                 Done::Snapshot(
@@ -67,7 +68,7 @@ impl BackgroundWork {
     }
 }
 
-impl PartialEq for BackgroundWork {
+impl PartialEq for EncodedState {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Work::Snapshot(one, _), Work::Snapshot(other, _)) => one == other,
@@ -78,13 +79,14 @@ impl PartialEq for BackgroundWork {
     }
 }
 
-impl Eq for BackgroundWork {}
+impl Eq for EncodedState {}
 
-/// The result of [`BackgroundWork::decode`].
+/// The result of [`EncodedState::decode`].
 #[derive(Debug, Clone)]
-pub struct WorkResult(pub(crate) Done);
+#[doc(alias = "WorkResult")]
+pub struct DecodedState(pub(crate) Done);
 
-impl WorkResult {
+impl DecodedState {
     /// Tells the node that encoding its state has failed with [`SnapshotError::Damaged`](super::SnapshotError::Damaged).
     #[doc(hidden)]
     pub const DAMAGED: Self = Self(Done::Damaged);
@@ -103,7 +105,7 @@ pub(crate) enum Done {
     Damaged,
 }
 
-impl PartialEq for WorkResult {
+impl PartialEq for DecodedState {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Done::Snapshot(last, one), Done::Snapshot(at, other)) => {
@@ -118,7 +120,7 @@ impl PartialEq for WorkResult {
     }
 }
 
-impl Eq for WorkResult {}
+impl Eq for DecodedState {}
 
 /// A state that a newer one has replaced.
 #[derive(Debug, Clone)]

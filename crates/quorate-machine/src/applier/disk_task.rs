@@ -7,7 +7,7 @@ use quorate_core::{RestoreError, Snapshot, SnapshotPiece, SnapshotSource};
 use quorate_dist_state::{ImageItems, Limits};
 
 use super::Applier;
-use super::background_work::{Done, WorkResult};
+use super::background_work::{DecodedState, Done};
 use super::split_snapshot::SplitSnapshot;
 use crate::state_machine::{NamedStateMachine, Unreadable};
 
@@ -43,10 +43,10 @@ impl StateToLoad {
 
     /// Frees the former state, and then reads the new one from `file`. O(state).
     #[must_use]
-    pub fn load(self, file: io::Result<impl Read>) -> WorkResult {
+    pub fn load(self, file: io::Result<impl Read>) -> DecodedState {
         let Self { snapshot, own, replaced } = self;
         drop(replaced);
-        WorkResult(Done::Snapshot(snapshot.last, load(&snapshot, own, file)))
+        DecodedState(Done::Snapshot(snapshot.last, load(&snapshot, own, file)))
     }
 }
 

@@ -13,7 +13,7 @@ use quorate_dist_state::{ImageItems, ImageStart};
 use quorate_replication::SnapshotHead;
 use quorate_wire::{decode_first, encode_into, encoded_len};
 
-use super::background_work::{Done, WorkResult};
+use super::background_work::{DecodedState, Done};
 use super::snapshot_format::{SnapshotError, StateImage};
 use super::split_snapshot::SplitSnapshot;
 use crate::effect::NodeInput;
@@ -54,7 +54,7 @@ impl StateImage {
         };
         match inputs {
             Ok(inputs) => Ok(inputs),
-            Err(SnapshotError::Damaged) => Ok(vec![NodeInput::Decoded(WorkResult::DAMAGED)]),
+            Err(SnapshotError::Damaged) => Ok(vec![NodeInput::Decoded(DecodedState::DAMAGED)]),
             Err(SnapshotError::Unencodable(error)) => Err(error),
         }
     }
@@ -67,14 +67,14 @@ impl StateImage {
     pub fn encode_lazily(
         self,
         free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
-    ) -> Result<WorkResult, SnapshotError> {
+    ) -> Result<DecodedState, SnapshotError> {
         let Self { is_for_journal, is_for_followers, .. } = self;
         let split = self.split()?;
         let other_bytes = split.rest.state.len() as u64;
         let source = split.into_source(free);
         let head = is_for_followers.then(|| SnapshotHead::of_source(&source));
         let lazy = LazySnapshot { source, head, is_for_journal, other_bytes };
-        Ok(WorkResult(Done::Lazy(Box::new(lazy))))
+        Ok(DecodedState(Done::Lazy(Box::new(lazy))))
     }
 }
 

@@ -75,7 +75,7 @@ impl NodeMachine {
     }
 
     /// From now on, large states are never encoded as a whole. The driver must use
-    /// [`encode_for_node`](StateImage::encode_for_node), and carry out [disk tasks](crate::BackgroundWork::into_disk_task).
+    /// [`encode_for_node`](StateImage::encode_for_node), and carry out [disk tasks](crate::EncodedState::into_disk_task).
     #[doc(hidden)]
     pub fn stream_large_states(&mut self) {
         self.raft.stream_large_states();

@@ -8,7 +8,7 @@ use quorate_core::{
     Snapshot, Term,
 };
 use quorate_dist_state::{Answer, Command, Op, Request};
-use quorate_machine::{BackgroundWork, Effect, NodeEvent, NodeInput, PeerMessage};
+use quorate_machine::{Effect, EncodedState, NodeEvent, NodeInput, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, SnapshotHead};
 
 use crate::stock::stock;
@@ -50,7 +50,7 @@ fn snapshot_of_a_leader() -> Snapshot {
 
 impl TestNode {
     /// b sends a large snapshot. Returns the state that the driver must decode.
-    fn receive_snapshot(&mut self, snapshot: &Snapshot) -> BackgroundWork {
+    fn receive_snapshot(&mut self, snapshot: &Snapshot) -> EncodedState {
         self.effects.clear();
         let term = snapshot.last.term;
         let head = SnapshotHead::of(snapshot);

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use quorate_core::{Instant, Rng};
-use quorate_machine::{BackgroundWork, NodeInput, StateImage};
+use quorate_machine::{EncodedState, NodeInput, StateImage};
 use quorate_offline::OpenedState;
 
 pub(super) enum Job {
     Encode(Box<StateImage>),
-    Decode(Box<BackgroundWork>),
+    Decode(Box<EncodedState>),
     Load(Box<OpenedState>),
 }
 

@@ -9,7 +9,7 @@ use quorate_core::{Entry, Instant, LogIndex, LogView as _, Outbox, Payload, Runn
 use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
-use crate::applier::background_work::BackgroundWork;
+use crate::applier::background_work::EncodedState;
 use crate::applier::journal_size::JournalSize;
 use crate::applier::loaded_state::LoadedState;
 use crate::applier::{Applier, Batch};
@@ -151,7 +151,7 @@ impl State {
     /// Passes a new batch to the driver.
     pub(crate) fn send_batch(&mut self, out: &mut Outbox<Effect>) {
         if let Some(batch) = self.batch.take() {
-            out.push(Effect::Decode(BackgroundWork::of_batch(batch)));
+            out.push(Effect::Decode(EncodedState::of_batch(batch)));
         }
     }
 

@@ -4,7 +4,7 @@ use quorate_core::{LogIndex, Outbox, Snapshot, buggify, mutant};
 use quorate_dist_state::Store;
 use quorate_replication::Replicator;
 
-use crate::applier::background_work::{BackgroundWork, Done, ReplacedState, WorkResult};
+use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
 use crate::applier::disk_task::{DiskTask, StateToLoad};
 use crate::applier::lazy_snapshot::LazySnapshot;
 use crate::applier::{Applier, SnapshotError, StateImage};
@@ -33,7 +33,7 @@ impl State {
             return out.push(DiskTask::Load(Box::new(state)).into());
         }
         let is_large = snapshot.state.len() as u64 > INLINE_STATE_BYTES_MAX;
-        let encoded = BackgroundWork::new(snapshot, own);
+        let encoded = EncodedState::new(snapshot, own);
         if is_large || buggify("a state is decoded apart") {
             out.push(Effect::Decode(encoded));
         } else {
@@ -42,7 +42,7 @@ impl State {
     }
 
     /// Replaces the state by a newer one of the leader, or takes back the state machine from a batch.
-    pub(crate) fn decoded(&mut self, state: WorkResult, out: &mut Outbox<Effect>) {
+    pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
         match state.0 {
             Done::Snapshot(_, Ok(newer)) => self.replace_state(*newer, out),
             // A later snapshot has replaced this one, and perhaps removed its file.

@@ -5,7 +5,7 @@ use quorate_core::{
 };
 use quorate_replication as replication;
 
-use crate::applier::background_work::{Done, WorkResult};
+use crate::applier::background_work::{DecodedState, Done};
 use crate::applier::disk_task::DiskTask;
 use crate::applier::lazy_snapshot::LazySnapshot;
 use crate::effect::Effect;
@@ -109,7 +109,7 @@ impl RaftReplica {
     }
 
     /// The driver has finished slow work.
-    pub(crate) fn decoded(&mut self, state: WorkResult, out: &mut Outbox<Effect>) {
+    pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
         match state.0 {
             Done::Lazy(snapshot) => self.encoded_lazily(&snapshot, out),
             Done::Snapshot(..) | Done::Batch(_) | Done::First(_) | Done::Damaged => {

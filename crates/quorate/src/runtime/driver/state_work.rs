@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, SnapshotPiece};
 use quorate_machine::internal::DiskTask;
-use quorate_machine::{BackgroundWork, Effect, NodeInput, NodeMachine, WorkResult};
+use quorate_machine::{DecodedState, Effect, EncodedState, NodeInput, NodeMachine};
 use quorate_offline::{OpenedState, run_disk_task};
 use quorate_storage::Journal;
 use quorate_tokio::{Perform as _, blocking};
@@ -21,7 +21,7 @@ const TRANSFER_SHOWN_FOR: Duration = Duration::from_secs(5);
 
 impl Performer {
     /// Passes `work` to the storage thread if it needs the disk, and to another thread if not.
-    pub(super) fn start_work(&self, now: Instant, work: BackgroundWork) -> Result<(), StopReason> {
+    pub(super) fn start_work(&self, now: Instant, work: EncodedState) -> Result<(), StopReason> {
         match work.into_disk_task() {
             Ok(task) => self.run_on_disk(now, task),
             Err(work) => {
@@ -113,7 +113,7 @@ impl Performer {
 
 /// Runs `work` outside of the loop, and passes the state to the node.
 async fn decode(
-    work: impl FnOnce() -> WorkResult + Send + 'static,
+    work: impl FnOnce() -> DecodedState + Send + 'static,
     inner: Arc<Inner>,
     stop_sender: mpsc::Sender<StopReason>,
 ) {

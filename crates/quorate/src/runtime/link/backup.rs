@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_dist_state::running::CopyState;
 use quorate_machine::internal::SnapshotError;
-use quorate_machine::{NodeInput, NodeMachine, WorkResult};
+use quorate_machine::{DecodedState, NodeInput, NodeMachine};
 use quorate_offline::Backup;
 
 use super::embedded::Embedded;
@@ -49,7 +49,7 @@ impl CopyState for Embedded {
         match encoding.await.map_err(|_| BackupError::Incomplete)? {
             Ok(snapshot) => Ok(Backup::new(cluster, newest, snapshot)),
             Err(SnapshotError::Damaged) => {
-                let input = NodeInput::Decoded(WorkResult::DAMAGED);
+                let input = NodeInput::Decoded(DecodedState::DAMAGED);
                 // An error means that the node has stopped.
                 let _ = self.inner.calls.inputs().send(input.into()).await;
                 Err(BackupError::Damaged)
