@@ -16,8 +16,10 @@ impl EarlyAcknowledgements {
     }
 
     pub(crate) fn add(&mut self, id: LogId) {
-        if let Some(indexes) = self.0.get_mut(&id.term) {
-            indexes.push_back(id.index);
+        if let Some(indexes) = self.0.get_mut(&id.term)
+            && let Err(position) = indexes.binary_search(&id.index)
+        {
+            indexes.insert(position, id.index);
         }
     }
 

@@ -23,7 +23,7 @@ mod writes;
 
 use quorate_core::{ChangeRefused, Instant, LogIndex, RolledBackEntries};
 use quorate_dist_state::{Answer, Failure, Limits, ReadLevel, Request, Revision};
-use quorate_replication::{self as replication, ProposalId, ReadId};
+use quorate_replication::{self as replication, ConsistencyLevel, ProposalId, ReadId};
 
 use crate::cluster::format_activation::activate_next_format;
 use crate::cluster::state_machine_activation::{StateMachineActivation, Step};
@@ -239,6 +239,9 @@ impl Requests {
                 }
             }
             Request::AwaitLevel { log_id, level } => {
+                if level == ConsistencyLevel::Eventual && ctx.raft.log().holds(log_id) {
+                    self.acknowledged.add(log_id);
+                }
                 let awaited = (log_id, level);
                 self.levels.await_level(origin, deadline, awaited, &mut self.pending, ctx);
             }

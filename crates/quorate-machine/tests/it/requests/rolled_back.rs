@@ -106,6 +106,21 @@ fn a_former_leader_reports_only_the_writes_that_it_has_acknowledged() {
 }
 
 #[test]
+fn awaiting_the_level_eventual_acknowledges_a_quorum_write() {
+    let mut node = leader_of_three(Config::default());
+    node.ask(1, LATE, set_at(Level::Quorum, "k", "awaited"));
+    node.run_until(node.now, true);
+    let log_id = node.node.log().tip();
+    node.ask(2, LATE, set_at(Level::Eventual, "k", "later"));
+    node.run_until(node.now, true);
+    node.ask(3, LATE, Request::AwaitLevel { log_id, level: Level::Eventual });
+    assert_eq!(node.answers(3).len(), 1);
+    node.led_by_b(2, LogId::new(0, 1), Payload::Noop);
+    let [batch] = &node.rolled_back(4, None)[..] else { panic!("not one batch") };
+    assert!(node.effects.contains(&Effect::Event(NodeEvent::Rejected { id: batch.at, writes: 2 })));
+}
+
+#[test]
 fn a_follower_lists_every_write_but_reports_only_those_that_can_be_eventual() {
     let set = Op::Set { key: "k".into(), value: "v".into() };
     let tag = Some(Tag { session: SessionId(1), seq: 1, acked: 0 });
