@@ -7,7 +7,7 @@ use quorate_core::Instant;
 /// Even an idle loop runs more often.
 const TURN_EVERY: Duration = quorate_tokio::IDLE_MAX.saturating_add(Duration::from_millis(200));
 
-/// A crowded host can stall a node several times a second.
+/// A crowded host can stall a node several times a second. Within this time, only a longer stall is logged.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// The stalls of the node's loop.
@@ -20,18 +20,13 @@ pub(super) struct Stalls {
     /// replaying the log is no stall.
     skipped: Option<Duration>,
     total: Duration,
-    logged_at: Option<Instant>,
+    /// The end and the length of the last stall that was logged.
+    logged: Option<(Instant, Duration)>,
 }
 
 impl Stalls {
     pub(super) const fn new(now: Instant) -> Self {
-        Self {
-            last_turn: now,
-            resumed_at: now,
-            skipped: None,
-            total: Duration::ZERO,
-            logged_at: None,
-        }
+        Self { last_turn: now, resumed_at: now, skipped: None, total: Duration::ZERO, logged: None }
     }
 
     /// Records a turn of the loop, by which the election's clock has `skipped` that much in total.
@@ -43,8 +38,10 @@ impl Stalls {
         }
         let lost = skipped - self.skipped.replace(skipped).unwrap_or(skipped);
         self.total += lost;
-        if !lost.is_zero() && self.logged_at.is_none_or(|at| now.since(at) >= LOG_EVERY) {
-            self.logged_at = Some(now);
+        let is_news =
+            self.logged.is_none_or(|(at, length)| gap > length || now.since(at) >= LOG_EVERY);
+        if !lost.is_zero() && is_news {
+            self.logged = Some((now, gap));
             tracing::warn!(
                 "this node did not run for {} ms, because its process was paused or short of CPU time, or its thread \
                  was busy. If that causes elections, see docs/guides/leadership.md#stalls",
@@ -75,13 +72,14 @@ mod tests {
         for (now, skipped, total, logged_at) in [
             (9_000, 8_900, 0, None),
             (9_300, 9_100, 200, Some(9_300)),
-            (9_700, 9_400, 500, Some(9_300)),
-            (30_000, 9_400, 500, Some(9_300)),
-            (30_200, 9_500, 600, Some(30_200)),
+            (9_500, 9_200, 300, Some(9_300)),
+            (9_900, 9_500, 600, Some(9_900)),
+            (30_000, 9_500, 600, Some(9_900)),
+            (30_200, 9_600, 700, Some(30_200)),
         ] {
             stalls.turned(Instant::from_millis(now), Duration::from_millis(skipped));
             assert_eq!(stalls.total(), Duration::from_millis(total));
-            assert_eq!(stalls.logged_at, logged_at.map(Instant::from_millis));
+            assert_eq!(stalls.logged.map(|(at, _)| at), logged_at.map(Instant::from_millis));
         }
     }
 }
