@@ -32,7 +32,8 @@ async fn main() -> std::io::Result<()> {
     let mut signals = StopSignals::new()?;
     restart().await;
     let health = Health::start();
-    let check = Check::call("child", ComponentType::Service, check).every(Duration::from_secs(1));
+    let check =
+        Check::from_fn("child", ComponentType::Service, check).every(Duration::from_secs(1));
     health.add(check.recover(Recovery::call(restart)));
     signals.next().await; // SIGTERM or Ctrl-C
     drop(health);

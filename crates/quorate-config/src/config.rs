@@ -12,7 +12,7 @@ use crate::sections::arbiter::ArbiterConfig;
 use crate::sections::cluster::ClusterConfig;
 use crate::sections::election::ElectionConfig;
 use crate::sections::ephemeral::EphemeralConfig;
-use crate::sections::failover::FailoverConfig;
+use crate::sections::failover::{FailoverConfig, take_command};
 use crate::sections::ha::HaConfig;
 use crate::sections::health::HealthConfig;
 use crate::sections::limits::LimitsConfig;
@@ -42,6 +42,8 @@ pub struct Config {
     pub state: StateConfig,
     /// Failover.
     pub failover: FailoverConfig,
+    /// The option `failover.command`: what `quorated` runs while this node is the primary.
+    pub failover_command: Option<String>,
     /// Replication.
     pub replication: ReplicationConfig,
     /// The external state of an arbiter.
@@ -94,6 +96,7 @@ impl Config {
         let mut tables = layers.tables();
         let ephemeral =
             EphemeralConfig::deserialize(EphemeralConfig::take(&mut tables)).map_err(unreadable)?;
+        let failover_command = take_command(&mut tables)?;
         let sections = Sections::deserialize(tables).map_err(unreadable)?;
         let mut config = Self {
             ha: sections.ha,
@@ -103,6 +106,7 @@ impl Config {
             election: sections.election,
             state: sections.state,
             failover: sections.failover,
+            failover_command,
             replication: sections.replication,
             arbiter: sections.arbiter,
             store: sections.store,
@@ -148,6 +152,11 @@ impl Config {
         };
         let mut table = toml::Table::try_from(sections).unwrap_or_default();
         self.ephemeral.add_to(&mut table);
+        if let Some(command) = &self.failover_command
+            && let Some(toml::Value::Table(failover)) = table.get_mut("failover")
+        {
+            failover.insert("command".to_owned(), command.as_str().into());
+        }
         table
     }
 

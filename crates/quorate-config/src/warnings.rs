@@ -45,10 +45,26 @@ impl Config {
                  if it is set, to an address or a host name of this machine",
             );
         }
-        let failover = ["role", "failure_threshold", "health_check_interval", "recovery_wait_time"];
+        let failover =
+            ["role", "command", "failure_threshold", "health_check_interval", "recovery_wait_time"];
         let is_set = failover.iter().any(|option| set(&format!("failover.{option}")));
         if !has_failover && (is_set || set("failover.auto_failover_enabled")) {
             note("failover is off, so its settings have no effect: set failover.enabled");
+        }
+        #[cfg(feature = "health")]
+        if let Ok(checks) = self.health_checks() {
+            let checks_primary = checks.iter().any(|check| check.settings().primary_only);
+            if checks_primary && !has_failover {
+                note(
+                    "failover is off, so a check with `primary_only` never runs: set failover.enabled",
+                );
+            }
+            if !checks_primary && self.failover_command.is_some() {
+                note(
+                    "no check is marked as one of failover.command: give the check of that program \
+                     `critical = true` and `primary_only = true`, so that it applies only while the program runs",
+                );
+            }
         }
         if self.health.enabled == Some(true) && self.health.checks.is_empty() {
             note(

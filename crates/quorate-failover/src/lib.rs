@@ -82,6 +82,7 @@
 
 mod agent;
 mod config;
+mod fitness;
 mod io;
 mod record;
 #[cfg(feature = "tokio")]
@@ -94,6 +95,14 @@ pub use config::{AgentConfig, FailoverMode, FailoverPolicy, FailoverRole, Policy
 pub use io::{Input, Lock, Output, Reply};
 pub use record::{Candidate, Change, ChangeKind, Order, PrimaryFailure, Record};
 #[cfg(feature = "tokio")]
-pub use running::{CriticalChecks, Failover, FailoverOptions, MoveError};
+pub use running::{Failover, FailoverOptions, MoveError};
 pub use status::{FailoverState, FailoverStatus};
 pub use view::{Holder, View};
+
+/// Connects failover to the health of a quorate node. These items may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::fitness::{Assessment, Fitness};
+    #[cfg(feature = "tokio")]
+    pub use crate::running::{Host, start_on};
+}

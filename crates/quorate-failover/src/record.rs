@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::config::FailoverMode;
+use crate::fitness::Fitness;
 
 /// The fields that a later release has added. Agents write the whole record back, so they keep these fields.
 /// An unknown kind or mode becomes `other`, so a release that adds one also needs a field for it.
@@ -25,6 +26,9 @@ pub struct Record {
     pub order: Option<Order>,
     /// Whether automatic failover is paused, so that only an operator moves the role.
     pub paused: bool,
+    /// Whether the pause also suspends recoveries. An older release ends a pause without clearing this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pauses_recoveries: bool,
     /// The nodes that can become primary.
     pub candidates: BTreeMap<NodeId, Candidate>,
     /// The last 32 changes, the newest at the end.
@@ -80,8 +84,24 @@ pub struct Candidate {
     /// It reaches the outside store that has this record, but no quorum of its own cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lacks_quorum: bool,
+    /// It has critical checks, and runs them again to accept an order. Older releases don't.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) must_accept: bool,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
+}
+
+impl Candidate {
+    /// Its fitness while it is ready.
+    pub(crate) const fn fitness(&self) -> Fitness {
+        if self.lacks_quorum {
+            Fitness::Partitioned
+        } else if self.is_degraded {
+            Fitness::Impaired
+        } else {
+            Fitness::Fit
+        }
+    }
 }
 
 /// The reason of a change, for programs.
@@ -116,8 +136,32 @@ pub struct Order {
     pub is_automatic: bool,
     /// The version of the record before this order, which distinguishes equal orders.
     pub id: u64,
+    /// The critical checks of `to` have passed since it saw this order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_accepted: bool,
+    /// For how long the service of an unfit primary had been failing when it gave this order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failing_ms: Option<u64>,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
+}
+
+impl Order {
+    /// An order of an agent.
+    pub(crate) fn automatic(id: u64, to: NodeId, kind: ChangeKind, reason: &str) -> Self {
+        let reason = reason.chars().take(REASON_MAX).collect();
+        let later = LaterFields::new();
+        Self {
+            to,
+            kind,
+            reason,
+            is_automatic: true,
+            id,
+            is_accepted: false,
+            failing_ms: None,
+            later,
+        }
+    }
 }
 
 /// One change of the primary.
@@ -138,7 +182,8 @@ pub struct Change {
     pub is_automatic: bool,
     /// The wall clock of the new primary, in milliseconds since 1970.
     pub at_ms: u64,
-    /// For how many milliseconds no program acted as primary. After a failure it is up to one lease too long.
+    /// For how many milliseconds no working program acted as primary: since the order of a planned move, or since the
+    /// first failed check of an unhealthy primary. After any other failure it is up to one lease too long.
     pub without_primary_ms: u64,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
@@ -159,24 +204,35 @@ impl Record {
 
     /// Orders a move to `to`. It replaces an earlier order. `version` is the version of this record.
     pub fn order(&mut self, version: u64, to: NodeId, kind: ChangeKind, reason: &str) {
-        let reason = reason.chars().take(REASON_MAX).collect();
-        let later = LaterFields::new();
-        self.order = Some(Order { to, kind, reason, is_automatic: false, id: version, later });
+        self.order =
+            Some(Order { is_automatic: false, ..Order::automatic(version, to, kind, reason) });
     }
 
     /// Pauses automatic failover until [`resume`](Self::resume).
     pub const fn pause(&mut self) {
+        self.pauses_recoveries = self.are_recoveries_paused();
         self.paused = true;
+    }
+
+    /// Pauses automatic failover and the recoveries of health checks until [`resume`](Self::resume).
+    pub const fn pause_with_recoveries(&mut self) {
+        self.paused = true;
+        self.pauses_recoveries = true;
+    }
+
+    pub(crate) const fn are_recoveries_paused(&self) -> bool {
+        self.paused && self.pauses_recoveries
     }
 
     /// Ends a pause, and lets the role return home again, even if it has moved often.
     pub fn resume(&mut self) {
         self.paused = false;
+        self.pauses_recoveries = false;
         self.resumed_at = self.epoch();
     }
 
-    /// Whether the role has moved so often that it doesn't return home by itself.
-    pub(crate) fn is_failback_suspended(&self, wall_ms: u64) -> bool {
+    /// Whether the role has moved so often that it doesn't leave a working primary by itself.
+    pub(crate) fn is_flapping(&self, wall_ms: u64) -> bool {
         self.automatic_moves(wall_ms) >= MOVES_MAX
     }
 
@@ -253,7 +309,7 @@ impl Record {
 /// The longest pause after a failure, the minute after which the work counts as stable, and a margin.
 const ROW_ENDS_AFTER_MS: u64 = 120_000;
 
-/// This many automatic moves within an hour suspend failback.
+/// This many automatic moves within an hour suspend failback, and moves away from an impaired primary.
 const MOVES_MAX: usize = 3;
 
 const HOUR_MS: u64 = 3_600_000;

@@ -45,6 +45,8 @@ pub struct FailoverStatus {
     pub mode: FailoverMode,
     /// Whether an operator has paused failover.
     pub is_paused: bool,
+    /// Whether the pause also suspends the recoveries of health checks.
+    pub are_recoveries_paused: bool,
     /// Whether no node becomes primary until an operator acts.
     pub action_required: bool,
     /// The fencing token of `primary_node`. Without a primary, that of the node that is taking over or of the last
@@ -128,6 +130,7 @@ impl Agent {
             home_node: record.home.clone(),
             mode,
             is_paused: record.paused,
+            are_recoveries_paused: record.are_recoveries_paused(),
             action_required,
             epoch,
             reason,
@@ -148,9 +151,11 @@ impl Agent {
                 FailoverState::FailingOver
             };
             let own = if self.is_overdue() {
-                "; the program of this node has lost the role but has not stopped"
+                "; the program of this node has lost the role but has not stopped".to_owned()
+            } else if let Some(cause) = self.why_not_eligible() {
+                format!("; {} is not ready because {cause}", self.me())
             } else {
-                ""
+                String::new()
             };
             let reason = format!(
                 "no node is ready to become primary: start a program that waits for the role on a healthy \
@@ -197,7 +202,7 @@ fn with_primary_text(view: &View, primary: &NodeId) -> String {
     match &view.record.home {
         Some(home) if home != primary => {
             let reason = moves.next_back().map_or("the role has moved", |change| &change.reason);
-            let is_suspended = view.record.is_failback_suspended(view.wall_ms);
+            let is_suspended = view.record.is_flapping(view.wall_ms);
             let hint = if is_suspended { SUSPENDED } else { "" };
             format!("{primary} is primary in place of {home}: {reason}{hint}")
         }

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use quorate_core::{FencingToken, NodeId};
 
-use crate::record::Record;
+use crate::fitness::Fitness;
+use crate::record::{Candidate, Order, Record};
 
 /// The record, the holder of the lock, and the candidates that are ready.
 ///
@@ -58,8 +59,7 @@ impl View {
             (
                 !is(record.order.as_ref().map(|order| &order.to)),
                 !is(record.last_primary()),
-                self.lacks_quorum(node),
-                candidate.is_some_and(|candidate| candidate.is_degraded),
+                Reverse(self.fitness(node)),
                 !is(record.home.as_ref()),
                 Reverse(priority),
                 node.clone(),
@@ -68,8 +68,18 @@ impl View {
         nodes
     }
 
-    pub(crate) fn lacks_quorum(&self, node: &NodeId) -> bool {
-        self.record.candidates.get(node).is_some_and(|candidate| candidate.lacks_quorum)
+    /// The fitness of a candidate. One that isn't ready is unfit.
+    pub(crate) fn fitness(&self, node: &NodeId) -> Fitness {
+        if !self.ready.contains(node) {
+            return Fitness::Unfit;
+        }
+        self.record.candidates.get(node).map_or(Fitness::Fit, Candidate::fitness)
+    }
+
+    /// Whether the target of `order` is still running its checks.
+    pub(crate) fn awaits_acceptance(&self, order: &Order) -> bool {
+        let target = self.record.candidates.get(&order.to);
+        !order.is_accepted && target.is_some_and(|target| target.must_accept)
     }
 
     /// The best ready candidate except `node`.

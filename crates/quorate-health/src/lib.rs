@@ -80,6 +80,8 @@ pub use probe::Probe;
 #[doc(hidden)]
 pub use running::descendants;
 #[cfg(feature = "tokio")]
-pub use running::{Check, Checker, DiskCheck, Health, InvalidCheck, Recovery, check_checker};
+pub use running::{
+    Check, CheckResult, Checker, DiskCheck, Health, InvalidCheck, Recovery, check_checker,
+};
 pub use settings::Settings;
 pub use status::{ComponentType, Finding, HealthStatus};

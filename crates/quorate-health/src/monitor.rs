@@ -55,6 +55,11 @@ pub enum Input {
         /// The reason, for operators.
         error: String,
     },
+    /// Run the critical checks now, or right after their runs in progress. A failure of such an extra run doesn't count
+    /// towards [`Settings::unhealthy_after`].
+    Recheck,
+    /// Whether recoveries are suspended. One that has begun continues.
+    PauseRecoveries(bool),
 }
 
 /// An instruction of a [`Monitor`] for its driver.
@@ -87,6 +92,7 @@ pub struct Monitor {
     rng: Rng,
     /// The number of the last run.
     last_run: u64,
+    are_recoveries_paused: bool,
 }
 
 impl Monitor {
@@ -99,6 +105,7 @@ impl Monitor {
             deadlines: BTreeSet::new(),
             rng,
             last_run: 0,
+            are_recoveries_paused: false,
         }
     }
 
@@ -115,6 +122,20 @@ impl Monitor {
         components
             .map(|(name, component)| (name.to_string(), ComponentHealth::of(component)))
             .collect()
+    }
+
+    /// Whether a critical check has yet to finish a run that began after the last [`Input::Recheck`].
+    #[must_use]
+    pub fn is_rechecking(&self) -> bool {
+        self.components.values().any(Component::is_rechecking)
+    }
+
+    fn recheck(&mut self, now: Instant, out: &mut Outbox<Output>) {
+        let critical = self.components.iter().filter(|(_, component)| component.settings.critical);
+        let names: Vec<_> = critical.map(|(name, _)| name.clone()).collect();
+        for name in names {
+            self.update(&name, out, |component| component.recheck(now));
+        }
     }
 
     const fn next_number(&mut self) -> u64 {
@@ -154,7 +175,7 @@ impl Monitor {
     }
 
     fn add(&mut self, now: Instant, name: Arc<str>, settings: Settings) {
-        let interval = settings.interval;
+        let interval = (!settings.is_interval_implied).then_some(settings.interval);
         let component = Component::new(&name, settings, now);
         // A component that replaces another one must not reset the limit of their recovery.
         let limit =
@@ -205,6 +226,7 @@ impl Monitor {
         let recovery = self.components.get(&name).and_then(|component| component.recovery.as_ref());
         let limit = recovery.and_then(|recovery| self.recoveries.get_mut(recovery));
         if let Some(limit) = limit
+            && !self.are_recoveries_paused
             && limit.allows(now, run_began)
         {
             limit.begin(now, number);
@@ -254,6 +276,8 @@ impl Machine for Monitor {
                     None => self.end_grace_period(&name),
                 }
             }
+            Input::Recheck => self.recheck(now, out),
+            Input::PauseRecoveries(are_paused) => self.are_recoveries_paused = are_paused,
             Input::Recovered { run } => self.end_recovery(now, run.number, "", out),
             Input::RecoveryFailed { run, error } => {
                 self.end_recovery(now, run.number, &error, out);

@@ -25,6 +25,12 @@ pub struct ComponentHealth {
     pub alive: bool,
     /// The number of failed checks since the component was added.
     pub failures: u64,
+    /// The result of the latest run. It takes several equal ones to change the status.
+    #[serde(skip)]
+    pub latest: HealthStatus,
+    /// The component is checked only while this node is the primary.
+    #[serde(skip)]
+    pub primary_only: bool,
     /// The status is unknown only because the component is new.
     #[doc(hidden)]
     #[serde(skip)]
@@ -44,6 +50,8 @@ impl ComponentHealth {
             critical: component.settings.critical,
             alive: component.settings.alive,
             failures: component.failed_runs,
+            latest: component.latest,
+            primary_only: component.settings.primary_only,
             is_pending: component.is_pending(),
         }
     }
@@ -52,7 +60,17 @@ impl ComponentHealth {
     #[must_use]
     pub const fn of_node(status: HealthStatus, detail: String) -> Self {
         let kind = ComponentType::Node;
-        Self { kind, status, detail, critical: false, alive: false, failures: 0, is_pending: false }
+        Self {
+            kind,
+            status,
+            detail,
+            critical: false,
+            alive: false,
+            failures: 0,
+            latest: status,
+            primary_only: false,
+            is_pending: false,
+        }
     }
 }
 

@@ -39,9 +39,9 @@ pub(crate) struct RecoveryLimit {
 
 impl RecoveryLimit {
     /// A component is new, and may have been started together with this process. A short interval
-    /// asks for an early repair.
-    pub(crate) fn add_component(&mut self, now: Instant, interval: Duration) {
-        let start = interval.saturating_mul(INTERVALS_TO_START).min(START_MIN);
+    /// of its own asks for an early repair.
+    pub(crate) fn add_component(&mut self, now: Instant, interval: Option<Duration>) {
+        let start = interval.unwrap_or(START_MIN).saturating_mul(INTERVALS_TO_START).min(START_MIN);
         self.starts_until = self.starts_until.max(now + start);
     }
 

@@ -29,6 +29,10 @@ pub struct Settings {
     /// What the recovery runs. Components with the same text share their recovery: it runs once for all of them.
     /// Default `None`: the component has a recovery of its own.
     pub recovery: Option<Arc<str>>,
+    /// The component runs only while this node is the primary. Default `false`.
+    pub primary_only: bool,
+    /// Failover has chosen the interval, so a short one doesn't ask for an early repair.
+    pub(crate) is_interval_implied: bool,
 }
 
 impl Settings {
@@ -45,6 +49,8 @@ impl Settings {
             healthy_after: 2,
             recovers: false,
             recovery: None,
+            primary_only: false,
+            is_interval_implied: false,
         }
     }
 

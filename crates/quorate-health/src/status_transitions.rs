@@ -15,6 +15,8 @@ pub(crate) struct Component {
     /// `None` if nothing repairs the component.
     pub(crate) recovery: Option<RecoveryId>,
     pub(crate) status: HealthStatus,
+    /// The result of the latest run that had one, unless it has expired. The status follows it with a delay.
+    pub(crate) latest: HealthStatus,
     /// Why the component has this status, or why its last run failed.
     pub(crate) detail: String,
     /// Why the last recovery failed; empty if it did not, and once the component is healthy.
@@ -29,9 +31,12 @@ pub(crate) struct Component {
     next_run: Instant,
     /// When an early run is due. Its only purpose is to notice sooner that the component works.
     early_run: Option<Instant>,
+    /// When an extra run was requested, until the next run begins.
+    recheck_at: Option<Instant>,
     /// The pause before the next early run of a component without a status.
     early_pause: Duration,
-    /// The end of the start-up grace period of a component that can restart the process.
+    /// The end of the start-up grace period of a component that can restart the process, or that starts with the
+    /// primary role.
     starts_until: Instant,
     /// When the last result arrived.
     heard_at: Instant,
@@ -44,6 +49,7 @@ struct RunInProgress {
     number: u64,
     began: Instant,
     is_early: bool,
+    is_recheck: bool,
     /// Whether it has made the component unhealthy by not ending.
     is_stuck: bool,
 }
@@ -51,13 +57,15 @@ struct RunInProgress {
 impl Component {
     /// A component that is checked at once.
     pub(crate) fn new(name: &Arc<str>, settings: Settings, now: Instant) -> Self {
-        let starts_until = if settings.alive { now + START_MIN } else { now };
+        let starts_until =
+            if settings.alive || settings.primary_only { now + START_MIN } else { now };
         Self {
             recovery: RecoveryId::of(name, &settings),
             starts_until,
             pending_until: Some(starts_until + settings.valid_for()),
             settings,
             status: HealthStatus::Unknown,
+            latest: HealthStatus::Unknown,
             detail: "not checked yet".to_owned(),
             recovery_error: String::new(),
             failed_runs: 0,
@@ -66,6 +74,7 @@ impl Component {
             run: None,
             next_run: now,
             early_run: None,
+            recheck_at: None,
             early_pause: EARLY_MIN,
             heard_at: now,
             no_result: String::new(),
@@ -77,6 +86,14 @@ impl Component {
         self.pending_until.is_some()
     }
 
+    pub(crate) const fn recheck(&mut self, now: Instant) {
+        self.recheck_at = Some(now);
+    }
+
+    pub(crate) fn is_rechecking(&self) -> bool {
+        self.recheck_at.is_some() || self.run.as_ref().is_some_and(|run| run.is_recheck)
+    }
+
     /// When the next run is due or the status becomes unknown.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let is_known = self.status != HealthStatus::Unknown;
@@ -85,13 +102,15 @@ impl Component {
             let next = [expires, self.stuck_at()].into_iter().flatten().min();
             return if run.is_stuck { None } else { next };
         }
-        [Some(self.next_run), self.early_run, expires].into_iter().flatten().min()
+        [Some(self.next_run), self.early_run, self.recheck_at, expires].into_iter().flatten().min()
     }
 
     /// Begins the run `number` if it is due.
     pub(crate) fn begin_run(&mut self, now: Instant, number: u64, rng: &mut Rng) -> bool {
         let is_early = self.next_run > now;
-        if self.run.is_some() || (is_early && self.early_run.is_none_or(|due| due > now)) {
+        let is_recheck = self.recheck_at.is_some();
+        let is_due = !is_early || is_recheck || self.early_run.is_some_and(|due| due <= now);
+        if self.run.is_some() || !is_due {
             return false;
         }
         if !is_early {
@@ -99,7 +118,9 @@ impl Component {
             self.next_run = now + rng.duration(interval * 9 / 10, interval * 11 / 10);
         }
         self.early_run = None;
-        self.run = Some(RunInProgress { number, began: now, is_early, is_stuck: false });
+        self.recheck_at = None;
+        self.run =
+            Some(RunInProgress { number, began: now, is_early, is_recheck, is_stuck: false });
         true
     }
 
@@ -116,6 +137,7 @@ impl Component {
         {
             run.is_stuck = true;
             self.status = HealthStatus::Unhealthy;
+            self.latest = HealthStatus::Unhealthy;
             "the check can't finish, because the runtime is blocked".clone_into(&mut self.detail);
             self.pending_until = None;
             self.successes_in_a_row = 0;
@@ -124,6 +146,7 @@ impl Component {
         let valid_for = self.settings.valid_for();
         if self.status != HealthStatus::Unknown && self.heard_at + valid_for <= now {
             self.status = HealthStatus::Unknown;
+            self.latest = HealthStatus::Unknown;
             self.detail = format!("no result for {valid_for:?}");
             if !self.no_result.is_empty() {
                 self.detail = format!("{}: {}", self.detail, self.no_result);
@@ -177,6 +200,7 @@ impl Component {
             return;
         }
         self.heard_at = now;
+        self.latest = status;
         self.detail = detail;
         self.no_result.clear();
         let is_success = status == HealthStatus::Healthy;
@@ -199,7 +223,7 @@ impl Component {
             self.recovery_error.clear();
         } else if is_failure && is_broken && !is_early && !is_starting {
             self.status = HealthStatus::Unhealthy;
-        } else if status == HealthStatus::Degraded {
+        } else if status == HealthStatus::Degraded && !(is_starting && self.settings.primary_only) {
             self.status = HealthStatus::Degraded;
         }
     }

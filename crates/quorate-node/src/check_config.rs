@@ -27,7 +27,7 @@ pub(crate) async fn checked_builder(
     config: quorate::Config,
     purpose: Purpose,
 ) -> Result<NodeBuilder, Failure> {
-    let node = Node::builder(config);
+    let node = Node::builder(config).runs_command(cfg!(target_os = "linux"));
     let node = external_store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
     node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
     Ok(node)

@@ -12,6 +12,9 @@ mod logging;
 mod platform;
 mod primary;
 mod restart;
+#[cfg(target_os = "linux")]
+#[expect(dead_code, reason = "only `quoratectl lock` deals with terminals")]
+mod supervisor;
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -28,6 +31,8 @@ use crate::error_chain::chain;
 use crate::exit::{End, Exit, Failure};
 use crate::external_store::Purpose;
 use crate::graceful_shutdown::{ShutdownWaits, run_until_stopped};
+#[cfg(target_os = "linux")]
+use crate::platform::reaper;
 use crate::platform::{file_limit, pid_one, systemd};
 use crate::restart::restart_process;
 
@@ -45,6 +50,10 @@ const _: () = assert!(
 );
 
 fn main() -> ExitCode {
+    #[cfg(target_os = "linux")]
+    if let Some(code) = primary::run_supervisor() {
+        return code;
+    }
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {

@@ -139,8 +139,11 @@ impl Node {
         Ok(Call::with_events(None, move |caller| {
             let checker = Borrower::new(caller.clone());
             let repairer = Borrower::new(caller);
-            let check = Check::call(name.as_str(), kind, move || checker.clone().ask("check"));
-            let check = check.every(seconds(every)).timeout(seconds(timeout));
+            let check = Check::from_fn(name.as_str(), kind, move || checker.clone().ask("check"));
+            let mut check = check.timeout(seconds(timeout));
+            if let Some(every) = every {
+                check = check.every(seconds(every));
+            }
             let check = if critical { check.critical() } else { check };
             let recovery = Recovery::call(move || {
                 let asked = repairer.clone().ask("recover");
@@ -229,7 +232,7 @@ struct CheckSettings {
     name: String,
     kind: String,
     critical: bool,
-    every: f64,
+    every: Option<f64>,
     timeout: f64,
     recovers: bool,
 }

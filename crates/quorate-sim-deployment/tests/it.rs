@@ -74,10 +74,12 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("client-outlives-cluster", 7, 29, &[]),
     ("failure-keeps-lock", 7, 41, &["jobs", "broken-machine"]),
     ("pool-unbounded", 7, 31, &["imports", "small-sessions"]),
+    ("primary-trusts-old-checks", 7, 25, &["broken-machine"]),
     ("received-piece-zeroed", 7, 0, &["small-snapshots"]),
     ("registration-not-restored", 7, 38, &["registration", "commands"]),
     ("registry-keeps-retired-nodes", 7, 2, &["registry"]),
     ("single-voter-grows-to-two", 7, 353, &[]),
+    ("target-trusts-old-checks", 7, 25, &["broken-machine"]),
     ("third-seat-dropped", 7, 13, &[]),
 ];
 

@@ -143,8 +143,8 @@ pub mod errors;
 #[cfg(feature = "health")]
 pub mod health {
     pub use quorate_health::{
-        Check, ComponentHealth, ComponentType, DiskCheck, Finding, Health, HealthStatus,
-        InvalidCheck, Overall, Probe, Recovery,
+        Check, CheckResult, ComponentHealth, ComponentType, DiskCheck, Finding, Health,
+        HealthStatus, InvalidCheck, Overall, Probe, Recovery,
     };
 }
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 use quorate_tests::{Cluster, ClusterOptions, PATIENCE, wait_until};
 use serde_json::{Value, json};
 
-use crate::common::{ready_cluster, sigterm, transfer};
+use crate::common::{ctl, ready_cluster, sigterm, transfer};
 
 fn start() -> Cluster {
     let options = ClusterOptions::default().with_flags(&["--enable", "failover"]);
@@ -74,4 +74,20 @@ fn the_metrics_of_a_draining_node_do_not_call_it_the_primary() {
     cluster.until(|| shows("quorate_failover_is_primary 1"));
     sigterm(&mut cluster, 0);
     cluster.until(|| shows("quorate_failover_is_primary 0"));
+}
+
+#[test]
+fn only_a_pause_with_the_flag_suspends_recoveries() {
+    let (cluster, _) = ready_cluster(ClusterOptions::of(1).with_flags(&["--enable", "failover"]));
+    for (command, are_paused) in [
+        ("pause", false),
+        ("pause --recoveries", true),
+        ("pause", true),
+        ("resume", false),
+        ("pause", false),
+    ] {
+        let line = format!("--api {} {command}", cluster.api_address(0));
+        let (code, text) = ctl(&line.split(' ').collect::<Vec<_>>());
+        assert_eq!((code, text.contains("recoveries are paused")), (0, are_paused), "{text}");
+    }
 }

@@ -9,6 +9,8 @@ mod embedded;
 #[cfg(feature = "external")]
 mod external;
 mod failover;
+#[cfg(target_os = "linux")]
+mod failover_command;
 mod faults;
 mod health;
 mod http;

@@ -2,6 +2,8 @@
 //! the health checks, the gossip keys and the defaults of ephemeral nodes.
 
 mod addresses;
+#[cfg(feature = "health")]
+mod check_table;
 mod ephemeral;
 mod failover_policy;
 mod health_checks;

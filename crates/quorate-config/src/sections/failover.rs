@@ -5,6 +5,8 @@ use std::time::Duration;
 use quorate_failover::{FailoverPolicy, FailoverRole};
 use serde::{Deserialize, Serialize};
 
+use crate::error::ConfigError;
+
 /// Failover: one of the nodes is the primary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -41,5 +43,19 @@ impl Default for FailoverConfig {
             recovery_wait_time: policy.recovery_wait_time,
             group: String::new(),
         }
+    }
+}
+
+/// Removes `failover.command` from `tables`. A field for it would break programs that construct a [`FailoverConfig`].
+pub(crate) fn take_command(tables: &mut toml::Table) -> Result<Option<String>, ConfigError> {
+    let section = tables.get_mut("failover").and_then(toml::Value::as_table_mut);
+    match section.and_then(|section| section.remove("command")) {
+        None => Ok(None),
+        Some(toml::Value::String(command)) if !command.trim().is_empty() => Ok(Some(command)),
+        Some(value) => Err(ConfigError::WrongValue {
+            key: "failover.command".to_owned(),
+            value: value.to_string(),
+            wanted: "a shell command as one string".to_owned(),
+        }),
     }
 }

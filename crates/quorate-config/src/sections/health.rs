@@ -10,6 +10,6 @@ pub struct HealthConfig {
     pub enabled: Option<bool>,
     /// Whether the checks repair what has failed; absent: yes.
     pub recovery: Option<bool>,
-    /// The checks, each as `NAME=KIND://ADDRESS`, for example `db=postgres://127.0.0.1:5432`.
+    /// The checks, each as its name and an inline TOML table: `db={ url = "postgres://127.0.0.1:5432" }`.
     pub checks: Vec<String>,
 }

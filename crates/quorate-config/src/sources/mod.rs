@@ -8,4 +8,4 @@ pub(crate) mod host_names;
 pub(crate) mod layers;
 pub(crate) mod lenient_parsing;
 mod presets;
-mod values;
+pub(crate) mod values;

@@ -10,7 +10,9 @@ use crate::option_table::{Key, Shape};
 /// The value of an option from the text of a variable, a flag or a quoted value.
 pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
     let given = text;
-    let text = if key.shape.is_secret() { text } else { bare(text) };
+    // The quotes of a command are for the shell.
+    let text =
+        if key.shape.is_secret() || key.name == "failover.command" { text } else { bare(text) };
     let wrong = |wanted: &'static str| ConfigError::WrongValue {
         key: key.name.to_owned(),
         // The URL of a check may hold a password.
@@ -67,6 +69,16 @@ pub(super) fn normalised(key: &Key, value: Value) -> Result<Value, ConfigError> 
         ) => {
             return normalised(key, value_of(key, &text)?);
         }
+        // `[health.checks.NAME]` becomes `NAME={ .. }`, as in a flag.
+        (Shape::Lines, Value::Table(tables)) if tables.values().all(Value::is_table) => {
+            Value::Array(tables.iter().map(|(name, it)| format!("{name}={it}").into()).collect())
+        }
+        (Shape::Lines, value) if !is_text(&value) => {
+            let key = key.name;
+            return Err(ConfigError::Syntax(format!(
+                "{key}: write each one as a table with its name in the heading, such as [{key}.web]"
+            )));
+        }
         (Shape::Time, Value::String(text)) => Value::String(duration(&text)),
         (Shape::Time, Value::Integer(seconds)) => Value::String(duration(&seconds.to_string())),
         (Shape::Time, Value::Float(seconds)) => Value::String(duration(&seconds.to_string())),
@@ -116,7 +128,7 @@ fn is_empty_list(text: &str) -> bool {
 }
 
 /// A value of a file as the text of a variable.
-pub(super) fn text_of(value: &Value) -> String {
+pub(crate) fn text_of(value: &Value) -> String {
     match value {
         Value::Array(list) if list.is_empty() => "[]".to_owned(),
         Value::String(text) => text.clone(),

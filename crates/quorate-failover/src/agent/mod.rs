@@ -1,15 +1,18 @@
 //! The agent of one node: holds the lock of the primary, or waits for it.
 
-mod failback;
 mod lease_renewal;
+mod orders;
+mod standing;
 mod step_down;
 mod takeover;
 
 use std::time::Duration;
 
-use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, mutant};
+use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, millis, mutant};
 
+use self::standing::Standing;
 use crate::config::{AgentConfig, FailoverMode, FailoverRole};
+use crate::fitness::{Assessment, Fitness};
 use crate::io::{Input, Lock, Output, Reply};
 use crate::record::{Candidate, LaterFields, Record};
 use crate::view::{Holder, View};
@@ -25,10 +28,7 @@ pub struct Agent {
     ready: Ready,
     is_wanted: bool,
     is_stopping: bool,
-    unhealthy_since: Option<Instant>,
-    /// Whether this node is good enough to replace a failed primary, but not a working one.
-    is_degraded: bool,
-    quorum: Quorum,
+    pub(crate) standing: Standing,
     pub(crate) view: Option<View>,
     pub(crate) seen_at: Option<Instant>,
     /// When to read the view next; `None` while a read is in flight.
@@ -37,9 +37,7 @@ pub struct Agent {
     pub(crate) free_since: Option<Instant>,
     /// When this agent first saw that no candidate is ready.
     pub(crate) deserted_since: Option<Instant>,
-    /// The ID of the order in the last view, if it had one.
-    order_id: Option<u64>,
-    /// When `order_id` last changed.
+    /// When this agent last saw the order change.
     order_since: Instant,
     /// When this agent last saw a pause end.
     resumed_at: Instant,
@@ -84,15 +82,6 @@ enum Ready {
     Yes(Held),
 }
 
-/// Whether this node reaches a quorum of its cluster. It can lack one only if the locks are in an outside store.
-#[derive(Debug, PartialEq, Eq)]
-enum Quorum {
-    Reached,
-    Lacking,
-    /// It lacks one, and since this moment a ready candidate has one.
-    Elsewhere(Instant),
-}
-
 /// The last change of the record. The next one waits for the response, and then for a newer view.
 #[derive(Debug, PartialEq, Eq)]
 enum Write {
@@ -114,15 +103,12 @@ impl Agent {
             ready: Ready::No(now),
             is_wanted: false,
             is_stopping: false,
-            unhealthy_since: None,
-            is_degraded: false,
-            quorum: Quorum::Reached,
+            standing: Standing::NEW,
             view: None,
             seen_at: None,
             look_at: Some(now),
             free_since: None,
             deserted_since: None,
-            order_id: None,
             order_since: now,
             resumed_at: now,
             away_since: None,
@@ -172,22 +158,17 @@ impl Agent {
         &self.config.node
     }
 
-    /// The wait for a failback starts over once this node is no longer degraded.
+    /// As [`Input::Healthy`], with everything that a node knows about its health.
     #[cfg(feature = "tokio")]
-    pub(crate) const fn set_degraded(&mut self, is_degraded: bool) {
-        self.is_degraded = is_degraded;
-        if is_degraded {
-            self.away_since = None;
-        }
+    pub(crate) fn assess(&mut self, now: Instant, own: Assessment, out: &mut Outbox<Output>) {
+        self.check_lease(now, out);
+        self.standing.assess(now, own);
+        self.step(now, out);
     }
 
-    #[cfg(feature = "tokio")]
-    pub(crate) const fn set_lacks_quorum(&mut self, lacks_quorum: bool) {
-        self.quorum = if lacks_quorum { Quorum::Lacking } else { Quorum::Reached };
-    }
-
-    fn lacks_quorum(&self) -> bool {
-        self.quorum != Quorum::Reached
+    pub(crate) fn why_not_eligible(&self) -> Option<&str> {
+        let own = self.standing.own();
+        (!own.is_eligible && self.config.role != FailoverRole::Standby).then_some(&own.cause)
     }
 
     /// A tenth of an interval: the pause before a call is repeated, and between two ranks.
@@ -198,8 +179,7 @@ impl Agent {
     /// Whether this node could become primary now.
     fn is_candidate(&self) -> bool {
         let may_act = self.config.role != FailoverRole::Standby || mutant!("standby-acts");
-        let is_healthy = self.unhealthy_since.is_none();
-        may_act && self.is_wanted && is_healthy && !self.is_stopping
+        may_act && self.is_wanted && self.standing.own().is_eligible && !self.is_stopping
     }
 
     /// Whether agents may move the role by themselves.
@@ -243,22 +223,17 @@ impl Agent {
         } else {
             self.deserted_since = None;
         }
-        let order_id = view.record.order.as_ref().map(|order| order.id);
-        if order_id != self.order_id {
-            self.order_id = order_id;
-            self.order_since = now;
-        }
+        self.note_order(now, view.record.order.as_ref());
         if !view.record.paused && self.view.as_ref().is_some_and(|last| last.record.paused) {
             self.resumed_at = now;
         }
         let is_home = view.record.home.as_ref() == Some(self.me());
         let is_away = is_home && !is_own && view.holder.is_some();
-        if !is_away || self.is_degraded || self.lacks_quorum() {
-            self.away_since = None;
-        } else {
+        if is_away {
             self.away_since.get_or_insert(now);
+        } else {
+            self.away_since = None;
         }
-        self.locate_quorum(now, &view);
         self.view = Some(*view);
     }
 
@@ -313,6 +288,7 @@ impl Agent {
         self.release_forgotten(out);
         self.take(now, out);
         self.confirm(now, out);
+        self.compare_fitness(now);
         self.hand_over(now, out);
         self.extend(now, out);
         self.change_record(now, out);
@@ -338,6 +314,7 @@ impl Agent {
             Phase::Acting { held, .. } => {
                 times.push(Some(held.lease.renew_at()));
                 times.push(Some(self.until(held)));
+                times.push(self.failover_at());
             }
         }
         times.into_iter().flatten().filter(|at| *at > now).min()
@@ -405,14 +382,16 @@ impl Agent {
             if held.lease.until() <= now {
                 return None;
             }
-            record.begin(me, held.ticket, view.wall_ms, self.gap(now, &view.record));
+            record.begin(me, held.ticket, view.wall_ms, millis(self.gap(now, &view.record)));
             return Some(record);
         }
+        let Assessment { fitness, has_checks, .. } = *self.standing.own();
         let own = Candidate {
             priority: self.config.priority,
             mode: policy.mode(),
-            is_degraded: self.is_degraded,
-            lacks_quorum: self.lacks_quorum(),
+            is_degraded: fitness == Fitness::Impaired,
+            lacks_quorum: fitness == Fitness::Partitioned,
+            must_accept: has_checks,
             later: LaterFields::new(),
         };
         let is_home = self.config.role == FailoverRole::Primary && record.home.is_none();
@@ -431,22 +410,8 @@ impl Agent {
                 return Some(record);
             }
         }
-        if record.order.is_some() {
-            let is_old = self.order_since + HANDOVER + policy.lease() * 2 <= now;
-            record.order = None;
-            return (is_old && !mutant!("order-without-end")).then_some(record);
-        }
-        record.order = Some(self.own_order(now, view)?);
-        Some(record)
-    }
-
-    /// The longest time in milliseconds for which no program acted before this node became primary.
-    fn gap(&self, now: Instant, record: &Record) -> u64 {
-        let free = self.free_since.map_or(Duration::ZERO, |since| now.since(since));
-        // A failed primary may have stopped up to one lease before its lock was free.
-        let is_planned = record.order.is_some() || record.changes.is_empty();
-        let lease = if is_planned { Duration::ZERO } else { self.config.policy.lease() };
-        u64::try_from((free + lease).as_millis()).unwrap_or(u64::MAX)
+        record.order = self.next_order(now, view);
+        (record.order != view.record.order).then_some(record)
     }
 }
 
@@ -476,9 +441,8 @@ impl Machine for Agent {
             }
             Input::Wanted(is_wanted) => self.is_wanted = is_wanted,
             Input::Finished => self.finished(out),
-            Input::Healthy(true) => self.unhealthy_since = None,
-            Input::Healthy(false) => {
-                self.unhealthy_since.get_or_insert(now);
+            Input::Healthy(is_healthy) => {
+                self.standing.assess(now, Assessment::FIT.with_report(is_healthy));
             }
             Input::Stop => self.is_stopping = true,
         }

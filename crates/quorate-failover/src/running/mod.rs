@@ -3,7 +3,7 @@
 //! The handle sends commands to a `task`, which drives the agent and performs its `lock_service_calls`. The commands of
 //! operators are in `switchover`, and `work_loop` runs the primary's work.
 
-mod fitness;
+mod host;
 mod lock_service_calls;
 mod role;
 mod switchover;
@@ -20,7 +20,7 @@ use quorate_core::{
 use quorate_lock::Lock;
 use tokio::sync::{mpsc, oneshot};
 
-pub use self::fitness::CriticalChecks;
+pub use self::host::Host;
 use self::lock_service_calls::Group;
 pub use self::switchover::MoveError;
 use self::task::{Command, Granted, Task};
@@ -95,16 +95,14 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     ///
     /// Outside of a tokio runtime with time enabled.
     pub fn start(service: S, node: NodeId, options: FailoverOptions) -> Result<Self, PolicyError> {
-        Self::start_with_checks(service, node, options, || CriticalChecks::Pass)
+        Self::spawn(service, node, options, None)
     }
 
-    /// As [`start`](Self::start), for a node whose critical health checks decide too. `read_checks` must not block.
-    #[doc(hidden)]
-    pub fn start_with_checks(
+    fn spawn(
         service: S,
         node: NodeId,
         options: FailoverOptions,
-        read_checks: impl Fn() -> CriticalChecks + Send + 'static,
+        host: Option<Box<dyn Host>>,
     ) -> Result<Self, PolicyError> {
         let FailoverOptions { role, priority, policy, group } = options;
         policy.check()?;
@@ -115,7 +113,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let agent = Agent::new(config, BootClock.now());
         let (commands, received) = mpsc::channel(COMMANDS_MAX);
         let failure = Arc::new(OnceLock::new());
-        let task = Task::new(Group::new(service, &group), agent, Box::new(read_checks));
+        let task = Task::new(Group::new(service, &group), agent, host);
         tokio::spawn(task.run(received, failure.clone()));
         Ok(Self { commands: Ok(commands), lease, failure })
     }
@@ -194,7 +192,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     }
 
     /// Reports whether this node is healthy and has caught up. At the start it is. An unhealthy node does
-    /// not become primary. An unhealthy primary is replaced after one lease if another node is ready.
+    /// not become primary. An unhealthy primary is replaced once another node has been ready for a lease.
     ///
     /// A quorate node also judges its own lag and critical checks, and is healthy only if both reports say so.
     ///
@@ -204,21 +202,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     pub async fn set_healthy(&self, is_healthy: bool) {
         // An error means that failover has stopped.
         let _ = self.send(Command::Healthy(is_healthy)).await;
-    }
-
-    /// The report of a quorate node, which is kept apart from the program's so that neither overwrites the other.
-    #[doc(hidden)]
-    pub async fn set_node_healthy(&self, is_healthy: bool) {
-        // An error means that failover has stopped.
-        let _ = self.send(Command::NodeHealthy(is_healthy)).await;
-    }
-
-    /// Reports that this node has lost or regained the quorum of its cluster. Without one it ranks last, gets no
-    /// failback, and hands the role to a node that has one.
-    #[doc(hidden)]
-    pub async fn set_lacks_quorum(&self, lacks_quorum: bool) {
-        // An error means that failover has stopped.
-        let _ = self.send(Command::LacksQuorum(lacks_quorum)).await;
     }
 
     /// Gives up the role and no longer competes for it. Returns when another node can take over: the program has
@@ -231,13 +214,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         if self.send(Command::Stop).await.is_ok() {
             self.released().await;
         }
-    }
-
-    /// Whether there is no agent: it has ended, or failover is off.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_ended(&self) -> bool {
-        self.commands.as_ref().map_or(true, mpsc::Sender::is_closed)
     }
 
     /// Waits until the agent has ended and released its locks.
@@ -253,6 +229,16 @@ impl<S: LockService + Clone + 'static> Failover<S> {
             Err(reason) => Err(Unanswered::Refused(reason.to_string())),
         }
     }
+}
+
+/// As [`Failover::start`], for a node whose health decides too.
+pub fn start_on<S: LockService + Clone + 'static>(
+    host: impl Host,
+    service: S,
+    node: NodeId,
+    options: FailoverOptions,
+) -> Result<Failover<S>, PolicyError> {
+    Failover::spawn(service, node, options, Some(Box::new(host)))
 }
 
 /// Tells the task that a caller no longer waits for the role.

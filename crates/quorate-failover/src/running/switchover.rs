@@ -62,7 +62,7 @@ fn listed(nodes: &[NodeId]) -> String {
 
 impl<S: LockService + Clone + 'static> Failover<S> {
     /// Moves the role to `to`, or to the best ready node, and makes that node the home. Returns when its
-    /// program acts.
+    /// program acts. That node first runs its critical checks again, and nothing moves if one of them fails.
     ///
     /// If `to` holds the role already, it only becomes the home. The result is then the earlier change that made it
     /// primary, and doesn't show that its program still acts.
@@ -108,12 +108,17 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     ///
     /// If the future is dropped, failover may be paused.
     pub async fn pause(&self) -> Result<(), MoveError> {
-        let end = BootClock.now() + self.patience();
-        let pause = |_: &View, record: &mut Record| {
-            record.pause();
-            Ok(())
-        };
-        self.edit(end, pause).await.map(drop)
+        self.change_pause(Record::pause).await
+    }
+
+    /// As [`pause`](Self::pause), and the nodes of the group begin no recovery of a health check either. Use it before you
+    /// stop a service for maintenance.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, both may be paused.
+    pub async fn pause_with_recoveries(&self) -> Result<(), MoveError> {
+        self.change_pause(Record::pause_with_recoveries).await
     }
 
     /// Ends a pause. The role returns home again, even if it has moved often within the last hour.
@@ -126,12 +131,15 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     ///
     /// If the future is dropped, failover may be resumed.
     pub async fn resume(&self) -> Result<(), MoveError> {
-        let end = BootClock.now() + self.patience();
-        let resume = |_: &View, record: &mut Record| {
-            record.resume();
+        self.change_pause(Record::resume).await
+    }
+
+    async fn change_pause(&self, change: fn(&mut Record)) -> Result<(), MoveError> {
+        let edit = |_: &View, record: &mut Record| {
+            change(record);
             Ok(())
         };
-        self.edit(end, resume).await.map(drop)
+        self.edit(BootClock.now() + self.patience(), edit).await
     }
 
     /// As [`stop`](Self::stop), for a node that starts another agent right away. If it is the primary, the other nodes
@@ -200,16 +208,20 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let mut seen = 0;
         let mut wait = Duration::ZERO;
         loop {
-            let View { record, seen: now, .. } = self.look(&group, end, seen, wait).await?;
+            let view = self.look(&group, end, seen, wait).await?;
+            let record = &view.record;
             let is_new = |change: &&Change| before.is_none_or(|before| change.epoch > before);
             let mut changes = record.changes.iter().rev().take_while(is_new);
             if let Some(change) = changes.find(|change| change.to == to) {
                 return Ok(change.clone());
             }
             if record.order.is_none() {
+                if before == Some(record.epoch()) && !view.ready.contains(&to) {
+                    return Err(MoveError::NotReady { to, ready: view.ranking() });
+                }
                 return Err(MoveError::NotMoved { to, last: record.last_primary().cloned() });
             }
-            seen = now;
+            seen = view.seen;
             wait = self.lease / 3;
         }
     }

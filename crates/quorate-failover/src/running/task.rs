@@ -10,12 +10,13 @@ use quorate_core::{
 use quorate_lock::{Keeper, Lock as Guard};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
-use super::fitness::{CriticalChecks, Fitness, ReadChecks};
+use super::host::Host;
 use super::lock_service_calls::Group;
 use super::role::Role;
 use crate::agent::{Agent, HANDOVER};
+use crate::fitness::Assessment;
 use crate::io::{Input, Lock, Output};
 use crate::status::FailoverStatus;
 use crate::view::View;
@@ -27,8 +28,6 @@ pub(super) enum Command<S> {
     /// A caller has given up.
     Left,
     Healthy(bool),
-    NodeHealthy(bool),
-    LacksQuorum(bool),
     /// The state of failover in a view that the caller has just read, or in the last view of the agent.
     Status(Option<Box<View>>, oneshot::Sender<FailoverStatus>),
     /// The caller wants to use the lock service.
@@ -62,7 +61,11 @@ type Answer = (Option<Input>, Option<Unanswered>);
 pub(super) struct Task<S> {
     group: Group<S>,
     agent: Agent,
-    fitness: Fitness,
+    host: Option<Box<dyn Host>>,
+    /// The program's own report.
+    is_reported_healthy: bool,
+    /// The latest recheck, while it runs.
+    recheck: JoinSet<()>,
     out: Outbox<Output>,
     waiters: VecDeque<oneshot::Sender<Granted<S>>>,
     program: Option<Program>,
@@ -81,11 +84,13 @@ pub(super) struct Task<S> {
 }
 
 impl<S: LockService + Clone + 'static> Task<S> {
-    pub(super) fn new(group: Group<S>, agent: Agent, read_checks: ReadChecks) -> Self {
+    pub(super) fn new(group: Group<S>, agent: Agent, host: Option<Box<dyn Host>>) -> Self {
         Self {
             group,
             agent,
-            fitness: Fitness::new(read_checks),
+            host,
+            is_reported_healthy: true,
+            recheck: JoinSet::new(),
             out: Outbox::new(),
             waiters: VecDeque::new(),
             program: None,
@@ -111,13 +116,15 @@ impl<S: LockService + Clone + 'static> Task<S> {
         let lease = self.agent.config().policy.lease();
         // If the process exited before the release, the next primary would have to wait for the lease to expire.
         let delay = service.delay_stop(HANDOVER + lease);
+        let sleep_max =
+            if self.host.is_some() { SLEEP_MAX.min(lease / ASSESSMENTS) } else { SLEEP_MAX };
         while !self.is_stopping || self.program.is_some() {
             let left = self.agent.deadline().map(|at| at.since(BootClock.now()));
             tokio::select! {
                 // The deadline is first, so that many commands cannot delay it.
                 biased;
                 // Tokio's timers stop in suspend, so read the clock often.
-                () = tokio::time::sleep(left.unwrap_or(SLEEP_MAX).min(SLEEP_MAX)) => {
+                () = tokio::time::sleep(left.unwrap_or(sleep_max).min(sleep_max)) => {
                     self.update_health();
                     self.agent.wake(BootClock.now(), &mut self.out);
                     self.perform();
@@ -129,6 +136,10 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 command = commands.recv(), if self.has_handles => self.command(command),
                 Some(answer) = self.calls.join_next() => self.answered(answer),
                 Some(answer) = self.releases.join_next() => self.answered(answer),
+                Some(_) = self.recheck.join_next() => {
+                    self.agent.standing.end_recheck();
+                    self.assess(self.assessment());
+                }
                 () = finished(self.program.as_mut(), lease) => {
                     self.finished = self.program.take().map(|program| program.keeper);
                     self.tell(Input::Finished);
@@ -188,14 +199,9 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 self.tell(Input::Wanted(!self.waiters.is_empty()));
             }
             Some(Command::Healthy(is_healthy)) => {
-                self.fitness.is_reported_healthy = is_healthy;
+                self.is_reported_healthy = is_healthy;
                 self.update_health();
             }
-            Some(Command::NodeHealthy(is_healthy)) => {
-                self.fitness.is_node_healthy = is_healthy;
-                self.update_health();
-            }
-            Some(Command::LacksQuorum(lacks_quorum)) => self.agent.set_lacks_quorum(lacks_quorum),
             Some(Command::Status(view, answer)) => {
                 let now = BootClock.now();
                 let mut status = match view {
@@ -242,11 +248,35 @@ impl<S: LockService + Clone + 'static> Task<S> {
     }
 
     fn update_health(&mut self) {
-        let checks = self.fitness.checks();
-        self.agent.set_degraded(checks == CriticalChecks::Degraded);
-        if let Some(is_healthy) = self.fitness.change(checks, self.agent.is_primary()) {
-            self.agent.handle(BootClock.now(), Input::Healthy(is_healthy), &mut self.out);
-            self.perform();
+        let assessment = self.assessment();
+        if assessment != *self.agent.standing.own() {
+            self.assess(assessment);
+        }
+    }
+
+    fn assessment(&self) -> Assessment {
+        let lease = self.agent.config().policy.lease();
+        let holder = self.agent.view.as_ref().and_then(|view| view.holder.as_ref()?.node());
+        let has_other_primary = holder.is_some_and(|holder| holder != *self.agent.me());
+        let of_host = self.host.as_ref().map(|host| host.assess(lease, has_other_primary));
+        of_host.unwrap_or(Assessment::FIT).with_report(self.is_reported_healthy)
+    }
+
+    fn assess(&mut self, assessment: Assessment) {
+        self.agent.assess(BootClock.now(), assessment, &mut self.out);
+        self.perform();
+    }
+
+    fn update_host(&mut self) {
+        let Some(host) = &self.host else { return };
+        if let Some(view) = &self.agent.view {
+            host.follow(self.agent.may_act(BootClock.now()), view.record.are_recoveries_paused());
+        }
+        if self.agent.standing.begin_recheck() {
+            // A check that is slower than an order lasts must not prevent every move, so its latest result counts.
+            let recheck = timeout(HANDOVER, host.recheck());
+            self.recheck = JoinSet::new();
+            self.recheck.spawn(async { recheck.await.unwrap_or_default() });
         }
     }
 
@@ -264,6 +294,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 self.perform_one(output, lease);
             }
         }
+        self.update_host();
     }
 
     fn perform_one(&mut self, output: Output, lease: Duration) {
@@ -364,3 +395,6 @@ async fn finished(program: Option<&mut Program>, lease: Duration) {
 
 /// The longest sleep without reading the boot clock.
 const SLEEP_MAX: Duration = Duration::from_millis(500);
+
+/// How often the host's health is assessed within one lease.
+const ASSESSMENTS: u32 = 32;

@@ -115,6 +115,8 @@ fn an_unhealthy_primary_is_replaced_only_if_another_node_is_ready() {
     script.run(LEASE * 2);
     assert_eq!(script.told(), "begin");
     script.view.ready.insert(node("b"));
+    script.run(LEASE);
+    assert_eq!(script.told(), "", "b must have been better for a whole lease");
     script.run(SHORT);
     assert_eq!(script.told(), "end");
     assert!(script.view.record.order.as_ref().is_some_and(|order| order.to == node("b")));

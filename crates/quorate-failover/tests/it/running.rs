@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService, NodeId, Unanswered};
+use quorate_core::{Asked, BoxFuture, FencingToken, LockService, NodeId, Unanswered};
+use quorate_failover::internal::{Assessment, Fitness, Host, start_on};
 use quorate_failover::{
-    ChangeKind, CriticalChecks, Failover, FailoverOptions, FailoverRole, FailoverState,
-    FailoverStatus, MoveError,
+    ChangeKind, Failover, FailoverOptions, FailoverRole, FailoverState, FailoverStatus, MoveError,
 };
 use quorate_lock::{Lock, MemoryLocks};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -28,6 +28,39 @@ fn start<S: LockService + Clone + 'static>(
 ) -> Failover<S> {
     let options = FailoverOptions { role, ..Default::default() };
     Failover::start(locks.clone(), id(name), options).unwrap()
+}
+
+/// A node with the fitness that the test sets. `None` stands for a check without a result.
+struct TestHost(watch::Receiver<Option<Fitness>>);
+
+impl Host for TestHost {
+    fn assess(&self, _: Duration, _: bool) -> Assessment {
+        let mut assessment = Assessment::FIT;
+        match *self.0.borrow() {
+            Some(fitness) => assessment.lower_to(fitness, "the test says so"),
+            None => assessment.doubt("its check is new"),
+        }
+        assessment
+    }
+
+    fn recheck(&self) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+
+    fn follow(&self, _: bool, _: bool) {}
+}
+
+/// Node `a` is the home.
+fn start_with(
+    locks: &MemoryLocks,
+    name: &str,
+    fitness: Option<Fitness>,
+) -> (Failover<MemoryLocks>, watch::Sender<Option<Fitness>>) {
+    let role = if name == "a" { FailoverRole::Primary } else { FailoverRole::Secondary };
+    let mut options = FailoverOptions { role, ..Default::default() };
+    options.policy.recovery_wait_time = Duration::from_secs(3);
+    let (sender, receiver) = watch::channel(fitness);
+    (start_on(TestHost(receiver), locks.clone(), id(name), options).unwrap(), sender)
 }
 
 /// A program that reports its node each time it begins, and finishes when it should.
@@ -110,26 +143,21 @@ fn critical_checks_decide_whether_a_node_takes_the_role_or_takes_it_back() {
         const LONG: Duration = Duration::from_secs(100);
         let locks = MemoryLocks::new();
         let (begins, mut begun) = mpsc::channel(8);
-        let (checks, results) = tokio::sync::watch::channel(CriticalChecks::Fail);
-        let options = FailoverOptions { role: FailoverRole::Primary, ..Default::default() };
-        let a =
-            Failover::start_with_checks(locks.clone(), id("a"), options, move || *results.borrow())
-                .unwrap();
+        let (a, checks) = start_with(&locks, "a", None);
         let _of_a = serve(&a, "a", &begins);
         assert!(timeout(LONG, begun.recv()).await.is_err());
-        checks.send_replace(CriticalChecks::Degraded);
+        checks.send_replace(Some(Fitness::Impaired));
         assert_eq!(begun.recv().await.unwrap(), "a");
 
         let b = start(&locks, "b", FailoverRole::Secondary);
         let _of_b = serve(&b, "b", &begins);
         // A check that was just added has no result yet.
-        checks.send_replace(CriticalChecks::Fail);
+        checks.send_replace(None);
         assert!(timeout(LONG, begun.recv()).await.is_err());
-        checks.send_replace(CriticalChecks::Degraded);
-        a.fail_over(Some(id("b"))).await.unwrap();
+        checks.send_replace(Some(Fitness::Impaired));
         assert_eq!(begun.recv().await.unwrap(), "b");
         assert!(timeout(LONG, begun.recv()).await.is_err());
-        checks.send_replace(CriticalChecks::Pass);
+        checks.send_replace(Some(Fitness::Fit));
         assert_eq!(timeout(LONG, begun.recv()).await.unwrap().unwrap(), "a");
     });
 }
@@ -139,12 +167,9 @@ fn a_degraded_node_and_one_without_a_quorum_rank_behind_the_others() {
     in_simulated_time(async {
         let locks = MemoryLocks::new();
         let (begins, mut begun) = mpsc::channel(8);
-        let a = start(&locks, "a", FailoverRole::Primary);
-        let b = start(&locks, "b", FailoverRole::Secondary);
-        b.set_lacks_quorum(true).await;
-        let options = FailoverOptions { role: FailoverRole::Secondary, ..Default::default() };
-        let checks = || CriticalChecks::Degraded;
-        let c = Failover::start_with_checks(locks.clone(), id("c"), options, checks).unwrap();
+        let (a, of_a) = start_with(&locks, "a", Some(Fitness::Fit));
+        let (b, _) = start_with(&locks, "b", Some(Fitness::Partitioned));
+        let (c, _) = start_with(&locks, "c", Some(Fitness::Impaired));
         let d = start(&locks, "d", FailoverRole::Secondary);
         let _programs = [(&a, "a"), (&b, "b"), (&c, "c"), (&d, "d")]
             .map(|(failover, name)| serve(failover, name, &begins));
@@ -152,7 +177,7 @@ fn a_degraded_node_and_one_without_a_quorum_rank_behind_the_others() {
         until(&a, |status| status.secondary_nodes == [id("d"), id("c"), id("b")]).await;
 
         // The nodes of a healed partition find their leader at slightly different times.
-        a.set_lacks_quorum(true).await;
+        of_a.send_replace(Some(Fitness::Partitioned));
         assert!(timeout(Duration::from_millis(1_400), begun.recv()).await.is_err());
         assert_eq!(timeout(Duration::from_secs(2), begun.recv()).await.unwrap().unwrap(), "d");
     });
@@ -163,23 +188,21 @@ fn a_home_without_a_quorum_gets_no_failback() {
     in_simulated_time(async {
         let locks = MemoryLocks::new();
         let (begins, mut begun) = mpsc::channel(8);
-        let mut options = FailoverOptions { role: FailoverRole::Primary, ..Default::default() };
-        options.policy.recovery_wait_time = Duration::from_secs(3);
-        let a = Failover::start(locks.clone(), id("a"), options).unwrap();
-        let b = start(&locks, "b", FailoverRole::Secondary);
+        let (a, of_a) = start_with(&locks, "a", Some(Fitness::Fit));
+        let (b, of_b) = start_with(&locks, "b", Some(Fitness::Fit));
         let _programs = [serve(&a, "a", &begins), serve(&b, "b", &begins)];
         let mut next = async || timeout(Duration::from_secs(10), begun.recv()).await.ok().flatten();
         assert_eq!(next().await.as_deref(), Some("a"));
 
         // A node that has no quorum either is no better.
-        b.set_lacks_quorum(true).await;
-        a.set_lacks_quorum(true).await;
+        of_b.send_replace(Some(Fitness::Partitioned));
+        of_a.send_replace(Some(Fitness::Partitioned));
         assert_eq!(next().await, None);
-        b.set_lacks_quorum(false).await;
+        of_b.send_replace(Some(Fitness::Fit));
         assert_eq!(next().await.as_deref(), Some("b"));
 
         assert_eq!(next().await, None);
-        a.set_lacks_quorum(false).await;
+        of_a.send_replace(Some(Fitness::Fit));
         assert_eq!(next().await.as_deref(), Some("a"));
     });
 }

@@ -1,6 +1,5 @@
 //! A check with its settings.
 
-use std::any::type_name;
 use std::fmt;
 use std::future::Future;
 use std::path::PathBuf;
@@ -9,15 +8,15 @@ use std::time::Duration;
 
 use quorate_core::BoxFuture;
 
-use super::command::Command;
+use super::command::{Command, ExitCodes};
 use super::disk_space::DiskCheck;
 use super::servers::{Server, ServerCheck};
-use super::{Recovery, command, servers};
+use super::{CheckResult, Recovery, command, servers};
 use crate::settings::Settings;
 use crate::status::{ComponentType, Finding};
 
 /// Examines a component. Implement it for a custom check that needs state; otherwise pass a closure to
-/// [`Check::call`]. [`check_checker`](super::check_checker) tests an implementation.
+/// [`Check::from_fn`]. [`check_checker`](super::check_checker) tests an implementation.
 pub trait Checker: Send + Sync + 'static {
     /// Examines the component once. The finding is healthy while the component works, and only then: an outage shows
     /// in every check until it is over. A cached finding must not be older than 30 s.
@@ -48,6 +47,7 @@ pub struct Check {
     pub(super) settings: Settings,
     pub(super) checker: Arc<dyn Checker>,
     pub(super) recovery: Option<Recovery>,
+    has_own_interval: bool,
 }
 
 impl fmt::Debug for Check {
@@ -61,27 +61,34 @@ impl Check {
     /// A check that runs a custom [`Checker`].
     pub fn new(name: impl Into<Arc<str>>, kind: ComponentType, checker: impl Checker) -> Self {
         let settings = Settings::new(kind);
-        Self { name: name.into(), settings, checker: Arc::new(checker), recovery: None }
+        Self {
+            name: name.into(),
+            settings,
+            checker: Arc::new(checker),
+            recovery: None,
+            has_own_interval: false,
+        }
     }
 
-    /// Calls a closure, for example with a client that knows the credentials. The future returns a
-    /// `Result` or a [`Finding`].
-    ///
-    /// **Any `Ok` is healthy, whatever it contains**, so flatten the nested result of a `timeout` or of `spawn_blocking`.
-    /// The log warns if `Ok` contains a `Result`, a `Finding` or a `bool`.
+    /// Calls a closure, for example with a client that knows the credentials. The future returns a `Result<(), E>` or a
+    /// [`Finding`].
+    pub fn from_fn<F, R>(name: impl Into<Arc<str>>, kind: ComponentType, check: F) -> Self
+    where
+        F: Fn() -> R + Send + Sync + 'static,
+        R: Future<Output: CheckResult> + Send + 'static,
+    {
+        Self::new(name, kind, check)
+    }
+
+    /// Like [`from_fn`](Self::from_fn), but any `Ok` is healthy, whatever it contains.
+    #[deprecated(
+        note = "use `from_fn`, with which `Ok(false)` and `Ok(Err(..))` can't pass as healthy"
+    )]
     pub fn call<F, R>(name: impl Into<Arc<str>>, kind: ComponentType, check: F) -> Self
     where
         F: Fn() -> R + Send + Sync + 'static,
         R: Future<Output: Into<Finding>> + Send + 'static,
     {
-        let name = name.into();
-        if can_hide_failure::<R::Output>() {
-            tracing::warn!(
-                component = %name,
-                returns = type_name::<R::Output>(),
-                "this check is healthy whatever its `Ok` contains: return a `Finding`, or `Err` for each failure"
-            );
-        }
         Self::new(name, kind, check)
     }
 
@@ -92,17 +99,30 @@ impl Check {
     }
 
     /// Requests `url`, which begins with `http://`. The statuses 200 to 399 are healthy. For HTTPS
-    /// use [`call`](Self::call) with an HTTP client.
+    /// use [`from_fn`](Self::from_fn) with an HTTP client.
     pub fn http(name: impl Into<Arc<str>>, url: impl Into<String>) -> Self {
         Self::new(name, ComponentType::Api, servers::http(&url.into()))
     }
 
-    /// Runs a command with `sh -c`. Its exit code tells the status: 0 healthy, 1 degraded, 2
-    /// unhealthy, 3 unknown, as for Nagios plugins. A command that cannot run is unknown, too. Its first line
-    /// is shown as the reason.
+    /// Runs a command with `sh`. Any exit code other than 0 is a failure. Its first line is shown as the reason.
+    pub fn command(name: impl Into<Arc<str>>, command: impl Into<String>) -> Self {
+        Self::shell(name, command.into(), ExitCodes::Plain)
+    }
+
+    /// Runs a Nagios plugin with `sh`: 0 is healthy, 1 degraded, 3 unknown, and any other exit code a failure.
+    pub fn nagios(name: impl Into<Arc<str>>, command: impl Into<String>) -> Self {
+        Self::shell(name, command.into(), ExitCodes::Nagios)
+    }
+
+    /// Like [`nagios`](Self::nagios), but a command that cannot run is unknown. Most commands fail with 1, so prefer
+    /// [`command`](Self::command).
     pub fn exec(name: impl Into<Arc<str>>, command: impl Into<String>) -> Self {
-        let command = Command::new(command.into());
-        Self::call(name, ComponentType::Service, move || command::check(command.clone()))
+        Self::shell(name, command.into(), ExitCodes::NagiosOrMissing)
+    }
+
+    fn shell(name: impl Into<Arc<str>>, command: String, codes: ExitCodes) -> Self {
+        let command = Command::new(command);
+        Self::new(name, ComponentType::Service, move || command::check(command.clone(), codes))
     }
 
     /// Checks the free space below `path`. Set the limit with [`DiskCheck::free_at_least`].
@@ -160,9 +180,29 @@ impl Check {
         self
     }
 
-    /// The time between the starts of two runs, at least 10 ms. Default 10 s.
+    /// The component runs only on the primary, so it is checked only while this node has that role. Each time, it has
+    /// 30 s to start.
+    pub const fn primary_only(mut self) -> Self {
+        self.settings.primary_only = true;
+        self
+    }
+
+    /// The time between the starts of two runs, at least 10 ms. Default 10 s. On a node with an explicit
+    /// `failover.health_check_interval`, that is the default of a critical check.
     pub const fn every(mut self, interval: Duration) -> Self {
         self.settings.interval = interval;
+        self.settings.is_interval_implied = false;
+        self.has_own_interval = true;
+        self
+    }
+
+    /// Sets the interval of a critical check that has none of its own.
+    #[doc(hidden)]
+    pub const fn with_failover_interval(mut self, interval: Duration) -> Self {
+        if self.settings.critical && !self.has_own_interval {
+            self.settings.interval = interval;
+            self.settings.is_interval_implied = true;
+        }
         self
     }
 
@@ -201,31 +241,15 @@ impl Check {
         self
     }
 
+    /// How the component is checked.
+    #[must_use]
+    pub const fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
     /// The name of the component.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
-    }
-}
-
-/// Whether `T` is a `Result` whose `Ok` can itself describe a failure. Released programs may return any type there, so no
-/// trait bound can rule that out.
-fn can_hide_failure<T>() -> bool {
-    let Some((result, contents)) = type_name::<T>().split_once('<') else { return false };
-    let ok = contents.split(['<', ',']).next().unwrap_or_default();
-    [result, type_name::<Finding>(), type_name::<bool>()].contains(&ok)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_failure_inside_of_ok_is_noticed() {
-        assert!(can_hide_failure::<Result<std::io::Result<()>, String>>());
-        assert!(can_hide_failure::<Result<Finding, String>>());
-        assert!(can_hide_failure::<Result<bool, String>>());
-        assert!(!can_hide_failure::<Result<Vec<bool>, String>>());
-        assert!(!can_hide_failure::<Finding>());
     }
 }

@@ -24,17 +24,28 @@ impl Command {
 
     fn spawn(&self) -> std::io::Result<ProcessGroup> {
         let mut shell = tokio::process::Command::new("/bin/sh");
-        shell.arg("-c").arg(&*self.0).stdin(Stdio::null());
+        // In the shell's arguments, the pattern of `pgrep -f` would match the shell itself.
+        shell.args(["-c", r#"eval "$HEALTH_COMMAND""#]).env("HEALTH_COMMAND", &*self.0);
+        shell.stdin(Stdio::null());
         ProcessGroup::spawn(&mut shell)
     }
 }
 
+/// What the exit code of a check means.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ExitCodes {
+    Plain,
+    Nagios,
+    /// As `Nagios`, but a program that the shell cannot run is unknown.
+    NagiosOrMissing,
+}
+
 /// Runs a command as a check.
-pub(super) async fn check(command: Command) -> Finding {
+pub(super) async fn check(command: Command, codes: ExitCodes) -> Finding {
     let run = async {
         let mut group = command.spawn()?;
         let status = group.wait().await?;
-        Ok::<_, std::io::Error>(finding(status, &group))
+        Ok::<_, std::io::Error>(finding(status, &group, codes))
     };
     // An error says nothing about the component.
     let unknown =
@@ -42,13 +53,17 @@ pub(super) async fn check(command: Command) -> Finding {
     run.await.unwrap_or_else(unknown)
 }
 
-fn finding(status: ExitStatus, group: &ProcessGroup) -> Finding {
+fn finding(status: ExitStatus, group: &ProcessGroup, codes: ExitCodes) -> Finding {
     let reason = reason(status, group);
+    // The exit codes of a shell that cannot run a program are 126 and 127, unless `||` follows.
+    let is_missing = matches!(status.code(), Some(126 | 127)) || is_missing_program(&reason);
     match status.code() {
         Some(0) => Finding::new(HealthStatus::Healthy, group.output.first_line()),
-        // The exit codes of a shell that cannot run a program are 126 and 127, unless `||` follows.
-        Some(3 | 126 | 127) => Finding::new(HealthStatus::Unknown, reason),
-        _ if is_missing_program(&reason) => Finding::new(HealthStatus::Unknown, reason),
+        _ if codes == ExitCodes::Plain => Finding::unhealthy(reason),
+        _ if codes == ExitCodes::NagiosOrMissing && is_missing => {
+            Finding::new(HealthStatus::Unknown, reason)
+        }
+        Some(3) => Finding::new(HealthStatus::Unknown, reason),
         Some(1) => Finding::degraded(format!("{reason} (exit code 1 means degraded)")),
         _ => Finding::unhealthy(reason),
     }

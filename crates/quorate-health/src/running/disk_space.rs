@@ -29,6 +29,11 @@ impl DiskCheck {
         self.free(Free::Bytes(bytes))
     }
 
+    /// As [`free_at_least`](Self::free_at_least), with a share of the whole file system, up to 100.
+    pub fn free_percent(self, percent: u8) -> Check {
+        self.free(Free::Percent(percent.into()))
+    }
+
     pub(super) fn free(self, needed: Free) -> Check {
         let checker = FreeSpace { path: self.path, needed, blocking: Blocking::default() };
         Check::new(self.name, ComponentType::Storage, checker)

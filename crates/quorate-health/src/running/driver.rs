@@ -22,6 +22,8 @@ pub(super) struct Driver {
     /// Wakes the timer when an earlier deadline was set, and when the driver is dropped.
     earlier: Arc<Notify>,
     changes: watch::Sender<()>,
+    /// Notified after each input of the monitor.
+    progress: Notify,
     /// The runtime of the checks, for callers outside of any runtime.
     runtime: Handle,
     started: time::Instant,
@@ -29,7 +31,9 @@ pub(super) struct Driver {
 
 struct State {
     monitor: Monitor,
+    /// All checks. The monitor has those of the primary only while `is_primary` is set.
     checks: BTreeMap<Arc<str>, Arc<RunningCheck>>,
+    is_primary: bool,
     out: Outbox<Output>,
     /// The deadline that the timer waits for.
     wakes_at: Option<Instant>,
@@ -58,6 +62,7 @@ pub(super) fn start() -> Arc<Driver> {
     let state = State {
         monitor: Monitor::new(Rng::seeded(seed)),
         checks: BTreeMap::new(),
+        is_primary: false,
         out: Outbox::new(),
         wakes_at: None,
     };
@@ -65,6 +70,7 @@ pub(super) fn start() -> Arc<Driver> {
         state: Mutex::new(state),
         earlier: Arc::default(),
         changes: watch::Sender::new(()),
+        progress: Notify::new(),
         runtime: Handle::current(),
         started,
     });
@@ -92,12 +98,40 @@ impl Drop for Driver {
 
 impl Driver {
     pub(super) fn add(self: &Arc<Self>, check: Check) {
-        let component = check.name.clone();
-        let settings = check.settings.clone();
-        let check = Arc::new(RunningCheck::new(check));
         let mut state = self.state.lock();
-        state.checks.insert(component.clone(), check);
-        self.apply_to(&mut state, Some(Input::Add { component, settings }));
+        let input = input_for(&check, state.is_primary);
+        state.checks.insert(check.name.clone(), Arc::new(RunningCheck::new(check)));
+        self.apply_to(&mut state, Some(input));
+    }
+
+    pub(super) fn remove(self: &Arc<Self>, component: Arc<str>) {
+        let mut state = self.state.lock();
+        state.checks.remove(&component);
+        self.apply_to(&mut state, Some(Input::Remove { component }));
+    }
+
+    pub(super) fn set_primary(self: &Arc<Self>, is_primary: bool) {
+        let mut state = self.state.lock();
+        if std::mem::replace(&mut state.is_primary, is_primary) == is_primary {
+            return;
+        }
+        let checks = state.checks.values().map(|running| &running.check);
+        let of_primary = checks.filter(|check| check.settings.primary_only);
+        let inputs: Vec<Input> = of_primary.map(|check| input_for(check, is_primary)).collect();
+        for input in inputs {
+            self.apply_to(&mut state, Some(input));
+        }
+    }
+
+    pub(super) async fn recheck(self: &Arc<Self>) {
+        self.apply(Input::Recheck);
+        loop {
+            let progress = self.progress.notified();
+            if !self.read(Monitor::is_rechecking) {
+                return;
+            }
+            progress.await;
+        }
     }
 
     pub(super) fn apply(self: &Arc<Self>, input: Input) {
@@ -134,13 +168,11 @@ impl Driver {
 
     fn apply_to(self: &Arc<Self>, state: &mut State, input: Option<Input>) {
         let now = self.now();
-        let State { monitor, checks, out, wakes_at } = state;
+        let State { monitor, checks, out, wakes_at, .. } = state;
         let mut has_changed = matches!(input, Some(Input::Add { .. } | Input::Remove { .. }));
-        if let Some(Input::Remove { component }) = &input {
-            checks.remove(component);
-        }
         if let Some(input) = input {
             monitor.handle(now, input, out);
+            self.progress.notify_waiters();
         }
         monitor.wake(now, out);
         for output in out.drain() {
@@ -189,6 +221,16 @@ const IDLE: Duration = Duration::from_secs(3_600);
 
 /// The shortest sleep of the timer. Checks that are due within it begin together, which costs less.
 const BATCH: Duration = Duration::from_millis(5);
+
+/// Adds `check` to the monitor if it applies to a node in this role, and removes it otherwise.
+fn input_for(check: &Check, is_primary: bool) -> Input {
+    let component = check.name.clone();
+    if is_primary || !check.settings.primary_only {
+        Input::Add { component, settings: check.settings.clone() }
+    } else {
+        Input::Remove { component }
+    }
+}
 
 fn report(driver: &Weak<Driver>, input: Input) {
     if let Some(driver) = driver.upgrade() {
@@ -261,7 +303,7 @@ mod tests {
     fn slow_check(seconds: u64) -> (Check, Arc<AtomicU64>) {
         let seconds = Arc::new(AtomicU64::new(seconds));
         let shared = seconds.clone();
-        let check = Check::call("service", ComponentType::Service, move || {
+        let check = Check::from_fn("service", ComponentType::Service, move || {
             let time = Duration::from_secs(shared.load(Ordering::Relaxed));
             async move {
                 time::sleep(time).await;

@@ -19,6 +19,7 @@ pub struct Health {
     nodes: Arc<dyn Fn() -> BTreeMap<String, ComponentHealth> + Send + Sync>,
     /// Answers [`Probe::Ready`] in place of the components alone.
     readiness: Option<Arc<dyn Fn() -> (bool, String) + Send + Sync>>,
+    defaults: Arc<dyn Fn(Check) -> Check + Send + Sync>,
 }
 
 impl fmt::Debug for Health {
@@ -50,7 +51,12 @@ impl Health {
     pub fn start_with_nodes(
         nodes: impl Fn() -> BTreeMap<String, ComponentHealth> + Send + Sync + 'static,
     ) -> Self {
-        Self { driver: driver::start(), nodes: Arc::new(nodes), readiness: None }
+        Self {
+            driver: driver::start(),
+            nodes: Arc::new(nodes),
+            readiness: None,
+            defaults: Arc::new(|check| check),
+        }
     }
 
     /// Lets `readiness` answer [`Probe::Ready`], with its reason as text: for a service that needs more than
@@ -64,14 +70,41 @@ impl Health {
         self
     }
 
+    /// Lets a node apply its configuration to each check that is added.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_defaults(
+        mut self,
+        defaults: impl Fn(Check) -> Check + Send + Sync + 'static,
+    ) -> Self {
+        self.defaults = Arc::new(defaults);
+        self
+    }
+
     /// Starts a check. It replaces the check of the same name, together with its results.
     pub fn add(&self, check: Check) {
-        self.driver.add(check);
+        self.driver.add((self.defaults)(check));
     }
 
     /// Stops a check and forgets its component.
     pub fn remove(&self, component: &str) {
-        self.driver.apply(Input::Remove { component: component.into() });
+        self.driver.remove(component.into());
+    }
+
+    /// Runs all critical checks again, and waits for their [results](ComponentHealth::latest). This is cancel safe.
+    pub async fn recheck(&self) {
+        self.driver.recheck().await;
+    }
+
+    /// Starts or stops the checks that are [`primary_only`](Check::primary_only). A node with failover does this itself.
+    pub fn set_primary(&self, is_primary: bool) {
+        self.driver.set_primary(is_primary);
+    }
+
+    /// Suspends or allows recoveries. One that has begun continues. A node with failover sets this itself, so use
+    /// `Failover::pause_with_recoveries` there.
+    pub fn set_recoveries_paused(&self, are_paused: bool) {
+        self.driver.apply(Input::PauseRecoveries(are_paused));
     }
 
     /// The status of the service and of its components.

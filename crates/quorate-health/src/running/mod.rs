@@ -2,6 +2,7 @@
 
 mod blocking;
 mod check;
+mod check_result;
 mod command;
 mod command_output;
 mod conformance;
@@ -16,6 +17,7 @@ mod recovery;
 mod servers;
 
 pub use check::{Check, Checker};
+pub use check_result::CheckResult;
 pub use conformance::check_checker;
 pub use descendants::descendants;
 pub use disk_space::DiskCheck;

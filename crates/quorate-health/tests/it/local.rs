@@ -13,6 +13,25 @@ const fn often(check: Check) -> Check {
 }
 
 #[tokio::test]
+async fn only_nagios_plugins_have_other_exit_codes_than_success_and_failure() {
+    let health = Health::start();
+    for (command, plain, nagios) in [
+        ("true", Healthy, Healthy),
+        ("exit 1", Unhealthy, Degraded),
+        ("exit 3", Unhealthy, Unknown),
+        ("/none/check.sh", Unhealthy, Unhealthy),
+        // As `pgrep -f` would, this looks for its own pattern in the arguments of the shell.
+        ("ps -o args= -p $$ | grep -q absent.jar", Unhealthy, Degraded),
+    ] {
+        health.add(often(Check::command("plain", command)).critical());
+        health.add(often(Check::nagios("nagios", command)).critical());
+        health.recheck().await;
+        let found = ["plain", "nagios"].map(|name| health.component(name).unwrap().latest);
+        assert_eq!(found, [plain, nagios], "{command}");
+    }
+}
+
+#[tokio::test]
 async fn the_exit_code_of_a_command_is_its_status() {
     let health = Health::start();
     let degraded = "code 1 (exit code 1 means degraded)";

@@ -35,8 +35,8 @@ async fn fine() -> Result<(), Infallible> {
 #[tokio::test(start_paused = true)]
 async fn h7_a_hanging_check_fails_and_delays_no_other() {
     let health = Health::start();
-    health.add(Check::call("stuck", Service, std::future::pending::<Finding>).critical());
-    health.add(Check::call("fine", Service, fine));
+    health.add(Check::from_fn("stuck", Service, std::future::pending::<Finding>).critical());
+    health.add(Check::from_fn("fine", Service, fine));
     sleep(Duration::from_millis(1_500)).await;
     assert_eq!(health.overall().components["fine"], Healthy);
     until(&health, "stuck", Unhealthy).await;
@@ -67,7 +67,7 @@ async fn a_check_that_blocks_its_thread_has_one_run() {
     };
     let health = Health::start();
     let short = Duration::from_millis(10);
-    health.add(Check::call("blocked", Service, check).every(short).timeout(short));
+    health.add(Check::from_fn("blocked", Service, check).every(short).timeout(short));
     // On a busy machine, the first runs may time out before they begin.
     let has_begun = async {
         while seen.load(Ordering::Relaxed) == 0 {
@@ -84,7 +84,7 @@ async fn a_check_that_blocks_its_thread_has_one_run() {
 #[tokio::test(start_paused = true)]
 async fn a_check_that_panics_fails() {
     let health = Health::start();
-    health.add(Check::call("broken", Service, || async { panic!("a bug") as Finding }));
+    health.add(Check::from_fn("broken", Service, || async { panic!("a bug") as Finding }));
     until(&health, "broken", Unhealthy).await;
     assert!(health.component("broken").unwrap().detail.contains("panicked"));
 }
@@ -106,7 +106,7 @@ async fn a_recovery_restarts_what_has_failed() {
         async move { runs.store(restarts.fetch_add(1, Ordering::Relaxed) > 0, Ordering::Relaxed) }
     };
     let health = Health::start();
-    health.add(Check::call("child", Service, check).recover(Recovery::call(restart)));
+    health.add(Check::from_fn("child", Service, check).recover(Recovery::call(restart)));
     until(&health, "child", Unhealthy).await;
     until(&health, "child", Healthy).await;
     sleep(Duration::from_secs(3_600)).await;
@@ -121,7 +121,7 @@ async fn a_recovery_that_panics_is_called_again() {
         panic!("it fails before it returns a future")
     };
     let health = Health::start();
-    let check = Check::call("db", Service, || async { Err::<(), _>("down") });
+    let check = Check::from_fn("db", Service, || async { Err::<(), _>("down") });
     health.add(check.recover(Recovery::call(repair)));
     for _ in 0..2 {
         assert_eq!(timeout(PATIENCE, called.recv()).await, Ok(Some(())));
@@ -134,7 +134,7 @@ async fn checks_end_with_their_last_handle() {
     let seen = runs.clone();
     let health = Health::start();
     let second = health.clone();
-    health.add(Check::call("counted", Service, move || {
+    health.add(Check::from_fn("counted", Service, move || {
         runs.fetch_add(1, Ordering::Relaxed);
         fine()
     }));
@@ -151,7 +151,7 @@ async fn checks_end_with_their_last_handle() {
 async fn nodes_are_shown_and_stop_no_traffic() {
     let node = || ComponentHealth::of_node(Unhealthy, "UNREACHABLE".to_owned());
     let health = Health::start_with_nodes(move || [("b".to_owned(), node())].into());
-    health.add(Check::call("db", Service, fine).critical());
+    health.add(Check::from_fn("db", Service, fine).critical());
     until(&health, "db", Healthy).await;
     let overall = health.overall();
     assert_eq!((overall.status, overall.total_components), (Degraded, 2));
@@ -170,7 +170,7 @@ async fn the_names_of_the_fields_are_the_same_in_json() {
         empty,
         r#"{"status":"unknown","healthy":false,"total_components":0,"components":{}}"#
     );
-    health.add(Check::call("db", ComponentType::Database, fine));
+    health.add(Check::from_fn("db", ComponentType::Database, fine));
     until(&health, "db", Healthy).await;
     let one = serde_json::to_value(health.overall()).unwrap();
     assert_eq!(one["components"]["db"], "healthy");
@@ -178,4 +178,45 @@ async fn the_names_of_the_fields_are_the_same_in_json() {
     assert_eq!((&component["type"], &component["failures"]), (&"database".into(), &0.into()));
     assert_eq!(health.component("x"), None);
     assert_ne!(health.overall().status, Unknown);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recheck_waits_for_a_new_run_whose_failure_does_not_count() {
+    let health = Health::start();
+    let (result, results) = tokio::sync::watch::channel(Ok(()));
+    let slow = move || {
+        let result = *results.borrow();
+        async move {
+            sleep(Duration::from_secs(1)).await;
+            result
+        }
+    };
+    health.add(Check::from_fn("db", Service, slow).critical().unhealthy_after(1));
+    until(&health, "db", Healthy).await;
+    // This leaves a successful run in progress.
+    timeout(Duration::from_millis(10), health.recheck()).await.unwrap_err();
+    result.send_modify(|result| *result = Err("down"));
+    let shared = health.clone();
+    tokio::spawn(async move { shared.recheck().await }).await.unwrap();
+    let db = health.component("db").unwrap();
+    assert_eq!((db.status, db.latest), (Healthy, Unhealthy));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_component_of_the_primary_gets_30_s_to_start_in_each_epoch() {
+    for status in [Degraded, Unhealthy] {
+        let health = Health::start();
+        let check = Check::from_fn("app", Service, move || async move { Finding::new(status, "") });
+        health.add(check.primary_only().every(Duration::from_secs(1)));
+        for _ in 0..2 {
+            assert_eq!(health.component("app"), None);
+            health.set_primary(true);
+            sleep(Duration::from_secs(29)).await;
+            assert!(health.component("app").unwrap().is_pending);
+            health.set_primary(true);
+            sleep(Duration::from_secs(3)).await;
+            assert_eq!(health.component("app").unwrap().status, status);
+            health.set_primary(false);
+        }
+    }
 }

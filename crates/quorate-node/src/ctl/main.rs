@@ -11,6 +11,9 @@ mod platform;
 #[cfg(target_os = "linux")]
 #[path = "../platform/reaper.rs"]
 mod reaper;
+#[cfg(target_os = "linux")]
+#[path = "../supervisor/mod.rs"]
+mod supervisor;
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;
@@ -51,8 +54,7 @@ enum Command {
     Switchover(online::Switchover),
     /// Moves the primary role back to its home
     Failback,
-    /// Pauses automatic failover; the primary role can still be moved manually
-    Pause,
+    Pause(online::Pause),
     /// Resumes automatic failover
     Resume,
     Kv(online::Kv),
@@ -69,8 +71,8 @@ enum Command {
 fn main() -> ExitCode {
     // Outside of `Cli`, so that neither the help nor a completion shows it.
     #[cfg(target_os = "linux")]
-    if let Some(command) = online::LockedCommand::from_arguments() {
-        return exit_code(command.run());
+    if let Some(ended) = online::run_supervisor() {
+        return exit_code(ended);
     }
     let Cli { command, api } = match Cli::try_parse() {
         Ok(cli) => cli,
@@ -100,7 +102,7 @@ fn main() -> ExitCode {
         Command::Failover(command) => command.run(&api),
         Command::Switchover(command) => command.run(&api),
         Command::Failback => online::Order::Failback.run(&api, None),
-        Command::Pause => online::Order::Pause.run(&api, None),
+        Command::Pause(command) => command.run(&api),
         Command::Resume => online::Order::Resume.run(&api, None),
         Command::Kv(command) => command.run(&api),
         Command::Lock(command) => command.run(&api),

@@ -8,7 +8,7 @@ pub(crate) mod file_limit;
 #[cfg(unix)]
 pub(crate) mod pid_one;
 #[cfg(unix)]
-mod reaper;
+pub(crate) mod reaper;
 #[cfg(unix)]
 pub(crate) mod systemd;
 

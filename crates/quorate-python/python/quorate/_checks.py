@@ -27,7 +27,7 @@ class Check:
         critical: bool = False,
         recover: Callable[[], object] | None = None,
         type: str = "service",
-        every: float = 10,
+        every: float | None = None,
         timeout: float = 2,
     ) -> None:
         _arguments.function("check", check)
@@ -40,7 +40,7 @@ class Check:
             "name": name,
             "kind": _arguments.text("type", type),
             "critical": bool(critical),
-            "every": _arguments.seconds("every", every),
+            "every": None if every is None else _arguments.seconds("every", every),
             "timeout": _arguments.seconds("timeout", timeout),
         }
         self._timeout = timeout

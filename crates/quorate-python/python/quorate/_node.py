@@ -139,7 +139,7 @@ class Node(Client):
         critical: bool = False,
         recover: Callable[[], object] | None = None,
         type: str = "service",
-        every: float = 10,
+        every: float | None = None,
         timeout: float = 2,
     ) -> None:
         """Adds a health check, which may return a status such as "degraded".
@@ -147,6 +147,8 @@ class Node(Client):
         False, 0 or an exception is a failure, and three in a row make the component unhealthy.
         Then `recover` is called, and a `critical` check makes the node give up the primary role.
         Both functions may be async; plain ones run in a thread.
+
+        `every` defaults to 10 s, or for a critical check to the failover interval, if that is set.
         """
         settings: dict[str, Any] = {"type": type, "every": every, "timeout": timeout}
         self._start_check(Check(name, check, critical=critical, recover=recover, **settings))

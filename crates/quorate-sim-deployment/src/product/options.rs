@@ -20,7 +20,7 @@ pub(super) const REGISTRATION: &str = "registration";
 pub(super) const MULTI_MASTER: &str = "multi-master";
 /// Work fails, panics, leaves tasks behind, and ignores or drops its lock.
 pub(super) const MISBEHAVIOUR: &str = "misbehaviour";
-/// One job fails on one pod only.
+/// One job fails on one pod only, and the nodes of a primary have a critical check that fails at times.
 pub(super) const BROKEN_MACHINE: &str = "broken-machine";
 /// The operator pauses, resumes, runs and cancels jobs, and moves the primary.
 pub(super) const COMMANDS: &str = "commands";

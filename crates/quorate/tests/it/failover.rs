@@ -122,3 +122,12 @@ async fn failover_is_off_until_it_is_enabled() {
     let error = node.failover().primary().await.expect_err("failover is off");
     assert!(matches!(&error, Unanswered::Refused(text) if text.contains("failover.enabled")));
 }
+
+#[tokio::test]
+async fn an_embedded_node_refuses_a_command_that_it_would_not_run() {
+    let config = local("a").enable_failover().option("failover.command", r#""a b" "c""#);
+    let config = config.build().expect("it is valid");
+    assert_eq!(config.failover_command.as_deref(), Some(r#""a b" "c""#));
+    let error = Node::builder(config).start().await.expect_err("only quorated runs it");
+    assert!(error.to_string().contains("Failover::try_run"), "{error}");
+}

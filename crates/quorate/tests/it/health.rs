@@ -20,7 +20,7 @@ async fn publishes(node: &Node, expected: HealthDigest) {
 async fn the_worse_of_the_checks_and_the_programs_report_is_published() {
     let (node, _) = crate::locks::start().await;
     let (database, is_up) = tokio::sync::watch::channel(true);
-    let check = Check::call("db", ComponentType::Database, move || {
+    let check = Check::from_fn("db", ComponentType::Database, move || {
         std::future::ready(if *is_up.borrow() { Ok(()) } else { Err("it is down") })
     });
     node.health().add(check.critical().every(Duration::from_millis(100)));
@@ -40,7 +40,7 @@ async fn the_worse_of_the_checks_and_the_programs_report_is_published() {
 async fn a_check_without_a_result_shows_in_the_health_summary() {
     let (node, _) = crate::locks::start().await;
     let check = |name| {
-        Check::call(name, ComponentType::Service, || async {
+        Check::from_fn(name, ComponentType::Service, || async {
             Finding::new(HealthStatus::Unknown, "no curl")
         })
     };
@@ -55,7 +55,7 @@ async fn a_check_without_a_result_shows_in_the_health_summary() {
 async fn an_instance_is_registered_only_while_its_critical_checks_pass() {
     let (node, state) = crate::locks::start().await;
     let (database, is_up) = tokio::sync::watch::channel(true);
-    let check = Check::call("db", ComponentType::Database, move || {
+    let check = Check::from_fn("db", ComponentType::Database, move || {
         std::future::ready(if *is_up.borrow() { Ok(()) } else { Err("it is down") })
     });
     node.health().add(check.critical().every(Duration::from_millis(100)));

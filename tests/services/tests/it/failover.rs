@@ -105,7 +105,8 @@ fn a_node_takes_the_role_only_once_its_critical_checks_pass_and_keeps_it_when_on
         let role = if me.index() == 0 { FailoverRole::Primary } else { FailoverRole::Secondary };
         let node = node_with(&me, Config::builder().enable_failover().failover_role(role)).await?;
         let check = |name, result: Result<(), &'static str>| {
-            Check::call(name, ComponentType::Service, move || std::future::ready(result)).critical()
+            Check::from_fn(name, ComponentType::Service, move || std::future::ready(result))
+                .critical()
         };
         node.health().add(check("app", if me.index() == 0 { Err("it is down") } else { Ok(()) }));
         let primary = node.failover().primary().await?;

@@ -9,6 +9,7 @@ mod deployments;
 mod drain;
 mod examples;
 mod expiry;
+mod failing_checks;
 mod failover;
 mod jobs;
 mod lagging_node;

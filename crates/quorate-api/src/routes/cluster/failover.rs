@@ -20,6 +20,13 @@ struct MoveBody {
     reason: Option<String>,
 }
 
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct PauseBody {
+    /// Also suspend the recoveries of health checks.
+    recoveries: bool,
+}
+
 #[derive(Debug, Serialize)]
 struct Paused {
     is_paused: bool,
@@ -72,8 +79,10 @@ pub(crate) async fn fail_back(State(app): State<App>, body: Bytes) -> Result<Res
 
 /// `POST /v1/failover/pause`
 pub(crate) async fn pause(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
-    let NoFields {} = body::json(&app, &body)?;
-    let paused = app.node.failover().pause().await;
+    let PauseBody { recoveries } = body::json(&app, &body)?;
+    let failover = app.node.failover();
+    let paused =
+        if recoveries { failover.pause_with_recoveries().await } else { failover.pause().await };
     paused.map_err(|error| problem(&app, &error))?;
     Ok(ok(&app, Paused { is_paused: true }))
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse as _, Response};
 use quorate::{MemberKind, NotReady};
 use serde::Deserialize;
 
@@ -65,12 +66,16 @@ pub(crate) async fn leader(State(app): State<App>) -> Probe {
 }
 
 /// `/primary`: this node is the primary, and the service beside it may act.
-pub(crate) async fn primary(State(app): State<App>) -> (StatusCode, String) {
-    match app.node.failover().last_status().await {
-        Ok(status) if status.is_primary => (StatusCode::OK, "primary".to_owned()),
-        Ok(status) => (StatusCode::SERVICE_UNAVAILABLE, status.reason),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
-    }
+pub(crate) async fn primary(State(app): State<App>) -> Response {
+    let reason = match app.node.failover().last_status().await {
+        Ok(status) if status.is_primary => {
+            let token = [("quorate-fencing-token", status.epoch.to_string())];
+            return (token, "primary").into_response();
+        }
+        Ok(status) => status.reason,
+        Err(error) => error.to_string(),
+    };
+    (StatusCode::SERVICE_UNAVAILABLE, reason).into_response()
 }
 
 /// `/secondary`: this node is ready to become primary.

@@ -1,4 +1,5 @@
-//! Parses a check from text, for command lines and files.
+//! Parses the URL of a server, and the string form of a check. The grammar of that form is ambiguous, so it is frozen:
+//! new options belong to the tables that `quorate-config` reads.
 
 mod options;
 mod shell_quoting;
@@ -68,6 +69,12 @@ pub enum InvalidCheck {
     /// A disk check lacks its limit.
     #[error("a disk check needs its limit: add `?free=1GiB`")]
     FreeMissing,
+    /// [`Check::url`] can't check this URL.
+    #[error(
+        "write the URL as SCHEME://HOST:PORT with http, tcp, postgres, mariadb, redis, rabbitmq or nats, and with \
+         parameters only for http; for TLS or a password, run a command such as `curl -fsS`"
+    )]
+    Url,
 }
 
 /// Reads `NAME=KIND://ADDRESS?OPTION=VALUE&OPTION=VALUE`, for example:
@@ -84,7 +91,34 @@ impl FromStr for Check {
 
     fn from_str(text: &str) -> Result<Self, InvalidCheck> {
         let (name, target, options) = read(text)?;
-        let check = match target {
+        Ok(options.apply(Self::of(name, target)))
+    }
+}
+
+impl Check {
+    /// Checks the server at `url`, such as `postgres://app@10.0.0.5/shop`. The schemes are `http`, `tcp`, `postgres`,
+    /// `mariadb`, `redis`, `rabbitmq` and `nats`. Only `http` takes parameters, all of which go to the server.
+    pub fn url(name: &str, url: &str) -> Result<Self, InvalidCheck> {
+        let (scheme, host) = url.split_once("://").ok_or(InvalidCheck::Url)?;
+        let scheme = scheme.trim_start_matches("jdbc:").split('+').next().unwrap_or_default();
+        if scheme != "http" && host.contains('?') {
+            return Err(InvalidCheck::Url);
+        }
+        match server(scheme, host) {
+            Ok(target) => Ok(Self::of(name, target)),
+            // The advice of these errors is in the string form.
+            Err(
+                InvalidCheck::Form
+                | InvalidCheck::Kind(_)
+                | InvalidCheck::Encrypted(_)
+                | InvalidCheck::HttpCredentials,
+            ) => Err(InvalidCheck::Url),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn of(name: &str, target: Target) -> Self {
+        match target {
             Target::Tcp(address) => Self::tcp(name, address),
             Target::Http(url) => Self::http(name, url),
             Target::Postgres(address) => Self::postgres(name, address),
@@ -94,8 +128,7 @@ impl FromStr for Check {
             Target::Nats(address) => Self::nats(name, address),
             Target::Disk(path, free) => Self::disk(name, path).free(free),
             Target::Exec(command) => Self::exec(name, command),
-        };
-        Ok(options.apply(check))
+        }
     }
 }
 
@@ -150,8 +183,21 @@ fn read(text: &str) -> Result<(&str, Target, Options), InvalidCheck> {
     if options.free.is_some() && kind != "disk" {
         return Err(InvalidCheck::Option("free".to_owned()));
     }
-    let host = target.strip_prefix("//").unwrap_or(&target);
     let target = match kind {
+        "disk" | "exec" if target.trim().is_empty() => {
+            return Err(InvalidCheck::Empty(kind.to_owned()));
+        }
+        // Two slashes, as in `disk://var/lib`, begin an absolute path, too.
+        "disk" => Target::Disk(target, options.free.ok_or(InvalidCheck::FreeMissing)?),
+        "exec" => Target::Exec(target),
+        _ => server(kind, target.strip_prefix("//").unwrap_or(&target))?,
+    };
+    Ok((name, target, options))
+}
+
+/// The server of the URL `KIND://HOST`.
+fn server(kind: &str, host: &str) -> Result<Target, InvalidCheck> {
+    Ok(match kind {
         "tcp" => Target::Tcp(address(host, None)?),
         "http" => {
             let authority = host.split(['/', '?', '#']).next().unwrap_or_default();
@@ -165,18 +211,11 @@ fn read(text: &str) -> Result<(&str, Target, Options), InvalidCheck> {
         "redis" => Target::Redis(database(host, 6379)?),
         "rabbitmq" | "amqp" => Target::RabbitMq(database(host, 5672)?),
         "nats" => Target::Nats(database(host, 4222)?),
-        "disk" | "exec" if target.trim().is_empty() => {
-            return Err(InvalidCheck::Empty(kind.to_owned()));
-        }
-        // Two slashes, as in `disk://var/lib`, begin an absolute path, too.
-        "disk" => Target::Disk(target, options.free.ok_or(InvalidCheck::FreeMissing)?),
-        "exec" => Target::Exec(target),
         "https" | "rediss" | "amqps" | "tls" => {
             return Err(InvalidCheck::Encrypted(kind.to_owned()));
         }
         _ => return Err(InvalidCheck::Kind(kind.to_owned())),
-    };
-    Ok((name, target, options))
+    })
 }
 
 /// The address in the URL of a database, `USER@HOST:PORT/DATABASE`.

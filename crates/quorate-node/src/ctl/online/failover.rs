@@ -33,6 +33,14 @@ pub(crate) struct Switchover {
     node: Option<String>,
 }
 
+/// Pauses automatic failover; the primary role can still be moved manually
+#[derive(Debug, Args)]
+pub(crate) struct Pause {
+    /// Also suspend the recoveries of health checks, so that you can stop a service for maintenance
+    #[arg(long)]
+    recoveries: bool,
+}
+
 /// An operator's action on the primary role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Order {
@@ -82,8 +90,20 @@ impl Switchover {
     }
 }
 
+impl Pause {
+    pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
+        // Older nodes refuse this field.
+        let body = if self.recoveries { json!({"recoveries": true}) } else { json!({}) };
+        Order::Pause.send(api, &body)
+    }
+}
+
 impl Order {
     pub(crate) fn run(self, api: &Api, to: Option<String>) -> Result<(), CommandError> {
+        self.send(api, &to.map_or_else(|| json!({}), |to| json!({"to": to})))
+    }
+
+    fn send(self, api: &Api, body: &Value) -> Result<(), CommandError> {
         let name = match self {
             Self::Switchover => "switchover",
             Self::Failover => "failover",
@@ -92,10 +112,9 @@ impl Order {
             Self::Resume => "resume",
         };
         // If the target is primary already, the response is the earlier change that made it so.
-        let has_target = to.is_some() || matches!(self, Self::Failback);
+        let has_target = body.get("to").is_some() || matches!(self, Self::Failback);
         let before = if has_target { api.get("/v1/failover").ok() } else { None };
-        let body = to.map_or_else(|| json!({}), |to| json!({"to": to}));
-        let done = api.call("POST", &format!("/v1/failover/{name}"), Some(&body), MOVE_MAX)?;
+        let done = api.call("POST", &format!("/v1/failover/{name}"), Some(body), MOVE_MAX)?;
         if api.output.print_json(&done) {
             return Ok(());
         }
@@ -140,6 +159,9 @@ fn print_primary(status: &Value) {
     print_line(&format!("{}: {reason}", status["state"].as_str().unwrap_or_default()));
     if status["is_paused"] == true {
         print_line("failover is paused: no node replaces a failed primary");
+    }
+    if status["are_recoveries_paused"] == true {
+        print_line("recoveries are paused: no node repairs a failed component");
     }
     let ready: Vec<&str> = texts(&status["secondary_nodes"]).collect();
     let ready = if ready.is_empty() { "no other node".to_owned() } else { ready.join(", ") };

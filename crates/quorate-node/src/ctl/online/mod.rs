@@ -30,7 +30,7 @@ pub(crate) use add::Add;
 pub(crate) use backup::Backup;
 pub(crate) use can_stop::CanStop;
 pub(crate) use events::Events;
-pub(crate) use failover::{Failover, Order, Switchover};
+pub(crate) use failover::{Failover, Order, Pause, Switchover};
 pub(crate) use health::Health;
 pub(crate) use http_client::Api;
 pub(crate) use init::Init;
@@ -38,7 +38,7 @@ pub(crate) use jobs::Jobs;
 pub(crate) use kv::Kv;
 pub(crate) use lock::Lock;
 #[cfg(target_os = "linux")]
-pub(crate) use lock_supervision::LockedCommand;
+pub(crate) use lock_supervision::run_supervisor;
 pub(crate) use members::Members;
 pub(crate) use probe::Probe;
 pub(crate) use recover_live::recover_live;

@@ -7,6 +7,7 @@
 mod advice;
 mod disasters;
 mod ephemeral;
+mod failing_checks;
 mod fixed;
 mod mistakes;
 mod orchestrator;

@@ -7,7 +7,7 @@ use quorate::Node;
 use quorate::parts::{PeerSource as _, Registry};
 use tokio::time::sleep;
 
-use super::{Checked, FailedCheck, Operator, REPLICAS};
+use super::{Checked, FailedCheck, Operator, REPLICAS, failing_checks};
 use crate::product::options::{CLIENT, JOBS, LOCKS, PRIMARY, REGISTRATION};
 use crate::product::service::VISITS;
 use crate::product::world::pods::Kind;
@@ -31,6 +31,7 @@ pub(super) async fn come_to_rest(operator: &mut Operator) -> Checked {
         expect_registrations(operator).await,
         expect_tidy_registry(operator).await,
         expect_convergence(operator).await,
+        failing_checks::expect_role_to_follow(operator).await,
         operator.expect_steady_cluster().await,
     ];
     for failed in checks.into_iter().filter_map(Result::err) {

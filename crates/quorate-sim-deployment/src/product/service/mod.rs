@@ -1,6 +1,7 @@
 //! The process in a pod: a node, the service, or both.
 
 mod attempt;
+mod check;
 mod console;
 mod jobs;
 mod node;
@@ -24,6 +25,7 @@ use super::Outside;
 use super::options::{CLIENT, JOBS, PRIMARY, READERS, REGISTRATION};
 use super::world::pods::{Container, Exec, Kind, PodId, Probe, Template};
 use super::world::{FIRST_DAY, Invariant, Shared, millis, seconds};
+pub(super) use check::has_checks;
 pub(super) use console::run_console;
 pub(super) use requests::VISITS;
 
@@ -49,6 +51,9 @@ pub(super) async fn run_container(me: Me<Outside>, world: Shared) -> Result<(), 
         if process.kind == Kind::Staging || world.has(CLIENT) {
             node.state().runner()
         } else {
+            if has_checks(&world) {
+                node.health().add(check::critical_check(process.clone()));
+            }
             let cluster = ClusterOf::Node(node.clone());
             let service = Service { process: process.clone(), state: node.state(), cluster };
             service.runner(node.failover(), Some(node))

@@ -9,11 +9,13 @@ pub(super) mod pods;
 pub(super) mod trap;
 pub(super) mod work;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use quorate::health::HealthStatus;
 use quorate::parts::MemoryLocks;
 use quorate_sim::service::internal::{Cue, Stage};
 
@@ -22,8 +24,8 @@ use conditions::Conditions;
 use data::Data;
 pub(super) use findings::{Action, Findings, Invariant};
 use job_status::JobStatusChecks;
-use pods::Pods;
 pub(super) use pods::{GRACE_PERIOD, SEATS};
+use pods::{PodId, Pods};
 use trap::Trap;
 use work::Works;
 
@@ -71,6 +73,8 @@ pub(super) struct World {
     pub(super) data: Data,
     /// The outside store, for registries and for the primary.
     pub(super) store: MemoryLocks,
+    /// What the critical check finds on each pod that is not healthy.
+    pub(super) sick: BTreeMap<PodId, HealthStatus>,
     pub(super) trap: Option<Trap>,
     /// During an outage: whether a fault of the plan had an effect when it began.
     pub(super) has_lost_leader_in_fault: bool,

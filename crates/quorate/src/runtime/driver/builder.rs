@@ -38,6 +38,7 @@ pub(super) struct Parts {
     pub(super) peers: Option<Part<dyn PeerSource>>,
     pub(super) failover: Option<Part<dyn LockService>>,
     pub(super) progress: Option<LoadProgress>,
+    pub(super) runs_command: bool,
 }
 
 impl Parts {
@@ -45,6 +46,11 @@ impl Parts {
     /// would create a cluster of its own.
     pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
         config.check_ephemeral_peers()?;
+        if config.failover_command.is_some() && !self.runs_command {
+            let text = "only quorated on Linux runs failover.command: remove it, and run the primary's work with \
+                        `Failover::try_run`";
+            return Err(ConfigError::Syntax(text.to_owned()));
+        }
         let parts = [
             (StoreUse::Peers, self.peers.is_some(), "NodeBuilder::peers"),
             (StoreUse::Leader, self.master.is_some(), "NodeBuilder::master"),
@@ -90,6 +96,7 @@ impl NodeBuilder {
             peers: None,
             failover: None,
             progress: None,
+            runs_command: false,
         };
         Self { config, parts, of: PhantomData }
     }
@@ -199,6 +206,13 @@ impl<S> NodeBuilder<S> {
         if !self.config.store.uses.contains(&StoreUse::Peers) {
             self.config.store.uses.push(StoreUse::Peers);
         }
+        self
+    }
+
+    /// For `quorated`: whether this process supervises `failover.command`.
+    #[doc(hidden)]
+    pub const fn runs_command(mut self, runs_command: bool) -> Self {
+        self.parts.runs_command = runs_command;
         self
     }
 

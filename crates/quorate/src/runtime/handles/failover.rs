@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::{Config, ConfigError};
-use quorate_core::{BootClock, Clock as _, LockService, Unanswered};
-use quorate_failover::{CriticalChecks, FailoverOptions, FailoverRole, HANDOVER};
+use quorate_core::{LockService, Unanswered};
+use quorate_failover::internal::start_on;
+use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
 use quorate_lock::{STORE_ID_PREFIX, store_id};
 use quorate_machine::NodeEvent;
 
+use super::fitness::NodeHost;
 use super::node::Node;
 use crate::runtime::inner::{Inner, StoreCheck};
 use crate::runtime::link::{Local, State};
@@ -32,7 +34,7 @@ impl<S> Node<S> {
 }
 
 /// Starts failover on this node, if it is enabled. The role is kept in `store`, or else in the cluster.
-pub(crate) async fn start(
+pub(crate) fn start(
     inner: &Arc<Inner>,
     config: &Config,
     store: Option<Arc<dyn LockService>>,
@@ -56,14 +58,9 @@ pub(crate) async fn start(
         }
         None => Local::state(inner),
     };
-    let node = Arc::downgrade(inner);
-    let checks = move || node.upgrade().map_or(CriticalChecks::Fail, |node| critical_checks(&node));
-    let failover = Failover::start_with_checks(state, inner.me.clone(), options, checks)
-        .map_err(ConfigError::Failover)?;
-    // A new node must catch up before it can become primary.
-    failover.set_node_healthy(false).await;
-    let health = report_health(inner.clone(), failover.clone(), is_outside);
-    inner.tasks.spawn("reporting its health to failover", health);
+    let host = NodeHost::new(inner, is_outside);
+    let failover =
+        start_on(host, state, inner.me.clone(), options).map_err(ConfigError::Failover)?;
     let moves = report_moves(inner.clone(), failover.clone(), is_outside);
     inner.tasks.spawn("monitoring failover", moves);
     inner.symptoms.set_store_check(StoreCheck::Pending);
@@ -111,54 +108,6 @@ async fn is_same_store(bound: &[u8], store: Option<&dyn LockService>) -> bool {
 
 const STORE_MAX: Duration = Duration::from_secs(5);
 
-/// Reports whether this node has caught up and is healthy, until failover ends.
-///
-/// A node becomes unhealthy if it has lacked committed entries for a whole lease.
-async fn report_health(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
-    let mut is_healthy = false;
-    let mut lacked_quorum = false;
-    let lease = failover.lease();
-    while !failover.has_ended() {
-        let now = BootClock.now();
-        let lacks_quorum = is_outside && inner.published.leaderless_for(now) >= lease * 2;
-        if lacked_quorum != lacks_quorum {
-            lacked_quorum = lacks_quorum;
-            failover.set_lacks_quorum(lacks_quorum).await;
-        }
-        let mut has_data = inner.published.lags_for(now) < lease;
-        if is_outside && inner.published.status().leader.is_none() {
-            // An outside store is there to keep a primary without a quorum. While another node is the primary, this one
-            // can wait until it is clear that no election will succeed.
-            has_data |= lacks_quorum || !has_other_primary(&failover).await;
-        }
-        let is_well = has_data && !inner.health.is_unhealthy();
-        if is_healthy != is_well {
-            is_healthy = is_well;
-            failover.set_node_healthy(is_healthy).await;
-        }
-        tokio::select! {
-            biased;
-            _ = inner.stop.ended().wait() => return,
-            () = tokio::time::sleep(lease / CHECKS) => {}
-        }
-    }
-}
-
-fn critical_checks(inner: &Inner) -> CriticalChecks {
-    if !inner.health.is_ready() {
-        CriticalChecks::Fail
-    } else if inner.health.has_degraded_critical_check() {
-        CriticalChecks::Degraded
-    } else {
-        CriticalChecks::Pass
-    }
-}
-
-async fn has_other_primary(failover: &Failover) -> bool {
-    let status = failover.last_status().await;
-    status.is_ok_and(|status| !status.is_primary && status.primary_node.is_some())
-}
-
 /// Publishes each change of the primary as an event, and problems in the health summary, until the node stops.
 async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
     let mut known = None;
@@ -201,9 +150,6 @@ fn report_problem(inner: &Inner, problem: Option<Unanswered>, is_outside: bool) 
         }
     }
 }
-
-/// How often the node is checked within one lease.
-const CHECKS: u32 = 32;
 
 /// Gives up the role of the primary. Its program finishes first.
 pub(crate) async fn give_up(node: &Node) {

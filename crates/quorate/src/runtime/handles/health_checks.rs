@@ -55,6 +55,11 @@ fn start(inner: &Arc<Inner>) -> Health {
             Some(Err(why)) => (false, why.to_string()),
             None => (false, NotReady::Stopping.to_string()),
         });
+    let node = Arc::downgrade(inner);
+    let health = health.with_defaults(move |check| match node.upgrade() {
+        Some(inner) => inner.current_config.get().with_check_defaults(check),
+        None => check,
+    });
     inner
         .tasks
         .spawn("publishing its health checks", publish(Arc::downgrade(inner), health.changes()));

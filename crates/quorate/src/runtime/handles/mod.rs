@@ -3,6 +3,7 @@
 mod cluster;
 pub(super) mod ephemeral;
 pub(super) mod failover;
+mod fitness;
 #[cfg(feature = "health")]
 pub(super) mod health_checks;
 mod node;

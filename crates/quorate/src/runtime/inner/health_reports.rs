@@ -41,24 +41,11 @@ impl NodeHealth {
         {
             return false;
         }
-        self.reports.lock().program != HealthDigest::Unhealthy
+        !self.is_reported_unhealthy()
     }
 
-    #[cfg(feature = "health")]
-    pub(crate) fn has_degraded_critical_check(&self) -> bool {
-        let Some(checks) = self.checks.get() else { return false };
-        let degraded = quorate_health::HealthStatus::Degraded;
-        checks.checked().values().any(|check| check.critical && check.status == degraded)
-    }
-
-    #[cfg(not(feature = "health"))]
-    #[expect(clippy::unused_self, reason = "as with the feature")]
-    pub(crate) const fn has_degraded_critical_check(&self) -> bool {
-        false
-    }
-
-    pub(crate) fn is_unhealthy(&self) -> bool {
-        self.reports.lock().worse() == HealthDigest::Unhealthy
+    pub(crate) fn is_reported_unhealthy(&self) -> bool {
+        self.reports.lock().program == HealthDigest::Unhealthy
     }
 
     #[cfg(feature = "health")]

@@ -363,17 +363,11 @@ fn failover<L: TestLink>() -> Vec<Row<L>> {
             pair.a.set_healthy(false).await;
             pair.ends_with("b", 2).await;
         },
-        "Failover::set_node_healthy" => {
+        "Failover::pause_with_recoveries" => {
             let pair = t.pair().await;
-            t.attempt(pair.a.set_node_healthy(false)).await;
-            pair.a.set_node_healthy(false).await;
-            pair.ends_with("b", 2).await;
-        },
-        "Failover::set_lacks_quorum" => {
-            let pair = t.pair().await;
-            t.attempt(pair.a.set_lacks_quorum(true)).await;
-            pair.a.set_lacks_quorum(true).await;
-            pair.ends_with("b", 2).await;
+            call!(t, pair.a.pause_with_recoveries());
+            assert!(pair.b.status().await.unwrap().are_recoveries_paused);
+            pair.ends_with("a", 1).await;
         },
         "Failover::status" => {
             let pair = t.pair().await;

@@ -102,7 +102,7 @@ fn multi_master_data_converges_and_health_checks_are_deterministic() {
             .replication(ReplicationMode::MultiMaster, ConsistencyLevel::Eventual);
         let node = me.node(config.build()?).await?;
         let outside = me.outside();
-        node.health().add(quorate::Check::call(
+        node.health().add(quorate::Check::from_fn(
             "database",
             quorate::parts::ComponentType::Database,
             move || {

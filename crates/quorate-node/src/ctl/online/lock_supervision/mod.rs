@@ -1,11 +1,7 @@
 //! Holds the lock of `quoratectl lock`, and stops the command before the lock expires. Linux only.
 
-mod lock_deadline;
-mod locked_command;
 mod nodes;
-mod process_groups;
 mod running_command;
-mod signals;
 
 use std::time::Duration;
 
@@ -13,14 +9,13 @@ use quorate_core::{BootClock, Clock as _, Instant, Lease};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use self::locked_command::KILL;
-pub(crate) use self::locked_command::LockedCommand;
 use self::nodes::Nodes;
 use self::running_command::RunningCommand;
-use self::signals::{Received, Signals};
 use super::http_client::encode;
 use super::{Api, Lock, pause};
 use crate::exit::CommandError;
+use crate::supervisor::locked_command::{KILL, LockedCommand};
+use crate::supervisor::signals::{Received, Signals};
 
 impl Lock {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
@@ -59,6 +54,15 @@ impl Lock {
             code => std::process::exit(code),
         }
     }
+}
+
+/// Runs this process as the supervisor, if it was started as one.
+pub(crate) fn run_supervisor() -> Option<Result<(), CommandError>> {
+    let ended = LockedCommand::from_arguments()?.run(Signal::TERM);
+    Some(ended.map_err(|error| match error.kind() {
+        std::io::ErrorKind::InvalidInput => CommandError::Usage(error.to_string()),
+        _ => CommandError::Failed(error.to_string()),
+    }))
 }
 
 /// A lock that this process has acquired.

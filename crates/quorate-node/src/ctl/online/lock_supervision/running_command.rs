@@ -8,9 +8,9 @@ use quorate_core::Instant;
 use quorate_health::descendants;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
-use super::lock_deadline::{self, LockDeadline};
-use super::locked_command::{LockedCommand, adopt_orphans, pid};
-use super::process_groups::in_foreground;
+use crate::supervisor::lock_deadline::LockDeadline;
+use crate::supervisor::locked_command::{LockedCommand, adopt_orphans, pid};
+use crate::supervisor::process_groups::in_foreground;
 
 pub(super) struct RunningCommand {
     /// The process of the [`LockedCommand`].
@@ -30,13 +30,12 @@ impl RunningCommand {
         let (mut deadline, reader) = LockDeadline::new()?;
         deadline.set(until);
         let group = in_foreground();
-        let mut supervisor =
-            LockedCommand::process(command, group.unwrap_or(0), lock_deadline::number(&reader))?;
+        let mut supervisor = LockedCommand::process(command, token, group.unwrap_or(0), &reader)?;
         if group != Some(0) {
             // A SIGKILL to the group of this process, as `timeout -k` sends it, must spare the supervisor.
             supervisor.process_group(0);
         }
-        let supervisor = supervisor.env("QUORATE_LOCK_TOKEN", token).spawn()?;
+        let supervisor = supervisor.spawn()?;
         Ok(Self { supervisor, others, gets_keys: group.is_some(), deadline })
     }
 

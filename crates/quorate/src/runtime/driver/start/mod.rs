@@ -50,6 +50,7 @@ impl NodeBuilder {
             own_thread,
             initial_format,
             progress,
+            runs_command: _,
         } = parts;
         for note in config.notes() {
             tracing::warn!("{note}");
@@ -86,7 +87,7 @@ async fn start_failover(
     store: Option<Part<dyn LockService>>,
 ) -> Result<Failover, ConfigError> {
     let store = store.map(|Part(store)| store.into());
-    let started = failover::start(inner, &inner.config, store).await;
+    let started = failover::start(inner, &inner.config, store);
     close_on_error(inner.network.transport(), started).await
 }
 

@@ -32,7 +32,7 @@ impl Node {
             } else {
                 self.failover().stop().await;
             }
-            let started = failover::start(&self.inner, &config, None).await?;
+            let started = failover::start(&self.inner, &config, None)?;
             *self.failover.write() = started;
         }
         self.inner.current_config.set(config);

@@ -1,7 +1,8 @@
-//! The supervisor process of `quoratectl lock`, which runs the command and signals everything that it starts.
+//! The supervisor process, which runs the command and signals everything that it starts.
 
 use std::ffi::OsString;
-use std::io::{self, Write as _};
+use std::io::{self, ErrorKind, PipeReader, Write as _};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::sync::Once;
@@ -15,13 +16,12 @@ use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 use super::lock_deadline::at_deadline;
 use super::process_groups::outside;
 use super::signals::Signals;
-use crate::exit::CommandError;
 use crate::reaper::Adopted;
 
 /// Runs a command, and exits when the command and everything that it started have exited.
 ///
 /// This is a separate process in its own group, so that it can stop the command after a SIGKILL or a SIGSTOP
-/// to `quoratectl lock`.
+/// to the holder of the lock.
 pub(crate) struct LockedCommand {
     /// The process that holds the lock.
     holder: Pid,
@@ -36,7 +36,7 @@ impl LockedCommand {
     /// The first argument of a `LockedCommand`. The three numbers follow.
     const NAME: &str = "locked-command";
 
-    /// `None` if this process is another command of `quoratectl`.
+    /// `None` if this process wasn't started as a supervisor.
     pub(crate) fn from_arguments() -> Option<Self> {
         let mut arguments = std::env::args_os().skip(1);
         if arguments.next()? != Self::NAME {
@@ -55,38 +55,43 @@ impl LockedCommand {
     ///
     /// Its arguments do not contain the command. Otherwise `pkill -9 -f COMMAND` would end it, too, and leave
     /// the processes that the command has started.
-    pub(super) fn process(command: &[String], group: i32, deadline: i32) -> io::Result<Command> {
+    pub(crate) fn process(
+        command: &[String],
+        token: &str,
+        group: i32,
+        deadline: &PipeReader,
+    ) -> io::Result<Command> {
         // The running program, even if an upgrade has replaced its file.
         let own = std::fs::read_link("/proc/self/exe").map(|_| "/proc/self/exe".into());
         let mut process = Command::new(own.or_else(|_| std::env::current_exe())?);
         let holder = std::process::id().to_string();
-        process.args([Self::NAME, &holder, &group.to_string(), &deadline.to_string()]);
+        process.args([Self::NAME, &holder, &group.to_string(), &deadline.as_raw_fd().to_string()]);
+        process.env("QUORATE_LOCK_TOKEN", token);
         process.envs(command.iter().enumerate().map(|(index, part)| (variable(index), part)));
         Ok(process)
     }
 
-    pub(crate) fn run(&self) -> Result<(), CommandError> {
-        let failed = |error: io::Error| CommandError::Failed(error.to_string());
+    /// If the command exits without being asked to, the processes that it leaves behind get the signal `for_leftovers`.
+    /// A command that can't start is an [`ErrorKind::InvalidInput`].
+    pub(crate) fn run(&self, for_leftovers: Signal) -> io::Result<()> {
         // SIGTERM comes from the holder, even if its parent ignores it.
         let others = [KILL, Signal::CHILD, Signal::TERM, Signal::CONT];
-        let mut signals = Signals::new(&others).map_err(failed)?;
-        adopt_orphans().map_err(failed)?;
-        end_with_parent().map_err(failed)?;
+        let mut signals = Signals::new(&others)?;
+        adopt_orphans()?;
+        end_with_parent()?;
         let own = getpid();
         let kill = move || kill_process(own, KILL).unwrap_or_default();
-        at_deadline(self.deadline, kill).map_err(failed)?;
+        at_deadline(self.deadline, kill)?;
         if getppid() != Some(self.holder) {
-            return Err(CommandError::Failed(
-                "the process that holds the lock has exited".to_owned(),
-            ));
+            return Err(io::Error::other("the process that holds the lock has exited"));
         }
         let command = self.start()?;
-        self.supervise(command, &mut signals);
+        self.supervise(command, &mut signals, for_leftovers);
         Ok(())
     }
 
     /// Passes signals on to the command, and exits with its code once all of its processes have exited.
-    fn supervise(&self, command: Pid, signals: &mut Signals) {
+    fn supervise(&self, command: Pid, signals: &mut Signals, for_leftovers: Signal) {
         let mut adopted = Adopted::new(command);
         let mut is_killed = false;
         let mut has_stopped_background = false;
@@ -94,6 +99,9 @@ impl LockedCommand {
         let mut other_term_at = None::<Instant>;
         for received in signals.each() {
             let is_from_holder = received.sender == Some(self.holder);
+            // A shell exits at once, while the program below it is still cleaning up after the same signal.
+            has_stopped_background |=
+                received.signal == Signal::TERM && for_leftovers == Signal::KILL;
             match received.signal {
                 KILL => {
                     is_killed = true;
@@ -119,7 +127,8 @@ impl LockedCommand {
                         // The command has left the others in the background.
                         Some(_) if !has_stopped_background => {
                             has_stopped_background = true;
-                            signal_all(command, Signal::TERM);
+                            is_killed = for_leftovers == Signal::KILL;
+                            signal_all(command, for_leftovers);
                             signal_all(command, Signal::CONT);
                         }
                         _ => {}
@@ -132,9 +141,9 @@ impl LockedCommand {
         }
     }
 
-    fn start(&self) -> Result<Pid, CommandError> {
+    fn start(&self) -> io::Result<Pid> {
         let [program, arguments @ ..] = &self.parts[..] else {
-            return Err(CommandError::Usage("no command".to_owned()));
+            return Err(io::Error::new(ErrorKind::InvalidInput, "no command"));
         };
         let mut command = Command::new(program);
         command.args(arguments);
@@ -145,7 +154,10 @@ impl LockedCommand {
             command.env_remove(variable(index));
         }
         let started = command.spawn().map_err(|error| {
-            CommandError::Usage(format!("cannot start {}: {error}", program.display()))
+            io::Error::new(
+                ErrorKind::InvalidInput,
+                format!("cannot start {}: {error}", program.display()),
+            )
         })?;
         Ok(Pid::from_child(&started))
     }
@@ -193,7 +205,7 @@ fn processes(command: Pid) -> Vec<Pid> {
     if found.is_empty() { vec![command] } else { found }
 }
 
-pub(super) fn pid(id: u32) -> Option<Pid> {
+pub(crate) fn pid(id: u32) -> Option<Pid> {
     Pid::from_raw(id.try_into().ok()?)
 }
 
@@ -202,10 +214,10 @@ pub(super) fn pid(id: u32) -> Option<Pid> {
 const SAME_SIGNAL_WITHIN: Duration = Duration::from_secs(6);
 
 /// Tells a [`LockedCommand`] to kill its processes. The system sends it, too, when the holder of the lock dies.
-pub(super) const KILL: Signal = Signal::USR1;
+pub(crate) const KILL: Signal = Signal::USR1;
 
 /// Makes this process the parent of all orphans below it.
-pub(super) fn adopt_orphans() -> io::Result<()> {
+pub(crate) fn adopt_orphans() -> io::Result<()> {
     Ok(rustix::process::set_child_subreaper(Some(getpid()))?)
 }
 

@@ -1,4 +1,4 @@
-//! The signals that reach `quoratectl lock`, with their senders.
+//! The signals that reach the holder of a lock or its supervisor, with their senders.
 
 use std::io;
 
@@ -13,19 +13,19 @@ use signal_hook::low_level::siginfo::{Cause, Origin};
 ///
 /// The process continues to ignore the signals that its parent ignores, as after `nohup`, and as in the
 /// background of a script.
-pub(super) struct Signals(SignalsInfo<WithOrigin>);
+pub(crate) struct Signals(SignalsInfo<WithOrigin>);
 
 /// A signal that has arrived.
-pub(super) struct Received {
-    pub(super) signal: Signal,
-    pub(super) sender: Option<Pid>,
+pub(crate) struct Received {
+    pub(crate) signal: Signal,
+    pub(crate) sender: Option<Pid>,
     /// Whether it was typed in the terminal, which sends it to all processes of the foreground group.
-    pub(super) is_typed: bool,
+    pub(crate) is_typed: bool,
 }
 
 impl Signals {
     /// Installs the handlers, also for the signals `others`.
-    pub(super) fn new(others: &[Signal]) -> io::Result<Self> {
+    pub(crate) fn new(others: &[Signal]) -> io::Result<Self> {
         let ignored = StopSignals::ignored().unwrap_or_else(|| vec![Signal::HUP.as_raw()]);
         let signals = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP, Signal::TSTP];
         let signals = signals.map(Signal::as_raw).into_iter().filter(|raw| !ignored.contains(raw));
@@ -33,12 +33,12 @@ impl Signals {
     }
 
     /// The signals that have arrived since the last call.
-    pub(super) fn arrived(&mut self) -> impl Iterator<Item = Received> {
+    pub(crate) fn arrived(&mut self) -> impl Iterator<Item = Received> {
         self.0.pending().filter_map(received)
     }
 
     /// Waits for each signal.
-    pub(super) fn each(&mut self) -> impl Iterator<Item = Received> {
+    pub(crate) fn each(&mut self) -> impl Iterator<Item = Received> {
         self.0.forever().filter_map(received)
     }
 }

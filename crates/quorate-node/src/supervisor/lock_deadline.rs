@@ -2,39 +2,34 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};
-use std::os::fd::AsRawFd as _;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant};
-use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
 
 /// The lock holder's end of the pipe.
-pub(super) struct LockDeadline(PipeWriter);
+pub(crate) struct LockDeadline(PipeWriter);
 
 impl LockDeadline {
     /// Also returns the end for the next child process, which inherits it.
-    pub(super) fn new() -> io::Result<(Self, PipeReader)> {
+    pub(crate) fn new() -> io::Result<(Self, PipeReader)> {
         let (reader, writer) = io::pipe()?;
         fcntl_setfd(&reader, FdFlags::empty())?;
+        ioctl_fionbio(&writer, true)?;
         Ok((Self(writer), reader))
     }
 
-    pub(super) fn set(&mut self, until: Instant) {
-        // An error means that the supervisor has exited.
-        let _ = writeln!(self.0, "{}", until.as_nanos());
+    pub(crate) fn set(&mut self, until: Instant) {
+        // An error means that the supervisor has exited or is stopped. A single write arrives whole or not at all.
+        let _ = self.0.write_all(format!("{}\n", until.as_nanos()).as_bytes());
     }
-}
-
-/// The file descriptor by which the child process opens its end.
-pub(super) fn number(reader: &PipeReader) -> i32 {
-    reader.as_raw_fd()
 }
 
 /// Calls `end` when the deadline has come, or when the holder of the lock has died. This works even while the
 /// holder hangs or is stopped.
-pub(super) fn at_deadline(number: i32, end: impl FnOnce() + Send + 'static) -> io::Result<()> {
+pub(crate) fn at_deadline(number: i32, end: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let lines = BufReader::new(File::open(format!("/dev/fd/{number}"))?).lines();
     let (sender, deadlines) = channel();
     thread::spawn(move || {
@@ -48,7 +43,7 @@ pub(super) fn at_deadline(number: i32, end: impl FnOnce() + Send + 'static) -> i
     thread::spawn(move || {
         let mut until = deadlines.recv().unwrap_or(Instant::ZERO);
         while BootClock.now() < until {
-            match deadlines.recv_timeout(POLL) {
+            match deadlines.recv_timeout(POLL.min(until.since(BootClock.now()))) {
                 Ok(next) => until = next,
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,

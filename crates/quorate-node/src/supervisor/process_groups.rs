@@ -4,13 +4,13 @@ use rustix::process::{Pid, getpid};
 
 /// The group of this process, if it is the foreground group of its terminal. Group 0 is one that began outside this
 /// container, as with `nsenter`.
-pub(super) fn in_foreground() -> Option<i32> {
+pub(crate) fn in_foreground() -> Option<i32> {
     let Groups { own, foreground } = groups(getpid())?;
     (own == foreground).then_some(own)
 }
 
 /// The processes of `all` that are not in the group of `process`, such as those that `timeout` starts.
-pub(super) fn outside(all: Vec<Pid>, process: Pid) -> impl Iterator<Item = Pid> {
+pub(crate) fn outside(all: Vec<Pid>, process: Pid) -> impl Iterator<Item = Pid> {
     let group = |process| groups(process).map(|groups| groups.own);
     let inside = group(process);
     all.into_iter().filter(move |process| group(*process) != inside)

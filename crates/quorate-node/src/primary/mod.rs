@@ -1,12 +1,28 @@
 //! Holds the primary role on behalf of a service that runs next to this process.
 
+#[cfg(target_os = "linux")]
+mod command;
+#[cfg(target_os = "linux")]
+mod processes;
+
+#[cfg(target_os = "linux")]
+pub(crate) use processes::run_supervisor;
 use quorate::{Node, Unanswered};
 
-/// Takes the role whenever it is this node's turn. The service polls `/primary` to learn whether it may act.
+/// Takes the role whenever it is this node's turn, until the node stops.
+pub(crate) async fn hold(node: &Node) {
+    #[cfg(target_os = "linux")]
+    if let Some(command) = &node.config().failover_command {
+        return command::run_while_primary(node, command).await;
+    }
+    hold_for_polling_service(node).await;
+}
+
+/// The service polls `/primary` to learn whether it may act.
 ///
 /// When the role has to move, or is lost, `/primary` fails at once. The node releases the role a third of
 /// the lease later, because the service needs time to notice it and to stop.
-pub(crate) async fn hold(node: &Node) {
+async fn hold_for_polling_service(node: &Node) {
     let grace = node.failover().lease() / 3;
     loop {
         match node.failover().primary().await {

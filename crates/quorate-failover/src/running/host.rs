@@ -1,0 +1,19 @@
+//! [`Host`]: the quorate node around an agent.
+
+use std::time::Duration;
+
+use quorate_core::BoxFuture;
+
+use crate::fitness::Assessment;
+
+/// Connects an agent to the health checks of its node. No method may block.
+pub trait Host: Send + 'static {
+    /// The node's health right now. The agent asks before each step, because a copy could miss a check that was just added.
+    fn assess(&self, lease: Duration, has_other_primary: bool) -> Assessment;
+
+    /// Runs the critical checks again.
+    fn recheck(&self) -> BoxFuture<'static, ()>;
+
+    /// Tells the checks whether the program acts as primary, and whether an operator has paused recoveries.
+    fn follow(&self, is_primary: bool, are_recoveries_paused: bool);
+}

@@ -1,0 +1,108 @@
+//! Judges how well this node can serve as the primary, from its data, its quorum and its critical checks.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use quorate_core::{BootClock, BoxFuture, Clock as _};
+use quorate_failover::internal::{Assessment, Fitness, Host};
+#[cfg(feature = "health")]
+use quorate_health::{ComponentHealth, Health, HealthStatus};
+
+use crate::runtime::inner::Inner;
+
+/// The node, as its failover agent sees it.
+pub(super) struct NodeHost {
+    node: Weak<Inner>,
+    /// Whether the role is kept in an outside store.
+    is_outside: bool,
+}
+
+impl NodeHost {
+    pub(super) fn new(node: &Arc<Inner>, is_outside: bool) -> Self {
+        Self { node: Arc::downgrade(node), is_outside }
+    }
+
+    fn assess_data(&self, node: &Inner, lease: Duration, has_other_primary: bool) -> Assessment {
+        let mut assessment = Assessment::FIT;
+        let now = BootClock.now();
+        let mut has_data = node.published.lags_for(now) < lease;
+        if self.is_outside && node.published.status().leader.is_none() {
+            let lacks_quorum = node.published.leaderless_for(now) >= lease * 2;
+            if lacks_quorum {
+                assessment.lower_to(Fitness::Partitioned, "it could not reach a quorum");
+            }
+            // An outside store is there to keep a primary without a quorum. While another node is the primary, this one
+            // can wait until it is clear that no election will succeed.
+            has_data |= lacks_quorum || !has_other_primary;
+        }
+        if !has_data {
+            assessment.lower_to(Fitness::Unfit, "its data was behind");
+        }
+        assessment
+    }
+
+    #[cfg(feature = "health")]
+    fn checks(&self) -> Option<Health> {
+        self.node.upgrade()?.health.checks().get().cloned()
+    }
+}
+
+impl Host for NodeHost {
+    fn assess(&self, lease: Duration, has_other_primary: bool) -> Assessment {
+        let Some(node) = self.node.upgrade() else {
+            let mut assessment = Assessment::FIT;
+            assessment.lower_to(Fitness::Unfit, "its node stopped");
+            return assessment;
+        };
+        let mut assessment = self.assess_data(&node, lease, has_other_primary);
+        #[cfg(feature = "health")]
+        for (name, component) in self.checks().iter().flat_map(Health::checked) {
+            if component.critical {
+                assess_check(&mut assessment, &name, &component);
+            }
+        }
+        assessment.with_report(!node.health.is_reported_unhealthy())
+    }
+
+    fn recheck(&self) -> BoxFuture<'static, ()> {
+        #[cfg(feature = "health")]
+        if let Some(checks) = self.checks() {
+            return Box::pin(async move { checks.recheck().await });
+        }
+        Box::pin(async {})
+    }
+
+    #[cfg_attr(not(feature = "health"), expect(unused_variables))]
+    fn follow(&self, is_primary: bool, are_recoveries_paused: bool) {
+        #[cfg(feature = "health")]
+        if let Some(checks) = self.checks() {
+            checks.set_primary(is_primary);
+            checks.set_recoveries_paused(are_recoveries_paused);
+        }
+    }
+}
+
+/// A check's status lags behind its latest run. The worse of the two keeps a node from becoming primary, and the better one
+/// decides whether a primary has to go.
+#[cfg(feature = "health")]
+fn assess_check(assessment: &mut Assessment, name: &str, component: &ComponentHealth) {
+    assessment.set_has_checks();
+    let [status, latest] = [component.status, component.latest].map(|status| match status {
+        HealthStatus::Healthy => Fitness::Fit,
+        HealthStatus::Degraded => Fitness::Impaired,
+        HealthStatus::Unhealthy | HealthStatus::Unknown => Fitness::Unfit,
+    });
+    // The check's details stay out of this text, which probes show without a token.
+    let cause = match component.latest {
+        HealthStatus::Healthy => format!("its check `{name}` has yet to pass again"),
+        HealthStatus::Degraded => format!("its check `{name}` was degraded"),
+        HealthStatus::Unhealthy => format!("its check `{name}` failed"),
+        HealthStatus::Unknown => format!("its check `{name}` had no result"),
+    };
+    if status.min(latest) == Fitness::Unfit {
+        assessment.doubt(&cause);
+    }
+    if !component.is_pending {
+        assessment.lower_to(status.max(latest), &cause);
+    }
+}

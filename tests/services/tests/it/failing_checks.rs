@@ -1,0 +1,149 @@
+//! The primary role follows the critical checks of the service.
+
+use std::future::ready;
+use std::time::Duration;
+
+use quorate::health::HealthStatus::{self, Degraded, Healthy, Unhealthy};
+use quorate::health::{Check, ComponentType, Finding, Recovery};
+use quorate::{Config, ConfigBuilder, FailoverError, FailoverRole, Node, NodeId};
+use tokio::time::sleep;
+
+use crate::support::scene::{Actor, Notes, at, node_with, note, now, play};
+
+/// `n0` is the home, and `n2` a standby.
+fn config(me: &Actor) -> ConfigBuilder {
+    let roles = [FailoverRole::Primary, FailoverRole::Secondary, FailoverRole::Standby];
+    Config::builder().enable_failover().failover_role(roles[me.index()])
+}
+
+fn check(status: impl Fn() -> HealthStatus + Send + Sync + 'static) -> Check {
+    let examine = move || ready(Finding::new(status(), "details"));
+    Check::from_fn("web", ComponentType::Service, examine).critical()
+}
+
+/// Starts a node whose primary takes 400 ms to finish.
+async fn serve(me: &Actor, config: ConfigBuilder, check: Check) -> anyhow::Result<Node> {
+    let node = node_with(me, config).await?;
+    node.health().add(check);
+    // The home gets a head start.
+    at(if me.index() == 0 { 0 } else { 5_000 }).await;
+    let me = me.clone();
+    tokio::spawn(node.failover().try_run(move |lock| {
+        note(&me, "begins");
+        async move {
+            lock.ends().await;
+            sleep(Duration::from_millis(400)).await;
+            Ok(())
+        }
+    }));
+    Ok(node)
+}
+
+fn primaries(notes: &Notes) -> Vec<usize> {
+    notes.all("begins").into_iter().map(|(_, node)| node).collect()
+}
+
+#[test]
+fn a_dead_service_loses_the_role_at_the_failover_interval_and_the_history_says_why() {
+    let notes = play((1, 25), &[], |me| async move {
+        let is_home = me.index() == 0;
+        let check = check(move || if is_home && now() > 10_000 { Unhealthy } else { Healthy });
+        let config = config(&me).option("failover.health_check_interval", "1s");
+        let node = serve(&me, config, check).await?;
+        at(20_000).await;
+        let change = node.failover().status().await?.changes.pop().expect("a change");
+        note(&me, &change.reason);
+        // Two more failures, a lease of 3 s, and the end of the work.
+        note(&me, &format!("a gap of {} s", change.without_primary_ms / 1_000));
+        Ok(())
+    });
+    assert_eq!(primaries(&notes), [0, 1], "{notes:?}");
+    notes.time("the primary was unhealthy: its check `web` failed");
+    notes.time("a gap of 5 s");
+}
+
+#[test]
+fn a_dependency_that_fails_for_all_nodes_moves_nothing() {
+    for status in [Degraded, Unhealthy] {
+        // In turn, each node notices the failure and its end long before the other one.
+        for slow in [0, 1] {
+            let notes = play((1, 50), &[], move |me| async move {
+                let check =
+                    check(move || if (13_500..36_000).contains(&now()) { status } else { Healthy });
+                let every = Duration::from_secs(if me.index() == slow { 10 } else { 1 });
+                serve(&me, config(&me), check.every(every).unhealthy_after(1)).await.map(drop)
+            });
+            assert_eq!(primaries(&notes), [0], "{status}, n{slow} is slow: {notes:?}");
+        }
+    }
+}
+
+#[test]
+fn a_switchover_checks_its_target_first_and_records_the_gap() {
+    let notes = play((1, 40), &[], |me| async move {
+        let is_target = me.index() == 1;
+        let is_dead = move || is_target && (8_000..10_000).contains(&now());
+        let check = check(move || if is_dead() { Unhealthy } else { Healthy });
+        let failover = serve(&me, config(&me), check).await?.failover();
+        if is_target {
+            at(8_100).await;
+            let refused = failover.switch_over(NodeId::new("n1").ok()).await;
+            note(
+                &me,
+                &format!("refused: {}", matches!(refused, Err(FailoverError::NotReady { .. }))),
+            );
+            at(30_000).await;
+            let gap = failover.switch_over(None).await?.without_primary_ms;
+            note(&me, &format!("has the gap: {}", (380..600).contains(&gap)));
+        }
+        Ok(())
+    });
+    assert!(notes.time("refused: true") < 9_000, "{notes:?}");
+    assert!(matches!(notes.all("begins")[..], [(_, 0), (30_000.., 1)]), "{notes:?}");
+    notes.time("has the gap: true");
+}
+
+#[test]
+fn a_load_that_impairs_each_primary_moves_the_role_three_times() {
+    let notes = play((1, 40), &[], |me| async move {
+        let node = serve(&me, config(&me), check(|| Healthy)).await?;
+        let failover = node.failover();
+        let load = move || {
+            let failover = failover.clone();
+            async move {
+                let is_loaded = failover.last_status().await.is_ok_and(|it| it.is_primary);
+                if is_loaded { Finding::degraded("busy") } else { Finding::healthy() }
+            }
+        };
+        let check = Check::from_fn("load", ComponentType::Service, load).critical();
+        node.health().add(check.every(Duration::from_secs(1)));
+        Ok(())
+    });
+    assert_eq!(primaries(&notes), [0, 1, 0, 1], "{notes:?}");
+}
+
+#[test]
+fn repairs_wait_for_a_starting_service_and_for_the_end_of_maintenance() {
+    for (pauses_recoveries, expected) in [(false, 32_000..36_000), (true, 40_000..52_000)] {
+        let notes = play((1, 55), &[], move |me| async move {
+            let repairer = me.clone();
+            let repair = Recovery::call(move || {
+                note(&repairer, "repairs");
+                ready(())
+            });
+            let config = config(&me).option("failover.health_check_interval", "1s");
+            let failover =
+                serve(&me, config, check(|| Unhealthy).recover(repair)).await?.failover();
+            if me.index() == 2 {
+                failover.pause().await?;
+                if pauses_recoveries {
+                    failover.pause_with_recoveries().await?;
+                }
+                at(45_000).await;
+                failover.resume().await?;
+            }
+            Ok(())
+        });
+        assert!(expected.contains(&notes.time("repairs")), "{notes:?}");
+    }
+}
