@@ -6,6 +6,7 @@
 //! fixed time: each wait polls its condition until a generous deadline. Clusters have long election
 //! timeouts, and a test retries only requests that were [`Unavailable`], never a wrong answer.
 
+pub mod balanced;
 mod certificates;
 mod client;
 mod clock;

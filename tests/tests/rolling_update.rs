@@ -1,7 +1,8 @@
-//! The service of the example `rolling_update`: both machines are updated while clients order.
+//! What clients see while the primary moves: with the example `rolling_update`, and behind a load balancer.
 
 use std::time::Duration;
 
+use quorate_tests::balanced::{BalancedService, Outage, SERVE_WEB, Setup};
 use quorate_tests::{OrderService, SERVE_ORDERS, say};
 
 #[path = "support/harness.rs"]
@@ -10,13 +11,23 @@ mod harness;
 #[path = "../../examples/examples/rolling_update.rs"]
 mod service;
 
+#[path = "support/web_service.rs"]
+mod web_service;
+
 const CLIENTS: usize = 4;
 
 fn main() {
     if std::env::args().any(|argument| argument == SERVE_ORDERS) {
         service::main().expect("the service stops in order");
+    } else if std::env::args().any(|argument| argument == SERVE_WEB) {
+        web_service::main().expect("the service stops in order");
     } else {
-        harness::run_tests!(clients_see_no_error_while_both_machines_are_updated);
+        harness::run_tests!(
+            clients_see_no_error_while_both_machines_are_updated,
+            haproxy_follows_an_embedded_service,
+            haproxy_follows_a_service_beside_quorated,
+            haproxy_follows_a_supervised_command
+        );
     }
 }
 
@@ -48,4 +59,27 @@ fn update(service: &mut OrderService, process: usize) {
     assert!(status.success(), "{}", old.log());
     service.start_process(process).expect("the process starts");
     service.wait_ready().expect("the process is ready again");
+}
+
+fn haproxy_follows_an_embedded_service() {
+    update_and_harm(Setup::Embedded);
+}
+
+fn haproxy_follows_a_service_beside_quorated() {
+    update_and_harm(Setup::Beside);
+}
+
+fn haproxy_follows_a_supervised_command() {
+    update_and_harm(Setup::Command);
+}
+
+/// The short form of `cargo xtask bench failover`. The lease is long, so that a slow machine does not move the role.
+fn update_and_harm(setup: Setup) {
+    let Some(mut service) = BalancedService::start(setup, "failure_threshold = 10") else { return };
+    let (requests, errors) = service.update(CLIENTS);
+    assert!(errors.is_empty(), "of {requests} requests: {errors:#?}");
+    for outage in [Outage::MachineDies, Outage::ServiceDies, Outage::ServiceHangs] {
+        let time = service.suffer(outage, CLIENTS, Duration::ZERO);
+        say(&format!("{setup:?}, {outage:?}: the other machine served after {time:?}"));
+    }
 }

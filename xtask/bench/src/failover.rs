@@ -15,7 +15,11 @@ use crate::report::{self, WriteOutages, progress};
 
 /// How long clients wait when the primary is killed, hangs, or hands over
 ///
-/// Two processes run the service of the example `rolling_update`, with a witness, on 127.0.0.1 with
+/// First, clients reach a web service through `haproxy` while both machines are updated, and while the
+/// primary's machine or only its service fails. They send a request every 20 ms, and during an
+/// outage they give up on one after 1 s.
+///
+/// Then two processes run the service of the example `rolling_update`, with a witness, on 127.0.0.1 with
 /// default settings. Clients order without a pause; each order is a write of the primary. The result is the
 /// longest time between two orders that were taken.
 ///
@@ -24,6 +28,9 @@ use crate::report::{self, WriteOutages, progress};
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Bench {
+    /// Number of times for each event behind the load balancer.
+    #[arg(long, value_name = "N", default_value_t = 10)]
+    rounds: usize,
     /// Number of kills, and of pauses.
     #[arg(long, value_name = "N", default_value_t = 30)]
     kills: usize,
@@ -41,6 +48,9 @@ impl Bench {
         let probe =
             MachineLimits::take().map_err(|error| format!("cannot measure the disk: {error}"))?;
         report::print_machine_limits(&probe);
+        if self.rounds > 0 {
+            crate::balanced::run(self.rounds, self.clients)?;
+        }
         self.measure().map_err(|error| error.to_string())
     }
 

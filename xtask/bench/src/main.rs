@@ -3,6 +3,7 @@
 //! Run it as `cargo xtask bench`, which builds all programs in the release profile. Each figure for
 //! a write says whether the write waited for the disk.
 
+mod balanced;
 mod comparison;
 mod election;
 mod etcd;
@@ -28,15 +29,18 @@ mod state;
 mod system;
 mod typed;
 
-// The service that `bench failover` measures.
+// The services that `bench failover` measures.
 #[path = "../../../examples/examples/rolling_update.rs"]
 mod service;
+#[path = "../../../tests/tests/support/web_service.rs"]
+mod web_service;
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use quorate_bench_report::say;
 use quorate_tests::SERVE_ORDERS;
+use quorate_tests::balanced::SERVE_WEB;
 
 /// Compares quorate with etcd, Redis and PostgreSQL on this machine, in alternating measurements.
 ///
@@ -83,9 +87,14 @@ impl Bench {
 }
 
 fn main() -> ExitCode {
-    if std::env::args().nth(1).is_some_and(|first| first == SERVE_ORDERS) {
-        // `bench failover` starts this program again as the service.
-        return match service::main() {
+    // `bench failover` starts this program again as a service.
+    let served = match std::env::args().nth(1).as_deref() {
+        Some(SERVE_ORDERS) => Some(service::main()),
+        Some(SERVE_WEB) => Some(web_service::main()),
+        _ => None,
+    };
+    if let Some(result) = served {
+        return match result {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
                 say(&format!("the service failed: {error:#}"));
