@@ -4,6 +4,7 @@
 // The example `shop` imports `quorate_kubernetes::KubernetesLocks`; see the module `shop`.
 extern crate self as quorate_kubernetes;
 
+mod abandoned_requests;
 mod cancellation;
 mod deployments;
 mod drain;

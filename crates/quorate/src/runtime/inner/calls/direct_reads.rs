@@ -88,9 +88,10 @@ impl Calls {
             return Answer::Found { found, revision };
         }
         let began = BootClock.now();
+        let mut operation = self.operations.open(Operation::read(began));
         // Boxed, so that the future of a direct read stays small.
         let answer = Box::pin(self.read_slowly(query, level, began, wait)).await;
-        self.operations.end(Operation::read(began), &answer, BootClock.now());
+        operation.end(&answer);
         answer
     }
 

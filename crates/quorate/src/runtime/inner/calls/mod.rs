@@ -73,9 +73,9 @@ impl Calls {
 
     /// Sends a request to the node. Answered shortly after `wait` at the latest.
     pub(crate) async fn request(&self, request: Request, wait: Duration) -> Answer {
-        let operation = Operation::begin(&request, BootClock.now());
+        let mut operation = self.operations.open(Operation::begin(&request, BootClock.now()));
         let answer = self.send_request(request, wait).await;
-        self.operations.end(operation, &answer, BootClock.now());
+        operation.end(&answer);
         answer
     }
 

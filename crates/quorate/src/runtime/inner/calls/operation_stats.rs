@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate_core::Instant;
-use quorate_dist_state::{Answer, Request};
+use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_dist_state::{Answer, Failure, Request, UnknownOutcome};
 use quorate_tokio::DurationHistogram;
 
 /// The reads and writes of the shared state that a node has received.
@@ -70,7 +70,33 @@ struct KindCounts {
     durations: DurationHistogram,
 }
 
+/// An operation of a handle. If its caller gives up, it counts as if its deadline had passed.
+pub(crate) struct OpenOperation<'a> {
+    counts: &'a OperationCounts,
+    operation: Operation,
+}
+
+impl OpenOperation<'_> {
+    pub(crate) fn end(&mut self, answer: &Answer) {
+        self.counts.end(Operation(self.operation.0.take()), answer, BootClock.now());
+    }
+}
+
+impl Drop for OpenOperation<'_> {
+    fn drop(&mut self) {
+        match self.operation.0 {
+            Some((Kind::Write, _)) => self.end(&Answer::Unknown(UnknownOutcome::Deadline)),
+            Some((Kind::Read, _)) => self.end(&Answer::Failed(Failure::Overloaded)),
+            None => {}
+        }
+    }
+}
+
 impl OperationCounts {
+    pub(crate) const fn open(&self, operation: Operation) -> OpenOperation<'_> {
+        OpenOperation { counts: self, operation }
+    }
+
     pub(crate) fn end(&self, Operation(operation): Operation, answer: &Answer, now: Instant) {
         let Some((kind, begun)) = operation else { return };
         let counts = if kind == Kind::Write { &self.writes } else { &self.reads };
