@@ -24,6 +24,7 @@ use clap::Parser as _;
 use quorate::Node;
 use quorate_api::Server;
 use quorate_tokio::StopSignals;
+use tokio::runtime::{Handle, Runtime};
 
 use crate::check_config::{check_config, checked_builder};
 use crate::cli::Cli;
@@ -91,20 +92,24 @@ fn main() -> ExitCode {
 /// Runs a node until a signal stops it or it fails.
 fn run(cli: &Cli) -> Result<End, Failure> {
     let config = cli.config().map_err(|error| (Exit::Usage, chain(&*error)))?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(workers())
-        .thread_name("quorated")
-        .enable_all()
-        .build()
-        .map_err(|error| (Exit::Internal, chain(&error)))?;
+    // The primary renews its lease on the first runtime, where no HTTP client can delay it.
+    let runtime = start_runtime("quorated", 1)?;
+    let api = start_runtime("quorated-api", workers())?;
     let ended = if cli.check_config {
         runtime.block_on(check_config(config))
     } else {
-        runtime.block_on(serve(config, cli.drain()))
+        runtime.block_on(serve(config, cli.drain(), api.handle()))
     };
     // Otherwise a client with an open connection could keep the process alive.
+    api.shutdown_timeout(Duration::from_millis(200));
     runtime.shutdown_timeout(Duration::from_millis(200));
     ended
+}
+
+fn start_runtime(name: &str, workers: usize) -> Result<Runtime, Failure> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(workers).thread_name(name).enable_all();
+    builder.build().map_err(|error| (Exit::Internal, chain(&error)))
 }
 
 /// The number of threads for the API: half of the cores, because the node's own thread, the storage
@@ -117,14 +122,13 @@ fn workers() -> usize {
 const WORKERS_MAX: usize = 4;
 
 /// Starts the node with its API, and runs it until it stops.
-async fn serve(config: quorate::Config, drain: Duration) -> Result<End, Failure> {
+async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result<End, Failure> {
     // Installed first, so that a signal also stops a node that is still starting.
     let mut signals = StopSignals::new().map_err(|error| (Exit::Internal, chain(&error)))?;
     file_limit::raise();
     let waits = ShutdownWaits::new(&config, drain);
     // Bound before the node starts: without its API port a node must not join the cluster.
-    let server =
-        Server::bind(&config).await.map_err(|error| (Exit::of_api(&error), chain(&error)))?;
+    let server = bind(config.clone(), api).await?;
     let api = server.address();
     tracing::info!(fault_switches = quorate_core::HAS_FAULT_SWITCHES.then_some(true), "starting");
     // This needs its own task, because reading a long journal blocks its thread.
@@ -159,6 +163,13 @@ async fn serve(config: quorate::Config, drain: Duration) -> Result<End, Failure>
         tokio::spawn(async move { primary::hold(&node).await });
     }
     run_until_stopped(&node, &mut signals, waits).await
+}
+
+/// Binds the API. Its connections will run on `runtime`.
+async fn bind(config: quorate::Config, runtime: &Handle) -> Result<Server, Failure> {
+    let bound = runtime.spawn(async move { Server::bind(&config).await }).await;
+    let bound = bound.map_err(|error| (Exit::Internal, chain(&error)))?;
+    bound.map_err(|error| (Exit::of_api(&error), chain(&error)))
 }
 
 /// Opens the arbiter's disk and the external store if they are configured, and starts the node.

@@ -39,7 +39,7 @@ pub enum StopReason {
     /// [damaged](quorate_machine::NodeEvent::StateDamaged), it loads the state from its disk. Otherwise its data was
     /// set aside, and it rejoins by itself as a node that lost its disk.
     #[error(
-        "the state of this node diverged from the others': start the node again, and it rejoins"
+        "the state of this node diverged from the others', or its memory is damaged: start the node again, and it rejoins"
     )]
     Diverged,
     /// A bug in quorate; the log shows where. Acknowledged writes are on the disk.

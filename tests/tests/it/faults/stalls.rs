@@ -66,12 +66,29 @@ fn histograms_count_syncs_and_requests() {
 /// `cargo xtask bench stalls` shows the effect, which depends on the speed of the machine.
 #[cfg(target_os = "linux")]
 #[test]
-fn consensus_does_not_share_a_thread_with_the_api() {
-    let (cluster, _) = ready_cluster(ClusterOptions::of(1));
-    let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.pids()[0])).unwrap();
-    let names: Vec<String> = threads
-        .flatten()
-        .filter_map(|it| std::fs::read_to_string(it.path().join("comm")).ok())
-        .collect();
-    assert!(names.iter().any(|name| name.trim() == "quorate-node"), "{names:?}");
+fn clients_are_served_on_threads_of_their_own() {
+    let (cluster, _) =
+        ready_cluster(ClusterOptions { name: "quorate".into(), ..ClusterOptions::of(1) });
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let connecting = quorate_client::Client::connect([cluster.cluster_address(0)]);
+    let client = runtime.block_on(connecting).unwrap();
+    cluster.until(|| {
+        for _ in 0..10 {
+            cluster.client(0).put_with_retry("k", "v");
+            runtime.block_on(client.get("k")).unwrap();
+        }
+        let is_busy = |name| wake_ups(cluster.pids()[0], name) > 100;
+        ["quorate-node", "quorate-clients", "quorated-api"].into_iter().all(is_busy).then_some(())
+    });
+}
+
+#[cfg(target_os = "linux")]
+fn wake_ups(pid: u32, thread: &str) -> u64 {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).expect("the process runs");
+    let count = |entry: std::fs::DirEntry| {
+        let status = std::fs::read_to_string(entry.path().join("status")).ok()?;
+        let mut lines = status.strip_prefix(&format!("Name:\t{thread}\n"))?.lines();
+        lines.find_map(|line| line.strip_prefix("voluntary_ctxt_switches:\t")?.parse::<u64>().ok())
+    };
+    threads.flatten().filter_map(count).sum()
 }

@@ -177,7 +177,7 @@ fn of_peers(status: &NodeStatus) -> Vec<String> {
                 "the disk of `{id}` is almost full (`df`, `df -i`): free some space, or {id} will stop"
             )),
             Some(HANGS) if peer.state.is_live() => problems.push(format!(
-                "the disk of `{id}` has not completed a write for several seconds (`dmesg`, `iostat -x`): \
+                "the disk of `{id}` has not completed a write for several seconds (its log, `dmesg`, `iostat -x`): \
                  repair it, and keep its data, which may be the only copy of the newest writes"
             )),
             _ => {}

@@ -10,6 +10,7 @@ use quorate_machine::{NodeInput, PeerMessage};
 use quorate_membership::{Channel, Packet};
 use quorate_tokio::{BootClock, Joinable, MemoryPermit, TransportEvent, WithPermit, decode_packet};
 use quorate_wire::Refusal;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::runtime::clients;
@@ -21,9 +22,10 @@ pub(super) async fn listen(
     mut events: mpsc::Receiver<TransportEvent>,
     inputs: mpsc::Sender<WithPermit<NodeInput>>,
     inner: Arc<Inner>,
+    clients: Handle,
     stop_sender: mpsc::Sender<StopReason>,
 ) {
-    let mut listener = Listener { inner, stop_sender, warned_at: BTreeMap::new() };
+    let mut listener = Listener { inner, clients, stop_sender, warned_at: BTreeMap::new() };
     loop {
         let event = tokio::select! {
             biased;
@@ -41,6 +43,8 @@ pub(super) async fn listen(
 
 struct Listener {
     inner: Arc<Inner>,
+    /// The runtime that serves clients.
+    clients: Handle,
     /// Stops the node.
     stop_sender: mpsc::Sender<StopReason>,
     /// When each reason for a rejection was last logged.
@@ -58,7 +62,7 @@ impl Listener {
                 return Some(WithPermit::new(NodeInput::Message { from, disk, message }, room));
             }
             TransportEvent::Client(client) => {
-                tokio::spawn(clients::serve(self.inner.clone(), client));
+                self.clients.spawn(clients::serve(self.inner.clone(), client));
                 return None;
             }
             TransportEvent::Datagram { from, bytes } => {

@@ -5,12 +5,11 @@ use std::time::Duration;
 use quorate_config::Config;
 use quorate_core::Identity;
 use quorate_tls::PeerTls;
-use quorate_tokio::{
-    ClientAccess, RuntimeThread, Transport, TransportConfig, TransportEvent, TransportLimits,
-};
+use quorate_tokio::{ClientAccess, Transport, TransportConfig, TransportEvent, TransportLimits};
 use quorate_wire::{CLIENT_VERSIONS, ClientToken};
 use tokio::sync::mpsc;
 
+use super::threads::Threads;
 use crate::runtime::driver::start_error::StartError;
 use crate::runtime::inner::Keyring;
 
@@ -30,8 +29,8 @@ impl Credentials {
 pub(super) struct ClusterPort {
     pub(super) events: mpsc::Receiver<TransportEvent>,
     pub(super) transport: Transport,
-    /// The thread of the transport and the node's loop; `None` if they run on the program's runtime.
-    pub(super) thread: Option<RuntimeThread>,
+    /// `None` if the node runs on the program's runtime.
+    pub(super) threads: Option<Threads>,
     pub(super) credentials: Credentials,
 }
 
@@ -44,11 +43,7 @@ impl ClusterPort {
         own_thread: bool,
         seed: u64,
     ) -> Result<Self, StartError> {
-        let thread = if own_thread {
-            RuntimeThread::start("quorate-node").map_err(StartError::Thread)?
-        } else {
-            None
-        };
+        let threads = if own_thread { Threads::start().map_err(StartError::Thread)? } else { None };
         let binding = Transport::bind(TransportConfig {
             bind: config.cluster_bind(),
             advertise: config.cluster.advertise.clone().unwrap_or_default(),
@@ -66,14 +61,14 @@ impl ClusterPort {
             limits: TransportLimits::default(),
             seed,
         });
-        let (transport, events) = match &thread {
-            Some(thread) => {
-                let task = thread.handle().spawn(binding);
+        let (transport, events) = match &threads {
+            Some(threads) => {
+                let task = threads.node.handle().spawn(binding);
                 task.await.map_err(|error| StartError::Thread(error.into()))??
             }
             None => binding.await?,
         };
-        Ok(Self { events, transport, thread, credentials })
+        Ok(Self { events, transport, threads, credentials })
     }
 }
 

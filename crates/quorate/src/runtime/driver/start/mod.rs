@@ -11,6 +11,7 @@ mod memory_limit;
 mod preflight;
 mod reconfigure;
 mod replay;
+mod threads;
 mod wiring;
 
 use std::sync::Arc;

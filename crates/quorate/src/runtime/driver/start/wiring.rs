@@ -8,7 +8,7 @@ use quorate_config::Config;
 use quorate_core::{BootClock, Clock as _, Durability, Instant, MasterSource, PeerSource};
 use quorate_machine::{Effect, NodeInput, NodeMachine};
 use quorate_storage::Journal;
-use quorate_tokio::{Resolver, RuntimeThread, StorageThread, TransportEvent, WithPermit};
+use quorate_tokio::{Resolver, StorageThread, TransportEvent, WithPermit};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
@@ -16,6 +16,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use super::cluster_port::{ClusterPort, Credentials};
 use super::data_dir::DataDir;
 use super::replay::Replayed;
+use super::threads::Threads;
 use crate::runtime::diagnosis::{
     SizeLog, ephemeral, service_work, summary_log, unserved_api, warning_tags,
 };
@@ -53,7 +54,7 @@ pub(super) struct WiredNode {
     machine: NodeMachine,
     started_at: Instant,
     events: mpsc::Receiver<TransportEvent>,
-    thread: Option<RuntimeThread>,
+    threads: Option<Threads>,
     mark: Option<PowerMark>,
     known_peers: Option<(KnownPeers, Writer)>,
     directory: Option<PathBuf>,
@@ -120,7 +121,7 @@ impl WiredNode {
             machine: replayed.machine,
             started_at: replayed.started_at,
             events: port.events,
-            thread: port.thread,
+            threads: port.threads,
             mark: data_dir.mark,
             known_peers: data_dir.known_peers,
             directory: data_dir.path,
@@ -148,12 +149,13 @@ impl WiredNode {
             data.attach(&inner.network);
             data.stop_node_on_failure(self.stop_sender.clone());
         }
-        let node_runtime = match &self.thread {
-            Some(thread) => thread.handle().clone(),
-            None => Handle::current(),
+        let (node_runtime, clients) = match &self.threads {
+            Some(Threads { node, clients }) => (node.handle().clone(), clients.handle().clone()),
+            None => (Handle::current(), Handle::current()),
         };
         let inputs = inner.calls.inputs().clone();
-        let listening = listen(self.events, inputs, inner.clone(), self.stop_sender.clone());
+        let listening =
+            listen(self.events, inputs, inner.clone(), clients, self.stop_sender.clone());
         inner.tasks.spawn_essential(&node_runtime, listening);
         spawn_pollers(&node, master, self.is_record_settled);
 
@@ -176,12 +178,12 @@ impl WiredNode {
         };
         let resources = Resources { inputs: self.inputs, performer, stopped: StoppedOnDrop(inner) };
         node_runtime.spawn(run(resources, self.machine, self.first_effects, self.stop_receiver));
-        if let Some(thread) = self.thread {
-            // The thread ends with the node, or with the program's runtime.
+        if let Some(threads) = self.threads {
+            // The threads end with the node, or with the program's runtime.
             let node = node.clone();
             tokio::spawn(async move {
                 let _ = node.stopped().await;
-                drop(thread);
+                threads.end().await;
             });
         }
         node.inner.tasks.spawn_essential(&Handle::current(), shutdown::on_request(node.clone()));
