@@ -63,6 +63,9 @@ impl BalancedService {
             assert!(config.contains(example), "haproxy.cfg lacks `{example}`");
             config = config.replace(example, &real);
         }
+        if setup == Setup::Command {
+            config = config.replace("425 503", "425");
+        }
         std::fs::write(proxy.path("haproxy.cfg"), config).expect("the directory is writable");
         proxy.start("/usr/sbin/haproxy -db -f DIR/haproxy.cfg", &[]);
         let service = Self { machines, proxy };
