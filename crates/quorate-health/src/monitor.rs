@@ -130,6 +130,13 @@ impl Monitor {
         self.components.values().any(Component::is_rechecking)
     }
 
+    #[cfg(feature = "tokio")]
+    pub(crate) fn is_primary_unhealthy(&self) -> bool {
+        let mut unhealthy =
+            self.components.values().filter(|it| it.status == HealthStatus::Unhealthy);
+        unhealthy.any(|it| it.settings.primary_only && it.settings.critical)
+    }
+
     fn recheck(&mut self, now: Instant, out: &mut Outbox<Output>) {
         let critical = self.components.iter().filter(|(_, component)| component.settings.critical);
         let names: Vec<_> = critical.map(|(name, _)| name.clone()).collect();

@@ -28,9 +28,6 @@ pub struct ComponentHealth {
     /// The result of the latest run. It takes several equal ones to change the status.
     #[serde(skip)]
     pub latest: HealthStatus,
-    /// The component is checked only while this node is the primary.
-    #[serde(skip)]
-    pub primary_only: bool,
     /// The status is unknown only because the component is new.
     #[doc(hidden)]
     #[serde(skip)]
@@ -51,7 +48,6 @@ impl ComponentHealth {
             alive: component.settings.alive,
             failures: component.failed_runs,
             latest: component.latest,
-            primary_only: component.settings.primary_only,
             is_pending: component.is_pending(),
         }
     }
@@ -68,7 +64,7 @@ impl ComponentHealth {
             alive: false,
             failures: 0,
             latest: status,
-            primary_only: false,
+
             is_pending: false,
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::recovery_limit::START_MIN;
 use crate::status::ComponentType;
 
 /// How a component is checked, and how its status affects the service.
@@ -31,6 +32,8 @@ pub struct Settings {
     pub recovery: Option<Arc<str>>,
     /// The component runs only while this node is the primary. Default `false`.
     pub primary_only: bool,
+    /// How long a component that is `alive` or `primary_only` may take to start. Default 30 s.
+    pub start_period: Duration,
     /// Failover has chosen the interval, so a short one doesn't ask for an early repair.
     pub(crate) is_interval_implied: bool,
 }
@@ -50,6 +53,7 @@ impl Settings {
             recovers: false,
             recovery: None,
             primary_only: false,
+            start_period: START_MIN,
             is_interval_implied: false,
         }
     }

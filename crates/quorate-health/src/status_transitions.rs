@@ -58,7 +58,7 @@ impl Component {
     /// A component that is checked at once.
     pub(crate) fn new(name: &Arc<str>, settings: Settings, now: Instant) -> Self {
         let starts_until =
-            if settings.alive || settings.primary_only { now + START_MIN } else { now };
+            if settings.alive || settings.primary_only { now + settings.start_period } else { now };
         Self {
             recovery: RecoveryId::of(name, &settings),
             starts_until,

@@ -13,7 +13,7 @@ mod platform;
 mod primary;
 mod restart;
 #[cfg(target_os = "linux")]
-#[expect(dead_code, reason = "only `quoratectl lock` deals with terminals")]
+#[expect(dead_code, reason = "only `quoratectl lock` deals with scripts and terminals")]
 mod supervisor;
 
 use std::io::Write as _;

@@ -7,7 +7,7 @@ use std::process::Command;
 use quorate_tests::{Cluster, ClusterOptions, RawHttp};
 use tempfile::TempDir;
 
-use crate::common::terminate;
+use crate::common::{ctl, terminate};
 
 /// Nodes whose commands hold one file lock, and write their token and their supervisor to a file.
 struct Supervised {
@@ -102,14 +102,28 @@ fn an_exit_kills_the_leftovers_and_is_reported() {
 }
 
 #[test]
-fn a_stopping_node_lets_the_program_below_the_shell_clean_up() {
-    let script =
-        r#"sh -c 'trap "sleep 1 && touch clean; exit" TERM; touch up; sleep 600 & wait'; true"#;
+fn a_stopping_node_lets_the_program_below_the_shell_stop_its_own_worker() {
+    // The worker's exit code shows which signal has ended it.
+    let script = r#"sh -c 'stop() { sleep 1; kill -9 $!; wait $!; [ $? = 137 ] && touch clean; }
+        trap stop TERM; sleep 600 & touch up; wait'; true"#;
     let check = "[health.checks.app]\nexec = 'false'\ncritical = true\nprimary_only = true";
     let mut nodes = Supervised::start(ClusterOptions::of(1).with_flags(HOME), script, check);
     nodes.cluster.until(|| nodes.path("up").exists().then_some(()));
     terminate(&mut nodes.cluster, 0);
     assert!(nodes.path("clean").exists(), "{}", nodes.cluster.logs());
+}
+
+#[test]
+fn a_program_that_is_stopped_for_maintenance_restarts_at_the_resume() {
+    let nodes = Supervised::start(ClusterOptions::of(1).with_flags(HOME), STUBBORN, "");
+    let cluster = &nodes.cluster;
+    let (_, supervisor) = nodes.primary(&[0]);
+    assert_eq!(ctl(&["--api", cluster.api_address(0), "pause", "--recoveries"]).0, 0);
+    signal("-USR1", &supervisor);
+    cluster.until(|| cluster.log(0).contains("stays stopped").then_some(()));
+    assert_eq!(nodes.primary(&[0]).1, supervisor);
+    assert_eq!(ctl(&["--api", cluster.api_address(0), "resume"]).0, 0);
+    cluster.until(|| (nodes.primary(&[0]).1 != supervisor).then_some(()));
 }
 
 /// The home doesn't wait for a lease before it begins.

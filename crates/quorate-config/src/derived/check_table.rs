@@ -20,6 +20,7 @@ pub(super) struct CheckTable {
     critical: bool,
     alive: bool,
     primary_only: bool,
+    start_period: Option<Value>,
     every: Option<Value>,
     timeout: Option<Value>,
     recover: Option<String>,
@@ -48,6 +49,9 @@ impl CheckTable {
         if self.primary_only {
             check = check.primary_only();
         }
+        if let Some(period) = &self.start_period {
+            check = check.start_period(positive_duration("start_period", period)?);
+        }
         if let Some(every) = &self.every {
             check = check.every(positive_duration("every", every)?);
         }
@@ -66,6 +70,9 @@ impl CheckTable {
             if text.as_ref().is_some_and(|text| text.trim().is_empty()) {
                 return Err(format!("`{key}` is empty"));
             }
+        }
+        if self.start_period.is_some() && !self.primary_only && !self.alive {
+            return Err("`start_period` applies only with `primary_only` or `alive`".to_owned());
         }
         if self.nagios && self.exec.is_none() {
             return Err("`nagios` applies only to `exec`".to_owned());

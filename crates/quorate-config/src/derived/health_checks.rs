@@ -85,6 +85,7 @@ mod tests {
         let keys = [
             "exec = 'test a?b&c=1'",
             "alive = true",
+            "start_period = 90",
             "every = 0.5",
             "timeout = '1m'",
             r#"recover = "a\n\"b\"""#,
@@ -99,6 +100,7 @@ mod tests {
             let settings = check.settings();
             assert_eq!((check.name(), settings.recovery.as_deref()), ("Web-1", Some("a\n\"b\"")));
             assert_eq!((settings.interval.as_millis(), settings.timeout.as_secs()), (500, 60));
+            assert_eq!(settings.start_period.as_secs(), 90);
             assert!(settings.critical && settings.alive);
         }
         let error = Config::builder().file("[[health.checks]]\nexec = 'true'").build().unwrap_err();
@@ -149,6 +151,7 @@ mod tests {
             ("db={ exec = ' ' }", "`exec` is empty"),
             ("db={ exec = 'true', every = 0 }", "`every` is 0: write a duration"),
             ("db={ exec = 'true', free = 1 }", "only to `disk`"),
+            ("db={ exec = 'true', start_period = 9 }", "only with `primary_only`"),
             ("db={ disk = '/' }", "needs a limit"),
             ("db={ disk = '/', free = '101%' }", "needs a limit"),
         ] {

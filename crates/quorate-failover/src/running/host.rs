@@ -15,5 +15,5 @@ pub trait Host: Send + 'static {
     fn recheck(&self) -> BoxFuture<'static, ()>;
 
     /// Tells the checks whether the program acts as primary, and whether an operator has paused recoveries.
-    fn follow(&self, is_primary: bool, are_recoveries_paused: bool);
+    fn follow(&mut self, is_primary: bool, are_recoveries_paused: bool);
 }

@@ -28,7 +28,9 @@ pub enum MoveError {
         ready: Vec<NodeId>,
     },
     /// Nothing was changed.
-    #[error("no other node is ready to become primary: start the program on another node")]
+    #[error(
+        "no other node is ready to become primary: start the program on another node, and make its critical checks pass"
+    )]
     NoCandidate,
     /// Nothing was changed: there is no home before the first primary.
     #[error("there is no home yet: name a node and switch over to it")]

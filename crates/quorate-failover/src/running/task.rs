@@ -268,7 +268,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
     }
 
     fn update_host(&mut self) {
-        let Some(host) = &self.host else { return };
+        let Some(host) = &mut self.host else { return };
         if let Some(view) = &self.agent.view {
             host.follow(self.agent.may_act(BootClock.now()), view.record.are_recoveries_paused());
         }

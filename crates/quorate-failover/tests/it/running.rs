@@ -47,7 +47,7 @@ impl Host for TestHost {
         Box::pin(async {})
     }
 
-    fn follow(&self, _: bool, _: bool) {}
+    fn follow(&mut self, _: bool, _: bool) {}
 }
 
 /// Node `a` is the home.

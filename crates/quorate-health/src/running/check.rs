@@ -181,9 +181,16 @@ impl Check {
     }
 
     /// The component runs only on the primary, so it is checked only while this node has that role. Each time, it has
-    /// 30 s to start.
+    /// its [`start_period`](Self::start_period).
     pub const fn primary_only(mut self) -> Self {
         self.settings.primary_only = true;
+        self
+    }
+
+    /// How long a component that is [`alive`](Self::alive) or [`primary_only`](Self::primary_only) may take to become
+    /// healthy. Failures don't count until then. Default 30 s.
+    pub const fn start_period(mut self, period: Duration) -> Self {
+        self.settings.start_period = period;
         self
     }
 

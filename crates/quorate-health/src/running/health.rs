@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use super::Check;
 use super::driver::{self, Driver};
-use crate::monitor::Input;
+use crate::monitor::{Input, Monitor};
 use crate::overall::{ComponentHealth, Overall};
 use crate::probe::Probe;
 
@@ -99,6 +99,12 @@ impl Health {
     /// Starts or stops the checks that are [`primary_only`](Check::primary_only). A node with failover does this itself.
     pub fn set_primary(&self, is_primary: bool) {
         self.driver.set_primary(is_primary);
+    }
+
+    /// Whether a critical component that is [`primary_only`](Check::primary_only) is unhealthy.
+    #[must_use]
+    pub fn is_primary_unhealthy(&self) -> bool {
+        self.driver.read(Monitor::is_primary_unhealthy)
     }
 
     /// Suspends or allows recoveries. One that has begun continues. A node with failover sets this itself, so use

@@ -13,6 +13,7 @@ mod platform;
 mod reaper;
 #[cfg(target_os = "linux")]
 #[path = "../supervisor/mod.rs"]
+#[expect(dead_code, reason = "only `quorated` supervises servers")]
 mod supervisor;
 
 use std::io::{self, Write as _};

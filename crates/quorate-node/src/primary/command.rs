@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::health::HealthStatus;
 use quorate::{Lock, Node};
 use quorate_core::{BootClock, Clock as _, Instant};
 use tokio::time::{sleep, timeout};
@@ -32,7 +31,10 @@ async fn run(node: Node, command: String, lock: Arc<Lock>) -> io::Result<()> {
     let mut run = Run { lock, processes, grace };
 
     let Some(is_unhealthy) = run.until(role_ends(&node, &run.lock.clone())).await? else {
-        return Err(run.unexpected_exit());
+        let error = run.unexpected_exit();
+        drop(run.processes);
+        wait_out_maintenance(&node, &run.lock).await;
+        return Err(error);
     };
     tracing::info!("stopping failover.command");
     run.stop(is_unhealthy).await
@@ -45,9 +47,7 @@ async fn role_ends(node: &Node, lock: &Lock) -> bool {
     let mut is_unhealthy = false;
     loop {
         // These checks are removed just after the role ends, so read them first.
-        let mut checks = health.checked().into_values();
-        let fails =
-            checks.any(|it| it.primary_only && it.critical && it.status == HealthStatus::Unhealthy);
+        let fails = health.is_primary_unhealthy();
         let next_change = async {
             is_unhealthy = fails;
             changes.changed().await
@@ -56,6 +56,20 @@ async fn role_ends(node: &Node, lock: &Lock) -> bool {
             biased;
             () = lock.ends() => return is_unhealthy,
             _ = next_change => {}
+        }
+    }
+}
+
+/// Keeps the role while recoveries are paused, because this node would regain it and restart the program.
+async fn wait_out_maintenance(node: &Node, lock: &Lock) {
+    let is_paused =
+        async || node.failover().status().await.is_ok_and(|it| it.are_recoveries_paused);
+    if is_paused().await {
+        tracing::warn!("failover.command has exited, and stays stopped until `quoratectl resume`");
+    }
+    while is_paused().await {
+        if timeout(node.failover().lease() / 3, lock.ends()).await.is_ok() {
+            return;
         }
     }
 }
@@ -104,7 +118,7 @@ impl Run {
     fn unexpected_exit(&self) -> io::Error {
         io::Error::other(match self.processes.exit_code() {
             Some(0) => {
-                "failover.command exited with code 0: it must stay in the foreground".to_owned()
+                "failover.command exited with code 0; if nobody stopped it, keep it in the foreground".to_owned()
             }
             Some(code) => format!("failover.command exited with code {code}"),
             None => "the supervisor of failover.command was killed".to_owned(),

@@ -9,12 +9,12 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::process::{Child, Command};
 
 use crate::supervisor::lock_deadline::LockDeadline;
-use crate::supervisor::locked_command::{KILL, LockedCommand, pid};
+use crate::supervisor::locked_command::{KILL, Kind, LockedCommand, pid};
 
 /// Runs this process as the supervisor, if it was started as one.
 pub(crate) fn run_supervisor() -> Option<ExitCode> {
     // It exits with the code of the command, so it returns only after an error.
-    if let Err(error) = LockedCommand::from_arguments()?.run(Signal::KILL) {
+    if let Err(error) = LockedCommand::from_arguments()?.run(Kind::Server) {
         let _ = writeln!(io::stderr(), "cannot run failover.command: {error}");
     }
     Some(ExitCode::FAILURE)

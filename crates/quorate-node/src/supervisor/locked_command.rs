@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 
 use super::lock_deadline::at_deadline;
-use super::process_groups::outside;
+use super::process_groups::{outside, parent};
 use super::signals::Signals;
 use crate::reaper::Adopted;
 
@@ -30,6 +30,16 @@ pub(crate) struct LockedCommand {
     /// The file descriptor of the pipe that carries the lock's deadline.
     deadline: i32,
     parts: Vec<OsString>,
+}
+
+/// Decides how the processes of a command are stopped.
+#[derive(Clone, Copy)]
+pub(crate) enum Kind {
+    /// All of them get SIGTERM, also those that the command leaves in the background.
+    Script,
+    /// A server stops its own workers, so a process gets SIGTERM only once its parent has exited. If the command exits by
+    /// itself, the rest is killed.
+    Server,
 }
 
 impl LockedCommand {
@@ -71,9 +81,8 @@ impl LockedCommand {
         Ok(process)
     }
 
-    /// If the command exits without being asked to, the processes that it leaves behind get the signal `for_leftovers`.
     /// A command that can't start is an [`ErrorKind::InvalidInput`].
-    pub(crate) fn run(&self, for_leftovers: Signal) -> io::Result<()> {
+    pub(crate) fn run(&self, kind: Kind) -> io::Result<()> {
         // SIGTERM comes from the holder, even if its parent ignores it.
         let others = [KILL, Signal::CHILD, Signal::TERM, Signal::CONT];
         let mut signals = Signals::new(&others)?;
@@ -86,12 +95,15 @@ impl LockedCommand {
             return Err(io::Error::other("the process that holds the lock has exited"));
         }
         let command = self.start()?;
-        self.supervise(command, &mut signals, for_leftovers);
+        match kind {
+            Kind::Script => self.supervise(command, &mut signals),
+            Kind::Server => self.supervise_server(command, &mut signals),
+        }
         Ok(())
     }
 
     /// Passes signals on to the command, and exits with its code once all of its processes have exited.
-    fn supervise(&self, command: Pid, signals: &mut Signals, for_leftovers: Signal) {
+    fn supervise(&self, command: Pid, signals: &mut Signals) {
         let mut adopted = Adopted::new(command);
         let mut is_killed = false;
         let mut has_stopped_background = false;
@@ -99,9 +111,6 @@ impl LockedCommand {
         let mut other_term_at = None::<Instant>;
         for received in signals.each() {
             let is_from_holder = received.sender == Some(self.holder);
-            // A shell exits at once, while the program below it is still cleaning up after the same signal.
-            has_stopped_background |=
-                received.signal == Signal::TERM && for_leftovers == Signal::KILL;
             match received.signal {
                 KILL => {
                     is_killed = true;
@@ -127,8 +136,7 @@ impl LockedCommand {
                         // The command has left the others in the background.
                         Some(_) if !has_stopped_background => {
                             has_stopped_background = true;
-                            is_killed = for_leftovers == Signal::KILL;
-                            signal_all(command, for_leftovers);
+                            signal_all(command, Signal::TERM);
                             signal_all(command, Signal::CONT);
                         }
                         _ => {}
@@ -137,6 +145,38 @@ impl LockedCommand {
                 typed if is_from_holder => self.pass_on(command, typed),
                 // The holder of the lock gets it, too.
                 _ => {}
+            }
+        }
+    }
+
+    /// As [`supervise`](Self::supervise), for a [`Kind::Server`].
+    fn supervise_server(&self, command: Pid, signals: &mut Signals) {
+        let mut adopted = Adopted::new(command);
+        let mut is_killed = false;
+        // The processes that have received SIGTERM, once the server is stopping.
+        let mut terminated = None::<Vec<Pid>>;
+        for received in signals.each() {
+            match received.signal {
+                KILL => is_killed = true,
+                Signal::TERM => {
+                    // Any other sender is a service manager, which has signalled every process itself.
+                    let is_from_holder = received.sender == Some(self.holder);
+                    terminated.get_or_insert_with(|| {
+                        if is_from_holder { Vec::new() } else { processes(command) }
+                    });
+                }
+                Signal::CONT => signal_all(command, Signal::CONT),
+                _ => adopted.reap(),
+            }
+            match adopted.code {
+                Some(code) if !adopted.is_running => std::process::exit(code),
+                Some(_) if terminated.is_none() => is_killed = true,
+                _ => {}
+            }
+            if is_killed {
+                signal_all(command, Signal::KILL);
+            } else if let Some(terminated) = &mut terminated {
+                terminate_children(command, terminated);
             }
         }
     }
@@ -175,6 +215,17 @@ impl LockedCommand {
 /// The variable with one part of the command.
 fn variable(index: usize) -> String {
     format!("QUORATE_LOCKED_COMMAND_{index}")
+}
+
+/// Sends SIGTERM once to each child of this process, which includes the orphans that it has adopted.
+fn terminate_children(command: Pid, terminated: &mut Vec<Pid>) {
+    for process in processes(command) {
+        if parent(process) == Some(getpid()) && !terminated.contains(&process) {
+            // An error means that the process has just exited.
+            let _ = kill_process(process, Signal::TERM);
+            terminated.push(process);
+        }
+    }
 }
 
 /// Sends `signal` to everything that the command has started.

@@ -5,7 +5,7 @@ use rustix::process::{Pid, getpid};
 /// The group of this process, if it is the foreground group of its terminal. Group 0 is one that began outside this
 /// container, as with `nsenter`.
 pub(crate) fn in_foreground() -> Option<i32> {
-    let Groups { own, foreground } = groups(getpid())?;
+    let Groups { own, foreground, .. } = groups(getpid())?;
     (own == foreground).then_some(own)
 }
 
@@ -16,7 +16,12 @@ pub(crate) fn outside(all: Vec<Pid>, process: Pid) -> impl Iterator<Item = Pid> 
     all.into_iter().filter(move |process| group(*process) != inside)
 }
 
+pub(crate) fn parent(process: Pid) -> Option<Pid> {
+    Pid::from_raw(groups(process)?.parent)
+}
+
 struct Groups {
+    parent: i32,
     /// The group of a process.
     own: i32,
     /// The foreground group of its terminal, or -1 if it has no terminal.
@@ -29,5 +34,5 @@ fn groups(process: Pid) -> Option<Groups> {
     // The name of the program may contain spaces and parentheses.
     let (_, fields) = stat.rsplit_once(") ")?;
     let field = |index| fields.split(' ').nth(index)?.parse().ok();
-    Some(Groups { own: field(2)?, foreground: field(5)? })
+    Some(Groups { parent: field(1)?, own: field(2)?, foreground: field(5)? })
 }

@@ -58,7 +58,7 @@ fn a_dead_service_loses_the_role_at_the_failover_interval_and_the_history_says_w
         Ok(())
     });
     assert_eq!(primaries(&notes), [0, 1], "{notes:?}");
-    notes.time("the primary was unhealthy: its check `web` failed");
+    notes.time("the primary was unhealthy: its check \"web\" failed");
     notes.time("a gap of 5 s");
 }
 
@@ -146,4 +146,15 @@ fn repairs_wait_for_a_starting_service_and_for_the_end_of_maintenance() {
         });
         assert!(expected.contains(&notes.time("repairs")), "{notes:?}");
     }
+}
+
+#[test]
+fn a_program_that_never_served_within_its_start_period_gets_no_failback() {
+    let notes = play((1, 30), &[], |me| async move {
+        let status = if me.index() == 0 { Unhealthy } else { Healthy };
+        let check = check(move || status).primary_only().every(Duration::from_secs(1));
+        let config = config(&me).option("failover.recovery_wait_time", "2s");
+        serve(&me, config, check.start_period(Duration::from_secs(10))).await.map(drop)
+    });
+    assert!(matches!(notes.all("begins")[..], [(_, 0), (12_000..17_000, 1)]), "{notes:?}");
 }

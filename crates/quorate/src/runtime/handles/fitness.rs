@@ -15,11 +15,14 @@ pub(super) struct NodeHost {
     node: Weak<Inner>,
     /// Whether the role is kept in an outside store.
     is_outside: bool,
+    /// Whether a check that runs only on the primary was failing when this node last had the role. Nothing can show that
+    /// it would pass now, so the node stays impaired until it is the primary again.
+    has_program_failed: bool,
 }
 
 impl NodeHost {
     pub(super) fn new(node: &Arc<Inner>, is_outside: bool) -> Self {
-        Self { node: Arc::downgrade(node), is_outside }
+        Self { node: Arc::downgrade(node), is_outside, has_program_failed: false }
     }
 
     fn assess_data(&self, node: &Inner, lease: Duration, has_other_primary: bool) -> Assessment {
@@ -61,6 +64,9 @@ impl Host for NodeHost {
                 assess_check(&mut assessment, &name, &component);
             }
         }
+        if self.has_program_failed {
+            assessment.lower_to(Fitness::Impaired, "its program failed when it last ran");
+        }
         assessment.with_report(!node.health.is_reported_unhealthy())
     }
 
@@ -73,9 +79,11 @@ impl Host for NodeHost {
     }
 
     #[cfg_attr(not(feature = "health"), expect(unused_variables))]
-    fn follow(&self, is_primary: bool, are_recoveries_paused: bool) {
+    fn follow(&mut self, is_primary: bool, are_recoveries_paused: bool) {
         #[cfg(feature = "health")]
         if let Some(checks) = self.checks() {
+            self.has_program_failed =
+                !is_primary && (self.has_program_failed || checks.is_primary_unhealthy());
             checks.set_primary(is_primary);
             checks.set_recoveries_paused(are_recoveries_paused);
         }
@@ -94,10 +102,10 @@ fn assess_check(assessment: &mut Assessment, name: &str, component: &ComponentHe
     });
     // The check's details stay out of this text, which probes show without a token.
     let cause = match component.latest {
-        HealthStatus::Healthy => format!("its check `{name}` has yet to pass again"),
-        HealthStatus::Degraded => format!("its check `{name}` was degraded"),
-        HealthStatus::Unhealthy => format!("its check `{name}` failed"),
-        HealthStatus::Unknown => format!("its check `{name}` had no result"),
+        HealthStatus::Healthy => format!("its check {name:?} has yet to pass again"),
+        HealthStatus::Degraded => format!("its check {name:?} was degraded"),
+        HealthStatus::Unhealthy => format!("its check {name:?} failed"),
+        HealthStatus::Unknown => format!("its check {name:?} had no result"),
     };
     if status.min(latest) == Fitness::Unfit {
         assessment.doubt(&cause);

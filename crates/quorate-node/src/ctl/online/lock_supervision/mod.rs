@@ -14,7 +14,7 @@ use self::running_command::RunningCommand;
 use super::http_client::encode;
 use super::{Api, Lock, pause};
 use crate::exit::CommandError;
-use crate::supervisor::locked_command::{KILL, LockedCommand};
+use crate::supervisor::locked_command::{KILL, Kind, LockedCommand};
 use crate::supervisor::signals::{Received, Signals};
 
 impl Lock {
@@ -58,7 +58,7 @@ impl Lock {
 
 /// Runs this process as the supervisor, if it was started as one.
 pub(crate) fn run_supervisor() -> Option<Result<(), CommandError>> {
-    let ended = LockedCommand::from_arguments()?.run(Signal::TERM);
+    let ended = LockedCommand::from_arguments()?.run(Kind::Script);
     Some(ended.map_err(|error| match error.kind() {
         std::io::ErrorKind::InvalidInput => CommandError::Usage(error.to_string()),
         _ => CommandError::Failed(error.to_string()),
