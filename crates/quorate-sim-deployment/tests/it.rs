@@ -58,7 +58,7 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("mirror-ignores-gap", 3, 42, &["readers", "small-buffer"]),
     ("mirror-splits-transaction", 3, 71, &["readers"]),
     ("watch-without-gap", 3, 4, &["readers", "small-buffer"]),
-    ("eviction-hides-change", 4, 4, &["jobs", "commands", "imports", "small-buffer"]),
+    ("eviction-hides-change", 4, 2, &["jobs", "commands", "imports", "small-buffer"]),
     ("pause-keeps-requests", 4, 2, &["jobs", "commands"]),
     ("takeover-spends-request", 4, 228, &["jobs", "commands", "misbehaviour"]),
     ("joiner-polls-late", 5, 2, &["registry"]),

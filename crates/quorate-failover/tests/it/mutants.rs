@@ -14,7 +14,7 @@ type Run = fn(u64);
 const BUGS: &[(&str, Run, u64, &str)] = &[
     ("acting-time-without-reserve", run_with_faults, 0, "P1 P2"),
     ("lease-from-answer", run_with_faults, 1435, "P1 P2"),
-    ("one-owner-per-life", run_with_faults, 695, "P1 P2"),
+    ("one-owner-per-life", run_with_faults, 3876, "P1 P2"),
     ("one-owner-per-node", run_with_faults, 0, "P1 P2"),
     ("release-before-the-end", run_with_faults, 0, "P1 P2"),
     ("standby-acts", run_with_faults, 0, "P3"),
