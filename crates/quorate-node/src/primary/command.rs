@@ -111,6 +111,8 @@ impl Run {
             tracing::warn!("failover.command has not exited after SIGTERM, and is killed");
             self.processes.kill();
             self.until(lock.lost()).await?;
+            // The lock outlasts the role. Releasing it now could start the next program before this one is gone.
+            self.until(sleep(self.grace)).await?;
         }
         Ok(())
     }
