@@ -70,3 +70,17 @@ async fn an_instance_is_registered_only_while_its_critical_checks_pass() {
         }
     }
 }
+
+#[tokio::test]
+async fn in_a_table_exit_code_1_is_a_failure_unless_nagios_codes_are_requested() {
+    let directory = tempfile::tempdir().unwrap();
+    let checks = "plain={ exec = 'exit 1', critical = true, timeout = 60 }\n\
+                  nagios={ exec = 'exit 1', critical = true, timeout = 60, nagios = true }";
+    let config = crate::common::local("a").data_dir(directory.path()).enable_state();
+    let node = Node::builder(config.flag("check", checks).build().unwrap()).start().await.unwrap();
+    let health = node.health();
+    health.recheck().await;
+    let found = ["plain", "nagios"].map(|name| health.component(name).unwrap().latest);
+    assert_eq!(found, [HealthStatus::Unhealthy, HealthStatus::Degraded]);
+    node.shutdown().await;
+}
