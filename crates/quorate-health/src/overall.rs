@@ -64,7 +64,6 @@ impl ComponentHealth {
             alive: false,
             failures: 0,
             latest: status,
-
             is_pending: false,
         }
     }

@@ -56,9 +56,11 @@ impl Config {
     #[cfg(feature = "health")]
     #[doc(hidden)]
     pub fn with_check_defaults(&self, check: Check) -> Check {
-        match self.failover.health_check_interval.filter(|_| self.failover.enabled) {
-            Some(interval) => check.with_failover_interval(interval.max(CRITICAL_EVERY)),
-            None => check,
+        match self.failover.health_check_interval {
+            Some(interval) if self.failover.enabled => {
+                check.with_failover_interval(interval.max(CRITICAL_EVERY))
+            }
+            _ => check,
         }
     }
 }

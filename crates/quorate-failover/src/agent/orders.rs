@@ -20,11 +20,13 @@ impl Agent {
     }
 
     pub(super) fn compare_fitness(&mut self, now: Instant) {
-        let view = self.view.as_ref().filter(|_| self.is_primary());
-        let rival = view.and_then(|view| {
-            let others = view.ready.iter().filter(|node| *node != self.me());
-            others.map(|node| view.fitness(node)).max()
-        });
+        let rival = match &self.view {
+            Some(view) if self.is_primary() => {
+                let others = view.ready.iter().filter(|node| *node != self.me());
+                others.map(|node| view.fitness(node)).max()
+            }
+            _ => None,
+        };
         self.standing.compare(now, rival.unwrap_or(Fitness::Unfit));
     }
 

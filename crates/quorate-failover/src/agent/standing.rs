@@ -46,7 +46,11 @@ impl Standing {
     }
 
     pub(super) fn assess(&mut self, now: Instant, own: Assessment) {
-        self.ineligible_since = self.ineligible_since.or(Some(now)).filter(|_| !own.is_eligible);
+        if own.is_eligible {
+            self.ineligible_since = None;
+        } else {
+            self.ineligible_since.get_or_insert(now);
+        }
         self.own = own;
     }
 
@@ -56,8 +60,11 @@ impl Standing {
             self.request_recheck();
         }
         self.rival = rival;
-        self.outranked_since =
-            self.outranked_since.or(Some(now)).filter(|_| rival > self.own.fitness);
+        if rival > self.own.fitness {
+            self.outranked_since.get_or_insert(now);
+        } else {
+            self.outranked_since = None;
+        }
     }
 
     pub(super) const fn request_recheck(&mut self) {
