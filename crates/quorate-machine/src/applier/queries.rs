@@ -1,6 +1,7 @@
 //! Answers read queries from the applied state: keys, ranges, and pages of locks.
 
 use bytes::Bytes;
+use quorate_core::ClusterTime;
 use quorate_dist_state::{Found, LockInfo, Query};
 
 use super::Applier;
@@ -12,7 +13,7 @@ const LOCKS_MAX: usize = 1_000;
 const LOCK_BYTES_MAX: usize = 1 << 20;
 
 impl Applier {
-    pub(crate) fn query(&self, query: &Query) -> Found {
+    pub(crate) fn query(&self, query: &Query, now: ClusterTime) -> Found {
         match query {
             Query::Get { key } => Found::Item(self.store.get(key)),
             Query::Range { prefix, after, limit } => {
@@ -23,11 +24,11 @@ impl Applier {
             Query::Ticket { name, ticket } => {
                 Found::Ticket(self.store.lock_image().state_of(name, *ticket))
             }
-            Query::Locks { prefix, after } => self.locks(prefix, after.as_ref()),
+            Query::Locks { prefix, after } => self.locks(prefix, after.as_ref(), now),
         }
     }
 
-    fn locks(&self, prefix: &Bytes, after: Option<&Bytes>) -> Found {
+    fn locks(&self, prefix: &Bytes, after: Option<&Bytes>, now: ClusterTime) -> Found {
         let mut locks: Vec<LockInfo> = Vec::new();
         let mut bytes = 0;
         for (name, ticket, place) in
@@ -51,7 +52,8 @@ impl Applier {
                 name: name.clone(),
                 owner: place.owner.clone(),
                 ticket,
-                expires_in_ms: place.until.0.saturating_sub(self.time.0).div_ceil(1_000),
+                // An overdue lock is held until the entry that expires it.
+                expires_in_ms: place.until.0.saturating_sub(now.0).div_ceil(1_000).max(1),
                 waiters: 0,
             });
         }

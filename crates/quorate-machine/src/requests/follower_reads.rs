@@ -80,7 +80,7 @@ impl FollowerReads {
         level: ReadLevel,
         raft: &RaftReplica,
     ) -> Option<Answer> {
-        self.freshness(raft)?.is_enough_for(level, || now).then(|| raft.state().find(query))
+        self.freshness(raft)?.is_enough_for(level, || now).then(|| raft.find(now, query))
     }
 
     pub(crate) fn freshness(&self, raft: &RaftReplica) -> Option<Freshness> {
@@ -116,7 +116,7 @@ impl FollowerReads {
     ) {
         let here = ctx.raft.applier().store().revision();
         if wanted <= here && self.freshness(ctx.raft).is_some() {
-            return ctx.answer(client, ctx.raft.state().find(&query));
+            return ctx.answer(client, ctx.raft.find(ctx.now, &query));
         }
         if self.waiting.len() >= WAITING_MAX {
             return ctx.answer(client, Answer::Failed(Failure::Overloaded));
@@ -157,7 +157,7 @@ impl FollowerReads {
         }
         let revision = ctx.raft.applier().store().revision();
         while let Some(WaitingRead { client, query, .. }) = self.take_ready(revision) {
-            ctx.answer(client, ctx.raft.state().find(&query));
+            ctx.answer(client, ctx.raft.find(ctx.now, &query));
         }
     }
 

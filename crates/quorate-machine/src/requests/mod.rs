@@ -262,10 +262,11 @@ impl Requests {
                 Origin::Client(client) => {
                     self.follower_reads.read_when_caught_up(client, deadline, query, ctx);
                 }
-                Origin::Peer { .. } => ctx.reply(origin, ctx.raft.state().find(&query)),
+                Origin::Peer { .. } => ctx.reply(origin, ctx.raft.find(ctx.now, &query)),
             },
             Request::Read { query, level: ReadLevel::Dirty } => {
-                ctx.reply(origin, ctx.raft.state().find_ahead(&query, ctx.raft.log()));
+                let time = ctx.raft.replicator().cluster_time(ctx.now);
+                ctx.reply(origin, ctx.raft.state().find_ahead(&query, ctx.raft.log(), time));
             }
             // A lease read is the cheapest proof that the state is fresh enough.
             Request::Read { query, level: ReadLevel::Lease | ReadLevel::Bounded { .. } } => {
@@ -344,7 +345,7 @@ impl Requests {
         let applied = ctx.raft.applier().applied().index;
         while let Some(open) = self.pending.take_readable(ctx.now, applied) {
             if let Stage::Reading(query) = &open.stage {
-                let answer = ctx.raft.state().find(query);
+                let answer = ctx.raft.find(ctx.now, query);
                 self.pending.found(ctx.now, answer.bytes());
                 ctx.reply(open.origin, answer);
             }

@@ -5,7 +5,9 @@ mod snapshots;
 
 use std::time::Duration;
 
-use quorate_core::{Entry, Instant, LogIndex, LogView as _, Outbox, Payload, RunningClock, mutant};
+use quorate_core::{
+    ClusterTime, Entry, Instant, LogIndex, LogView as _, Outbox, Payload, RunningClock, mutant,
+};
 use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
@@ -242,16 +244,16 @@ impl State {
     }
 
     /// The answer to `query`.
-    pub(crate) fn find(&self, query: &Query) -> Answer {
+    pub(crate) fn find(&self, query: &Query, now: ClusterTime) -> Answer {
         if self.applier.is_unloaded() {
             return Answer::Failed(Failure::Behind);
         }
         let revision = self.applier.store().revision();
-        Answer::Found { found: self.applier.query(query), revision }
+        Answer::Found { found: self.applier.query(query, now), revision }
     }
 
     /// The answer to `query` after all entries in `log`, also those that are not committed.
-    pub(crate) fn find_ahead(&self, query: &Query, log: &Log) -> Answer {
+    pub(crate) fn find_ahead(&self, query: &Query, log: &Log, now: ClusterTime) -> Answer {
         let applied = self.applier.applied().index;
         let tip = log.tip().index;
         if applied < log.first_index().previous() {
@@ -264,6 +266,6 @@ impl State {
         // Report the revision of the committed state, which is never rolled back, so that clients can
         // use it for session reads.
         let revision = self.applier.store().revision();
-        Answer::Found { found: ahead.query(query), revision }
+        Answer::Found { found: ahead.query(query, now), revision }
     }
 }

@@ -11,7 +11,7 @@ use quorate_core::{
     LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng,
     StateDigest, Token, mutant,
 };
-use quorate_dist_state::{Command, KeyChange, Reply};
+use quorate_dist_state::{Answer, Command, KeyChange, Query, Reply};
 use quorate_election::{
     self as election, PeerMemory, RollbackCheck, RollbackCheckInput, RollbackCheckOutput, Voter,
 };
@@ -152,6 +152,11 @@ impl RaftReplica {
 
     pub(crate) const fn state(&self) -> &State {
         &self.state
+    }
+
+    /// The answer to `query` from the applied state.
+    pub(crate) fn find(&self, now: Instant, query: &Query) -> Answer {
+        self.state.find(query, self.replicator().cluster_time(now))
     }
 
     pub(crate) const fn applier(&self) -> &Applier {
