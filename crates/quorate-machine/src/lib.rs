@@ -69,6 +69,7 @@ pub mod internal {
     pub use crate::applier::loaded_state::LoadedState;
     pub use crate::applier::split_snapshot::SplitSnapshot;
     pub use crate::applier::{Applier, SnapshotError};
+    pub use crate::cluster::autopilot::outlasts_autopilot;
     pub use crate::cluster::gossip_tags::{COPYING, left_to_copy};
     pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::cluster::state_cap::publish_state_cap;

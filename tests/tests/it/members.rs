@@ -437,3 +437,14 @@ fn a_node_with_a_damaged_journal_sets_it_aside_and_copies_the_data_again() {
     put(&cluster, &client, "last");
     assert!(client.get_with_retry("key 7").is_some(), "{}", cluster.logs());
 }
+
+#[test]
+fn a_demotion_that_the_autopilot_would_undo_is_refused() {
+    let (cluster, leader) = ready_cluster(ClusterOptions::of(3));
+    let follower = (leader + 1) % 3;
+    let path = format!("/v1/members/{}/kind", cluster.id(follower));
+    let body = json!({ "kind": "replica" });
+    let (status, problem) = cluster.client(follower).call_with_retry("POST", &path, Some(&body));
+    assert_eq!(status, 412, "{problem}");
+    assert!(problem["detail"].to_string().contains("`cluster.autopilot = false`"), "{problem}");
+}

@@ -6,8 +6,8 @@ use std::time::Duration;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate::{
-    ChangeRefused, ConsistencyLevel, Failure, KeyringError, LockError, LogId, NodeId, NotDone,
-    ReadError, RingError, UnknownOutcome, WriteError, merged,
+    ChangeRefused, ConsistencyLevel, Failure, KeyringError, LockError, LogId, NodeId, ReadError,
+    RingError, UnknownOutcome, WriteError, merged,
 };
 use quorate_dist_state::Rejection;
 use serde::Serialize;
@@ -282,14 +282,6 @@ impl Problem {
         self
     }
 
-    /// A request that did not succeed.
-    pub(crate) fn not_done(app: &App, error: &NotDone) -> Self {
-        match error {
-            NotDone::Failed(failure) => Self::of_failure(app, failure),
-            NotDone::Unknown(outcome) => Self::of_unknown_outcome(app, outcome),
-        }
-    }
-
     /// A request that had no effect.
     pub(crate) fn of_failure(app: &App, failure: &Failure) -> Self {
         let detail = failure.to_string();
@@ -412,6 +404,10 @@ impl Problem {
             ChangeRefused::WouldLoseQuorum { .. } | ChangeRefused::LastVoter { .. } => {
                 let what = (412, "guard_refused", "the quorum would be lost");
                 Self::failed(app, what, detail).guarded("quorum")
+            }
+            ChangeRefused::AutopilotWouldUndo { .. } => {
+                let what = (412, "guard_refused", "the autopilot would undo the change");
+                Self::failed(app, what, detail).guarded("autopilot")
             }
             ChangeRefused::TooManyMembers { .. } => {
                 Self::failed(app, (412, "guard_refused", "too many members"), detail)

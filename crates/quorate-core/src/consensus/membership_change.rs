@@ -223,6 +223,14 @@ pub enum ChangeRefused {
         /// The name of the cluster's state machine.
         ours: String,
     },
+    /// The autopilot would give the member its present kind back.
+    #[error("the autopilot would undo this change of `{id}`: first set {setting} on all nodes")]
+    AutopilotWouldUndo {
+        /// The member.
+        id: NodeId,
+        /// The option that lets the change last, with its value.
+        setting: String,
+    },
 }
 
 impl Configuration {

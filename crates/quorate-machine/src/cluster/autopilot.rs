@@ -5,7 +5,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_core::{Change, Configuration, DiskId, Instant, Member, MemberKind, NodeId, mutant};
+use quorate_core::{
+    Change, ChangeRefused, Configuration, DiskId, Instant, Member, MemberKind, NodeId, mutant,
+};
 use quorate_membership::{Info, State};
 
 use crate::cluster::members::Members;
@@ -273,6 +275,45 @@ impl Autopilot {
     }
 }
 
+/// Checks that the autopilot would leave the kinds alone that an operator's `change` sets.
+///
+/// The node that gets the request checks this, because the leader can't tell it from that of a stopping node, which lends
+/// its vote and wants it back.
+///
+/// # Errors
+///
+/// [`ChangeRefused::AutopilotWouldUndo`].
+pub fn outlasts_autopilot(
+    change: &Change,
+    configuration: &Configuration,
+    config: &AutopilotConfig,
+    is_running: impl Fn(&NodeId) -> bool,
+) -> Result<(), ChangeRefused> {
+    // The leader explains why a change is impossible.
+    let (Change::Recast { kinds }, Ok(next)) = (change, configuration.after(change)) else {
+        return Ok(());
+    };
+    let next = next.without_outgoing();
+    let check = |reaction: Option<Change>, setting: String| {
+        let Some(Ok(last)) = reaction.map(|reaction| next.after(&reaction)) else { return Ok(()) };
+        let last = last.without_outgoing();
+        let is_undone = |id: &&NodeId| {
+            last.kind(id) != next.kind(id) && last.kind(id) == configuration.kind(id)
+        };
+        match kinds.keys().find(is_undone) {
+            Some(id) => Err(ChangeRefused::AutopilotWouldUndo { id: id.clone(), setting }),
+            None => Ok(()),
+        }
+    };
+    let growth = promotion(&next, &is_running, config.max_voters, 0);
+    check(growth, "`cluster.autopilot = false`, or a lower `cluster.max_voters`,".to_owned())?;
+    for leader in next.voters() {
+        let second_node = pair(&next, leader, &is_running, config.lone_voter);
+        check(second_node, format!("`cluster.lone_voter = {}`", !config.lone_voter))?;
+    }
+    Ok(())
+}
+
 /// Whether `since` has had an entry for `id` for at least `duration`.
 fn has_lasted(
     since: &BTreeMap<NodeId, Instant>,
@@ -490,6 +531,29 @@ mod tests {
                 _ => 0,
             };
             assert_eq!(count, promoted, "{voters} voters and {learners} learners, {most} at most");
+        }
+    }
+
+    #[test]
+    fn a_demotion_is_refused_only_if_the_autopilot_would_undo_it() {
+        use MemberKind::{Learner, Replica};
+        for (voters, max_voters, kind, is_running, option) in [
+            (3, 5, Replica, true, Some("cluster.autopilot = false")),
+            (5, 5, Learner, true, Some("cluster.max_voters")),
+            (2, 5, Replica, true, Some("cluster.lone_voter = true")),
+            (2, 5, Learner, true, None),
+            (4, 5, Replica, true, None),
+            (5, 3, Replica, true, None),
+            (3, 5, Learner, false, None),
+        ] {
+            let change = Change::Recast { kinds: [(id(1), kind)].into() };
+            let config = AutopilotConfig { max_voters, ..AutopilotConfig::default() };
+            let members = configuration(voters, 0);
+            match (outlasts_autopilot(&change, &members, &config, |_| is_running), option) {
+                (Ok(()), None) => {}
+                (Err(why), Some(option)) if why.to_string().contains(option) => {}
+                other => panic!("{kind:?} among {voters} voters: {other:?}"),
+            }
         }
     }
 

@@ -5,9 +5,7 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{
-    Answer, Change, Configuration, DiskId, Member, MemberKind, NodeId, NotDone, Request,
-};
+use quorate::{Change, Configuration, DiskId, Member, MemberKind, NodeId, WriteError};
 use serde::{Deserialize, Serialize};
 
 use super::member_fields::{kind, split_address, strip_brackets};
@@ -184,18 +182,13 @@ fn id(app: &App, name: &str) -> Result<NodeId, Problem> {
 async fn change(app: &App, headers: &HeaderMap, change: Change) -> Result<Response, Problem> {
     refuse_forwarding(app, headers)?;
     let wait = deadline(app, headers)?;
-    let configuration =
-        app.node.request(Request::Change(change), wait).await.result(|answer| match answer {
-            Answer::Changed { configuration, .. } => Some(configuration),
-            _ => None,
-        });
-    match configuration {
+    match app.node.cluster().change(change, wait).await {
         Ok(configuration) => Ok(ok(app, changed(&configuration))),
-        Err(NotDone::Unknown(unknown)) => {
+        Err(WriteError::Unknown(unknown)) => {
             let hint = "read /v1/members before you retry: the change may be complete";
             Err(Problem::of_unknown_outcome(app, &unknown).with_hint(Some(hint.to_owned())))
         }
-        Err(error) => Err(Problem::not_done(app, &error)),
+        Err(error) => Err(Problem::of_write_error(app, &error)),
     }
 }
 

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{Change, ClusterId, Configuration, MemberKind, NodeId, Term};
-use quorate_dist_state::{Answer, Request};
+use quorate_dist_state::{Answer, Failure, Request};
+use quorate_machine::internal::outlasts_autopilot;
 use quorate_machine::{NodeInput, NodeState};
 use quorate_membership::HealthDigest;
 
@@ -129,6 +130,12 @@ impl Cluster {
         change: Change,
         wait: Duration,
     ) -> Result<Configuration, WriteError> {
+        if let Some(autopilot) = self.node.inner.config.autopilot_config() {
+            let status = self.node.status();
+            let is_running = |id: &NodeId| *id == status.node || status.connected.contains(id);
+            outlasts_autopilot(&change, &status.configuration, &autopilot, is_running)
+                .map_err(|why| WriteError::Failed(Failure::Change(why)))?;
+        }
         let answer = self.node.inner.calls.request(Request::Change(change), wait).await;
         let configuration = answer.result(|answer| match answer {
             Answer::Changed { configuration, .. } => Some(configuration),
