@@ -24,7 +24,8 @@
 //! - **U2** A recovered node keeps all entries of its directory, also those after the commit index,
 //!   because some of them may have been acknowledged.
 //! - **U3** Terms, log indexes, revisions and sessions of a recovered cluster are higher than all
-//!   those of the old cluster, and of every earlier recovery of it.
+//!   those of the old cluster, and of every earlier recovery of it. The latter needs a clock that hasn't
+//!   been set back to before that recovery.
 //! - **U4** A recovered cluster shares no cluster id, disk id or log index with the rest of the old
 //!   one. So the two never merge or elect a leader together, and a copy of the old log is replaced
 //!   as a whole.
@@ -47,6 +48,7 @@ mod disk_tasks;
 mod error;
 mod inspection;
 mod load_state;
+mod numbering;
 mod recovery;
 mod recovery_report;
 mod restore;

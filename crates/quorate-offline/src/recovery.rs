@@ -4,7 +4,7 @@
 use std::fmt;
 
 use quorate_core::{
-    Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId, LogIndex,
+    Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId,
     LogView as _, Member, MemberKind, Payload, Recovered, RestoreError, SnapshotSource, Term,
     entropy, since_1970,
 };
@@ -16,52 +16,14 @@ use quorate_storage::Journal;
 use crate::data_dir::{Contents, StateSource, log_of, read};
 use crate::error::OfflineError;
 use crate::load_state::{load_state, streaming};
+use crate::numbering::{CLOCK_MIN, INDEX_STRIDE, Numbering, TERM_STRIDE};
 use crate::recovery_report::{Statement, record_statement};
-
-/// How much higher the new term is than the last known one: 2^32.
-const TERM_STRIDE: u64 = 1 << 32;
-/// How much higher the new log index and revision are than the last known ones: 2^40. That is more
-/// than a cluster writes in years, so they exceed all that the lost nodes had.
-const INDEX_STRIDE: u64 = 1 << 40;
-
-/// An index above 2^50 is a Unix time in microseconds: the cluster is ephemeral. It may lose all its data, and its
-/// successor then starts from the clock, so a recovery must not get ahead of the clock.
-const CLOCK_INDEX_MIN: u64 = 1 << 50;
-
-/// The [`Statement::number`] of every cluster that is numbered by the clock: 1024.
-const CLOCK_NUMBER: u64 = CLOCK_INDEX_MIN / INDEX_STRIDE;
 
 /// Whether a cluster with this term began with a recovery, or with a restored backup.
 #[doc(hidden)]
 #[must_use]
 pub const fn is_recovered(term: Term) -> bool {
     term.0 >= TERM_STRIDE
-}
-
-/// Where the log index and the revision of a recovered cluster continue.
-#[derive(Clone, Copy)]
-pub(crate) enum Numbering {
-    /// At least one stride higher. See [`Recovery::prepare`] for `earlier`.
-    Strides { earlier: u32 },
-    /// At the Unix time in microseconds, as in an ephemeral cluster.
-    Clock,
-}
-
-impl Numbering {
-    /// The numbering for a log that ends at `tip`. Strides can't overtake an earlier ephemeral cluster, which either the
-    /// log shows or the operator names by [`CLOCK_NUMBER`].
-    fn after(self, tip: LogIndex, now: u64) -> Result<Self, OfflineError> {
-        let is_ephemeral = tip.0 >= CLOCK_INDEX_MIN
-            || (CLOCK_INDEX_MIN..now).contains(&raised(tip.0, INDEX_STRIDE, self.earlier())?);
-        Ok(if is_ephemeral { Self::Clock } else { self })
-    }
-
-    const fn earlier(self) -> u32 {
-        match self {
-            Self::Strides { earlier } => earlier,
-            Self::Clock => 0,
-        }
-    }
 }
 
 /// A prepared recovery; nothing has changed yet. Locks the data directory.
@@ -78,10 +40,10 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Reads the directory on `disk` and prepares its recovery. `earlier` is 0 if the cluster was
-    /// never recovered. Otherwise it is the higher of two numbers: that of earlier recoveries from
-    /// directories that this one does not descend from, and the last one's [`Statement::number`].
-    /// If the cluster has run on ephemeral nodes since, that number is 1024.
+    /// Reads the directory on `disk` and prepares its recovery. Terms, revisions and fencing tokens continue at the current
+    /// time, above those of all earlier recoveries.
+    ///
+    /// Pass 0 for `earlier`. Only on a machine without a clock, pass the [`Statement::number`] of the last recovery.
     ///
     /// # Errors
     ///
@@ -101,7 +63,7 @@ impl Recovery {
         let is_checked = disk.names()?.iter().any(|name| name == CHECKED);
         let state_machine = state_machine.map(|own| own.supervised(Supervision::default()));
         let recovery =
-            Self::of(disk, contents, Numbering::Strides { earlier }, state_machine.clone())?;
+            Self::of(disk, contents, Numbering::Persistent { earlier }, state_machine.clone())?;
         if is_checked && state_machine.is_some_and(|own| own.has_dropped_field()) {
             return Err(OfflineError::State(RestoreError(format!(
                 "this program would drop a field of its state machine; if that is intended, first delete the file \
@@ -111,15 +73,14 @@ impl Recovery {
         Ok(recovery)
     }
 
-    /// Like [`prepare_with`](Self::prepare_with), for an ephemeral node. Log index and revision continue at the Unix time
-    /// in microseconds.
+    /// Like [`prepare_with`](Self::prepare_with), for an ephemeral node.
     #[doc(hidden)]
     pub fn prepare_ephemeral(
         mut disk: Box<dyn Disk>,
         state_machine: Option<NamedStateMachine>,
     ) -> Result<Self, OfflineError> {
         let contents = read(&mut *disk)?;
-        Self::of(disk, contents, Numbering::Clock, state_machine)
+        Self::of(disk, contents, Numbering::Ephemeral, state_machine)
     }
 
     /// Prepares a recovery from `contents`. The journal on `disk` may be empty.
@@ -138,7 +99,7 @@ impl Recovery {
         }
         // Not even the first entry of a leader: the node lost its disk, and has received nothing since. Only an
         // ephemeral cluster has data in term 0, which may be a restored backup.
-        if log.tip().term == Term(0) && log.tip().index.0 < CLOCK_INDEX_MIN {
+        if log.tip().term == Term(0) && log.tip().index.0 < CLOCK_MIN {
             return Err(OfflineError::NoData);
         }
         let is_witness = members.kind(&before.node) == Some(MemberKind::Witness)
@@ -158,16 +119,11 @@ impl Recovery {
         let in_doubt = in_doubt.filter(|entry| matches!(entry.payload, Payload::Command(_)));
 
         let term = recovered.ballot.term.max(tip.term);
-        let next_term = Term(raised(term.0, TERM_STRIDE, numbering.earlier())?);
         let now = u64::try_from(since_1970().as_micros()).map_err(|_| OfflineError::Spent)?;
-        let numbering = numbering.after(tip.index, now)?;
-        let next = |last: u64| match numbering {
-            Numbering::Strides { earlier } => raised(last, INDEX_STRIDE, earlier),
-            Numbering::Clock => Ok(now.max(last + 1)),
-        };
-        let last = LogId { term: next_term, index: LogIndex(next(tip.index.0)?) };
+        let next_term = Term(numbering.term_after(term.0, now)?);
+        let last = LogId::new(next_term.0, numbering.index_after(tip.index.0, now)?);
         let revision = applier.store().revision();
-        let next_revision = Revision(next(revision.0)?);
+        let next_revision = Revision(numbering.index_after(revision.0, now)?);
         // A new cluster id and disk id. Members with the old configuration then ignore this node's
         // votes and log, even those that do not know the name of their cluster yet.
         let identity = Identity {
@@ -184,10 +140,7 @@ impl Recovery {
             in_doubt: in_doubt.count() as u64,
             revisions: (revision, next_revision),
             terms: (term, next_term),
-            number: match numbering {
-                Numbering::Strides { .. } => last.index.0 / INDEX_STRIDE,
-                Numbering::Clock => CLOCK_NUMBER,
-            },
+            number: last.index.0.min(CLOCK_MIN) / INDEX_STRIDE,
             cut_off: members.ids().filter(|id| **id != before.node).cloned().collect(),
             is_voters: members.kind(&before.node) == Some(MemberKind::Voter)
                 && members.accepts_disk(&before.node, before.disk),
@@ -303,15 +256,4 @@ fn sole_member(members: &Configuration, identity: &Identity) -> Configuration {
     };
     let removed = members.removed.iter().filter(|id| *id != me).cloned().collect();
     Configuration { removed, ..Configuration::of_members([(me.clone(), member)].into()) }
-}
-
-/// A number above `last`, and above all numbers of `earlier` recoveries.
-///
-/// The first recovery adds a bit more than one `stride`, and each further one at most one more. So
-/// `earlier + 2` strides exceed them all, with a spare stride for the numbers used since.
-fn raised(last: u64, stride: u64, earlier: u32) -> Result<u64, OfflineError> {
-    let named = if earlier == 0 { 0 } else { u64::from(earlier) + 2 };
-    let next = last.saturating_add(stride).max(stride.saturating_mul(named));
-    // Leave enough numbers for the new cluster.
-    if next < u64::MAX / 4 { Ok(next) } else { Err(OfflineError::Spent) }
 }

@@ -27,9 +27,8 @@ pub struct Statement {
     pub revisions: (Revision, Revision),
     /// The highest term of the old cluster in this directory, and the first of the new one.
     pub terms: (Term, Term),
-    /// Higher than that of every earlier recovery of the cluster. Pass it as `earlier` when you
-    /// recover a directory that does not descend from this one. It is always 1024 once the cluster has been ephemeral,
-    /// which means that the clock decides.
+    /// What to pass as `earlier` to the next recovery on a machine without a clock. It is 1024 if the numbers continue at
+    /// the current time.
     pub number: u64,
     /// All other members. Data that only they had is lost.
     pub cut_off: Vec<NodeId>,

@@ -12,7 +12,8 @@ use crate::backup_format::Backup;
 use crate::data_dir::{Contents, StateSource};
 use crate::error::OfflineError;
 use crate::load_state::streaming;
-use crate::recovery::{Numbering, Recovery};
+use crate::numbering::Numbering;
+use crate::recovery::Recovery;
 
 /// Prepares a new cluster with the state of `backup`. Its only member is `node`, with the new data
 /// directory `path`. Nothing is written before [`Recovery::carry_out`]. If that fails or is interrupted, no
@@ -75,5 +76,6 @@ pub fn restore_to(
     };
     let state = StateSource::Backup(backup.snapshot().clone());
     let contents = Contents { identity, recovered, state, torn: None };
-    Ok(Recovery::of(disk, contents, Numbering::Strides { earlier }, state_machine)?.on_new_disk())
+    Ok(Recovery::of(disk, contents, Numbering::Persistent { earlier }, state_machine)?
+        .on_new_disk())
 }

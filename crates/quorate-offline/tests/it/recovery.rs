@@ -108,6 +108,7 @@ fn the_directory_of_a_lagging_member_is_marked() {
 
 #[test]
 fn u3_terms_indexes_and_revisions_continue_above_the_old_ones() {
+    let began = u64::try_from(quorate_core::since_1970().as_micros()).unwrap();
     let disk = recovered();
     let mut node = start("a", &read(&disk));
     let deadline = node.now + Duration::from_secs(5);
@@ -121,7 +122,8 @@ fn u3_terms_indexes_and_revisions_continue_above_the_old_ones() {
     else {
         panic!("{:?}", node.answers(1))
     };
-    assert_eq!((mod_revision.0, *version), (STRIDE + 3, 2));
+    assert!(mod_revision.0 > began, "{mod_revision}");
+    assert_eq!(*version, 2);
     assert!(at.term > Term(1 << 32) && at.index > LogIndex(STRIDE), "{at}");
     let [Answer::Written { reply: Reply::Session { session, .. }, .. }] = node.answers(2)[..]
     else {
@@ -130,28 +132,24 @@ fn u3_terms_indexes_and_revisions_continue_above_the_old_ones() {
     assert!(session.0 > STRIDE, "the lost nodes may have opened any lower one");
 }
 
-/// Each recovery starts from a random earlier directory. The operator knows either the number of
-/// recoveries, or only the number in the last statement.
+/// Each recovery starts from a random earlier directory. The operator remembers none of the others.
 #[test]
 fn u3_each_recovery_continues_above_every_earlier_one() {
     for seed in quorate_testnet::seeds(6) {
         let mut rng = Rng::seeded(seed);
         let mut highest = (Term(3), 2);
         let mut directories = vec![directory().image()];
-        let mut number = 0;
-        for count in 0..5_u32 {
+        for _ in 0..5 {
             let disk = SimDisk::new();
             disk.restore(&directories[rng.index(directories.len())]);
-            let earlier = if rng.chance(500_000) { count } else { number };
-            let recovery =
-                Recovery::prepare(disk.attach(), earlier.max(number)).expect("it can be");
+            let began = u64::try_from(quorate_core::since_1970().as_micros()).unwrap();
+            let recovery = Recovery::prepare(disk.attach(), 0).expect("it can be");
             let statement = recovery.carry_out().expect("the disk works");
             let next = (statement.terms.1, statement.revisions.1.0);
-            // It also exceeds the numbers used since the last recovery.
-            assert!(next.0.0 >= highest.0.0 + (1 << 31), "seed {seed}: {statement}");
-            assert!(next.1 >= highest.1 + STRIDE / 2, "seed {seed}: {statement}");
+            assert!(next.0 > highest.0 && next.1 > highest.1, "seed {seed}: {statement}");
+            // It also exceeds the numbers used since the last recovery, at up to one per microsecond.
+            assert!(next.0.0.min(next.1) >= began, "seed {seed}: {statement}");
             highest = next;
-            number = u32::try_from(statement.number).expect("there were few");
             directories.push(disk.image());
         }
     }
@@ -167,7 +165,7 @@ fn u3_the_number_of_an_ephemeral_cluster_continues_above_it_and_not_ahead_of_the
     let after = Recovery::prepare(directory().attach(), number).unwrap().carry_out().unwrap();
     assert!(after.revisions.1 > before.revisions.1, "{after}");
     assert!(u128::from(after.revisions.1.0) <= quorate_core::since_1970().as_micros());
-    assert_eq!([before.number, after.number], [1_024; 2], "as `quoratectl init` prints");
+    assert_eq!([before.number, after.number], [1_024; 2]);
 }
 
 /// Delivers the messages between the two nodes.

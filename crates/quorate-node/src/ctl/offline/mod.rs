@@ -91,3 +91,13 @@ const STOP_HOLDERS: &str =
 
 /// The autopilot keeps the number of voters odd.
 const PROMOTE_SECOND: &str = "   If there will be only two nodes, promote the second one yourself.";
+
+/// Only the clock keeps two recoveries from the same data apart.
+fn warn_of_wrong_clock(statement: &quorate::offline::Statement) {
+    if u128::from(statement.revisions.1.0) > quorate_core::since_1970().as_micros() {
+        print_line(
+            "WARNING: this machine's clock is behind the data, so fencing tokens of an earlier",
+        );
+        print_line("recovery could be issued again. Set the clock, and repeat this command.");
+    }
+}

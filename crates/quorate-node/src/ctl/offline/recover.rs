@@ -40,9 +40,8 @@ pub(crate) struct Recover {
     /// Recovers on a running ephemeral node, which then restarts
     #[arg(long, conflicts_with_all = ["from_this_node", "data_dir", "earlier_recoveries", "confirm"])]
     live: bool,
-    /// How often the cluster was recovered from other data directories before, or the number that
-    /// the last recovery printed, whichever is higher; 1024 if it has run on ephemeral nodes since
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    /// Only for a machine without a clock: how often the cluster was recovered or restored before
+    #[arg(long, value_name = "N", default_value_t = 0, hide = true)]
     earlier_recoveries: u32,
     /// The name of the node, to confirm without a prompt, for scripts
     #[arg(long, value_name = "NAME")]
@@ -56,7 +55,7 @@ impl Recover {
         let recovery = Recovery::prepare(lock_data_dir(&data_dir)?, self.earlier_recoveries)?;
         announce(recovery.statement());
         confirm(self.confirm.as_deref(), &recovery.statement().node)?;
-        let Statement { node, cut_off, number, .. } = recovery.carry_out()?;
+        let Statement { node, cut_off, .. } = recovery.carry_out()?;
         print_line(&format!("\nDone. {node} is a new cluster. Next steps:"));
         print_line(STOP_HOLDERS);
         print_line(&format!("2. Start {node} as usual, and wait until /readyz answers with 200."));
@@ -73,12 +72,6 @@ impl Recover {
             }
             print_line("   these nodes with --join in place of --min-nodes.");
             print_line(PROMOTE_SECOND);
-        }
-        if number > 0 {
-            print_line(
-                "If you ever recover the cluster from a data directory that is older than this",
-            );
-            print_line(&format!("recovery, add --earlier-recoveries {number}."));
         }
         Ok(())
     }
@@ -121,8 +114,6 @@ fn announce(statement: &Statement) {
     print_line(
         "\nStop here if a quorum of the old nodes can still start, or if another data directory",
     );
-    print_line(
-        "is more complete. If the cluster was recovered from another data directory before, stop",
-    );
-    print_line("and add --earlier-recoveries. Otherwise fencing tokens could decrease.\n");
+    print_line("is more complete.\n");
+    super::warn_of_wrong_clock(statement);
 }

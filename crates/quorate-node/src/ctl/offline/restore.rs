@@ -29,9 +29,8 @@ pub(crate) struct Restore {
     /// The new data directory of that node
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: PathBuf,
-    /// How often the cluster was recovered or restored since the backup, or the number that the last
-    /// recovery printed, whichever is higher; 1024 if it has run on ephemeral nodes since
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    /// Only for a machine without a clock: how often the cluster was recovered or restored before
+    #[arg(long, value_name = "N", default_value_t = 0, hide = true)]
     earlier_recoveries: u32,
 }
 
@@ -56,13 +55,14 @@ impl Restore {
         print_line(super::STOP_HOLDERS);
         print_line(&format!("2. Start {node} as usual, and wait until /readyz answers with 200."));
         print_line("3. Empty the data directories of the other nodes, and start them with --join");
-        print_line("   in place of --min-nodes. Backups lack multi-master data: if a node has a");
-        print_line("   subdirectory `merged`, keep it, and give the node its old --node-id.");
+        print_line(
+            "   in place of --min-nodes. To keep multi-master writes that are newer than the",
+        );
+        print_line(
+            "   backup, keep each subdirectory `merged`, and give the node its old --node-id.",
+        );
         print_line(super::PROMOTE_SECOND);
-        if statement.number > 0 {
-            print_line("If you restore or recover this cluster again from older data, add");
-            print_line(&format!("--earlier-recoveries {}.", statement.number));
-        }
+        super::warn_of_wrong_clock(&statement);
         Ok(())
     }
 }

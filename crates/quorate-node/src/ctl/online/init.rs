@@ -38,10 +38,6 @@ impl Init {
             print_line(&format!(
                 "{node} has created the cluster {cluster}. The other nodes join by themselves."
             ));
-            print_line(
-                "If you ever `restore` or `recover` data of an earlier, persistent cluster, add",
-            );
-            print_line("--earlier-recoveries 1024. Otherwise fencing tokens would decrease.");
         }
         Ok(())
     }
