@@ -504,6 +504,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         let forgive = |record: &mut Record| {
             if let Some(run) = &mut record.run {
                 run.failures = 0;
+                run.lost_nodes = 0;
                 run.error = None;
             }
         };

@@ -133,6 +133,9 @@ pub(super) struct OpenRun {
     pub(super) began: u64,
     #[serde(default)]
     pub(super) failures: u32,
+    /// How many of the latest failures in a row were losses of the node.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(super) lost_nodes: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) retry_at: Option<u64>,
     /// The operator's request that started the latest attempt.
@@ -178,6 +181,9 @@ pub struct PastRun {
     pub is_manual: bool,
     /// How many due times were missed before it.
     pub missed: u64,
+    /// Whether `error` is not from the work itself: its node died or lost the job's lock.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_node_lost: bool,
 }
 
 /// How a run ended.
@@ -240,6 +246,7 @@ impl Record {
             error: run.error.clone(),
             is_manual: run.manual,
             missed: run.missed,
+            is_node_lost: run.lost_nodes > 0,
         };
         self.history.insert(0, past);
         self.history.truncate(HISTORY_MAX);
@@ -248,6 +255,10 @@ impl Record {
 
 pub(super) fn to_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("all keys are text")
+}
+
+const fn is_zero(count: &u32) -> bool {
+    *count == 0
 }
 
 const HISTORY_MAX: usize = 10;

@@ -29,6 +29,8 @@ pub struct JobStatus {
     pub last: Option<LastSuccess>,
     /// The failed attempts of the current run, or of the last one if it was given up. 0 while the job is paused.
     pub failed_attempts: u32,
+    /// Whether the current run has failed attempts only because its nodes died or lost the job's lock.
+    pub has_only_lost_nodes: bool,
     /// How many due times have been missed in all.
     pub missed: u64,
     /// Whether the job is paused. An attempt may still be running.
@@ -136,6 +138,9 @@ impl JobStatus {
                 .as_ref()
                 .map(|last| LastSuccess { ended_ms: last.at, node: last.node.clone() }),
             failed_attempts: if commands.paused { 0 } else { failures },
+            has_only_lost_nodes: run
+                .as_ref()
+                .is_some_and(|run| run.failures > 0 && run.lost_nodes >= run.failures),
             is_paused: commands.paused,
             is_run_requested: commands.run.is_some(),
             ignores_commands: holder.is_some_and(|(_, token)| record.holder != Some(token.0)),

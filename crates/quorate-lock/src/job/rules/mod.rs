@@ -202,7 +202,9 @@ impl Rules {
             return;
         }
         let is_first_failure = run.failures == 0;
-        self.end_attempt(record, Ending::Failed(NODE_DIED.to_owned()), now);
+        run.running = false;
+        run.lost_nodes = run.lost_nodes.saturating_add(1);
+        self.count_failure(record, NODE_DIED.to_owned(), now);
 
         // The run is gone if that was its last attempt.
         let Some(run) = &mut record.run else { return };
@@ -335,13 +337,19 @@ impl Rules {
                 }
             }
             Ending::Failed(error) => {
-                schedule_retry(run, error, now);
-                if self.attempts.is_some_and(|limit| run.failures >= limit) {
-                    self.end_run(record, Outcome::GaveUp, now);
-                } else if self.is_continuous() {
-                    record.remember_open_run(Outcome::Failed, now);
-                }
+                run.lost_nodes = 0;
+                self.count_failure(record, error, now);
             }
+        }
+    }
+
+    fn count_failure(&self, record: &mut Record, error: String, now: u64) {
+        let Some(run) = &mut record.run else { return };
+        schedule_retry(run, error, now);
+        if self.attempts.is_some_and(|limit| run.failures >= limit) {
+            self.end_run(record, Outcome::GaveUp, now);
+        } else if self.is_continuous() {
+            record.remember_open_run(Outcome::Failed, now);
         }
     }
 

@@ -84,7 +84,11 @@ fn show(api: &Api, name: &str) -> Result<(), CommandError> {
         print_jobs(&job);
         print_line(&format!("\nschedule: {}\n", text(&job[0]["schedule"])));
         let row = |run: &Value| {
-            let outcome = text(&run["outcome"]).replace('_', " ");
+            let outcome = if run["outcome"] == "failed" && run["is_node_lost"] == true {
+                "lost its node".to_owned()
+            } else {
+                text(&run["outcome"]).replace('_', " ")
+            };
             let number = |field: &str| run[field].to_string();
             [
                 time(&run["due_ms"]),
@@ -116,7 +120,9 @@ fn print_jobs(jobs: &[Value]) {
             // The error of a running job comes from its previous attempt.
             let attempt =
                 if job["state"] == "running" { current.saturating_sub(1) } else { current };
-            print_line(&format!("{name}: attempt {attempt} failed: {}", text(&run["error"])));
+            let ended =
+                if job["has_only_lost_nodes"] == true { "was interrupted" } else { "failed" };
+            print_line(&format!("{name}: attempt {attempt} {ended}: {}", text(&run["error"])));
         } else if last["outcome"] == "gave_up" && is_failing(job) {
             print_line(&format!(
                 "{name}: gave up after {} attempts: {}",
@@ -136,6 +142,9 @@ fn print_jobs(jobs: &[Value]) {
 }
 
 fn is_failing(job: &Value) -> bool {
+    if job["has_only_lost_nodes"] == true {
+        return false;
+    }
     // An older node reports only the error.
     job["failed_attempts"]
         .as_u64()
