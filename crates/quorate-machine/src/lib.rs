@@ -74,7 +74,8 @@ pub mod internal {
     pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
     pub use crate::cluster::state_cap::publish_state_cap;
     pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
-    pub use crate::replica::apply_lag::{APPLY_BEHIND, APPLY_STUCK};
+    pub use crate::limit_usage::multi_master_usage;
+    pub use crate::replica::apply_lag::{APPLY_BEHIND, APPLY_SLOW, APPLY_STUCK};
     pub use crate::replica::witness::is_of_witness;
     pub use crate::requests::read_view::ReadView;
     pub use crate::requests::rolled_back_writes::command;

@@ -8,7 +8,7 @@ use crate::cluster::state_cap::state_cap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LimitUsage {
-    /// `state_bytes`, `sessions` or `locks`.
+    /// `state_bytes`, `sessions`, `locks` or `merged_bytes`.
     pub name: &'static str,
     /// The amount in use.
     pub used: u64,
@@ -62,6 +62,13 @@ impl LimitUsage {
         };
         Some((title, format!("{fix}: the {what} is {used}, and {refused} are refused at {max}.")))
     }
+}
+
+/// The row for the size of the multi-master data.
+#[must_use]
+pub const fn multi_master_usage(used: usize, max: usize) -> LimitUsage {
+    let texts = ["size of the multi-master data", "writes", "Delete registers or elements of sets"];
+    LimitUsage { name: "merged_bytes", used: used as u64, max: max as u64, texts }
 }
 
 #[cfg(test)]

@@ -35,6 +35,9 @@ pub struct Store {
     /// The deletions in `cells`.
     #[serde(skip)]
     deletions: OrdMap<WriteId, Key>,
+    /// The size of `cells`.
+    #[serde(skip)]
+    bytes: usize,
 }
 
 /// The leaves of the map are only about half full, so a cell in its own allocation takes less memory than one in a slot.
@@ -105,6 +108,7 @@ impl Store {
     pub(crate) fn index(&mut self) {
         let deleted = self.cells.iter().filter(|(_, cell)| cell.value == Value::Deleted);
         self.deletions = deleted.map(|(key, cell)| (cell.id, key.clone())).collect();
+        self.bytes = self.cells().map(|(key, cell)| key.size_bytes() + cell.size_bytes()).sum();
         let rank = self.latest.rank;
         let times = self.cells.values().map(|cell| cell.time());
         match times.filter(|time| time.rank == rank).max() {
@@ -144,10 +148,7 @@ impl Store {
 
     fn merge(&mut self, key: Key, cell: Cell) -> Option<Conflict> {
         self.latest = self.latest.max(cell.time());
-        let old = self.cells.remove(&key).map(Arc::unwrap_or_clone);
-        if let Some(old) = &old {
-            self.deletions.remove(&old.id);
-        }
+        let old = self.remove(&key).map(Arc::unwrap_or_clone);
         let (cell, lost) = match old {
             Some(old) => old.merge(cell),
             None => (cell, None),
@@ -157,8 +158,17 @@ impl Store {
         }
         let kept = cell.value.clone();
         let conflict = lost.map(|lost| Conflict { key: key.clone(), kept, lost });
+        self.bytes += key.size_bytes() + cell.size_bytes();
         self.cells.insert(key, Arc::new(cell));
         conflict
+    }
+
+    fn remove(&mut self, key: &Key) -> Option<Arc<Cell>> {
+        let cell = self.cells.remove(key)?;
+        self.deletions.remove(&cell.id);
+        // A journal is replayed before `index` has counted the cells of its snapshot.
+        self.bytes = self.bytes.saturating_sub(key.size_bytes() + cell.size_bytes());
+        Some(cell)
     }
 
     /// This store is an old copy: it may hold writes that were deleted, although their deletion was
@@ -176,9 +186,8 @@ impl Store {
     ) -> Vec<Conflict> {
         let range = self.range(after, until);
         let old: Vec<_> = range.map(|(key, cell)| (key.clone(), Cell::clone(cell))).collect();
-        for (key, cell) in &old {
-            self.cells.remove(key);
-            self.deletions.remove(&cell.id);
+        for (key, _) in &old {
+            self.remove(key);
         }
         // Another master may still have a deletion that the sender has forgotten.
         self.forgotten.rank = self.forgotten.rank.max(forgotten.rank);
@@ -281,7 +290,7 @@ impl Store {
         });
         let ids: Vec<WriteId> = covered.take(FORGET_MAX).collect();
         for &id in &ids {
-            if let Some(cell) = self.deletions.remove(&id).and_then(|key| self.cells.remove(&key)) {
+            if let Some(cell) = self.deletions.remove(&id).and_then(|key| self.remove(&key)) {
                 if !mutant!("merged-forgotten-number-dropped") {
                     self.forgotten.writes.raise(id);
                 }
@@ -375,10 +384,25 @@ impl Store {
         !self.deletions.is_empty()
     }
 
-    /// The size of all cells in bytes, a little more than encoded. O(cells).
+    /// The size of all cells in bytes, a little more than encoded.
+    pub(crate) const fn size_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The size after `value` is written under `key`, if that is larger than now.
+    pub(crate) fn grows_to(&self, key: &Key, value: &Value) -> Option<usize> {
+        let growth = match self.cell(key) {
+            _ if *value == Value::Deleted => 0,
+            Some(old) => value.size_bytes().saturating_sub(old.value.size_bytes()),
+            None => key.size_bytes() + value.size_bytes(),
+        };
+        (growth > 0).then_some(self.bytes + growth)
+    }
+
+    /// The same data in a directory that has known `masters`.
     #[cfg(feature = "tokio")]
-    pub(crate) fn size_bytes(&self) -> usize {
-        self.cells.iter().map(|(key, cell)| key.size_bytes() + cell.size_bytes()).sum()
+    pub(crate) fn with_masters(self, masters: Vec<NodeId>) -> Self {
+        Self { masters, ..self }
     }
 
     /// All cells, in the order of their keys.

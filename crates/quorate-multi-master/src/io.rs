@@ -220,6 +220,14 @@ pub enum WriteError {
     /// Unknown outcome: this master has stopped, and the write may have happened.
     #[error("this master has stopped: the outcome is unknown")]
     Ended,
+    /// The data has reached its limit. Deletions still work, and so do writes that don't make it larger.
+    #[error(
+        "nothing was written: the multi-master data would exceed {max} bytes; delete some of it"
+    )]
+    Full {
+        /// The limit.
+        max: usize,
+    },
 }
 
 /// The state of another master, as this one knows it.
@@ -229,7 +237,7 @@ pub struct MasterStatus {
     pub master: NodeId,
     /// Whether it is connected and has reported its data.
     pub reachable: bool,
-    /// How many writes of this master's data are not known to be on its disk; `None` if it has not reported since it
-    /// last connected.
+    /// How many writes of this master's data are not known to be on its disk; `None` if it has not reported since this
+    /// master started. While it is unreachable, its last report counts.
     pub lag: Option<u64>,
 }

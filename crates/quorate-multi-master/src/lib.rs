@@ -113,10 +113,17 @@ mod version_vector;
 
 pub use crdt_store::{Change, Forgotten, Received, Store};
 pub use io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
-pub use limits::{NAME_BYTES_MAX, VALUE_BYTES_MAX};
+pub use limits::{DATA_BYTES_MAX, NAME_BYTES_MAX, VALUE_BYTES_MAX};
 pub use lww_cell::{Cell, Conflict, Key, Value};
 pub use master::MultiMaster;
 pub use message::{Body, Message, Ticket};
 #[cfg(feature = "tokio")]
 pub use running::{End, Link, Merged, Options, StartError};
 pub use version_vector::{Actor, VersionVector, WriteId};
+
+/// Internals used by the runtime of `quorate`. Not covered by semantic versioning.
+#[cfg(feature = "tokio")]
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::running::backup::{back_up, restore};
+}

@@ -48,6 +48,14 @@ pub enum Value {
     Sum(i64),
 }
 
+impl Value {
+    /// The size of a cell with this value.
+    pub(crate) const fn size_bytes(&self) -> usize {
+        const HEADER: usize = 64;
+        if let Self::Bytes(bytes) = self { HEADER + bytes.len() } else { HEADER }
+    }
+}
+
 /// The newest write under a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cell {
@@ -192,9 +200,7 @@ impl Cell {
     }
 
     pub(crate) const fn size_bytes(&self) -> usize {
-        const HEADER: usize = 64;
-        let value = if let Value::Bytes(bytes) = &self.value { bytes.len() } else { 0 };
-        HEADER + value + self.replaced.len() * size_of::<WriteId>()
+        self.value.size_bytes() + self.replaced.len() * size_of::<WriteId>()
     }
 }
 

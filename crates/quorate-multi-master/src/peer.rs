@@ -21,6 +21,10 @@ pub(crate) struct Peer {
     pub(crate) is_connected: bool,
     /// The writes on its disk; `None` until it has reported them in the current lane.
     pub(crate) had: Option<VersionVector>,
+    /// The last value of `had` in an earlier lane. The peer may have lost its disk since, so only the lag uses this.
+    had_before: Option<VersionVector>,
+    /// Until when a returning master waits for its first report, after the start or a new connection.
+    pub(crate) awaited_until: Instant,
     /// The writes in the first report of its latest lane. Unlike `had`, this outlasts the connection.
     pub(crate) offered: Option<VersionVector>,
     /// The deletions that it has forgotten.
@@ -46,6 +50,8 @@ impl Peer {
             is_listed: true,
             is_connected: false,
             had: None,
+            had_before: None,
+            awaited_until: now + SILENT_PEERS_WAIT,
             offered: None,
             forgotten: VersionVector::default(),
             early: EarlyWrites::default(),
@@ -60,9 +66,16 @@ impl Peer {
     /// Rejects the messages that the peer has sent so far, and forgets its reports.
     pub(crate) fn restart(&mut self, count: u64) {
         self.lane.restart(count);
-        self.had = None;
+        if let Some(had) = self.had.take() {
+            self.had_before = Some(had);
+        }
         self.early = EarlyWrites::default();
         self.forgotten = VersionVector::default();
+    }
+
+    /// The writes that were on its disk when it last reported.
+    pub(crate) fn last_known(&self) -> Option<&VersionVector> {
+        self.had.as_ref().or(self.had_before.as_ref())
     }
 
     /// When it will count as unreachable, unless another message arrives.
@@ -152,3 +165,6 @@ pub(crate) struct Pull {
 
 /// The longest silence of a reachable peer, which reports its writes every 10 s.
 const SILENT_MAX: Duration = Duration::from_secs(25);
+
+/// How long a master waits for the report of another one, which may have data: three attempts to open its lane.
+pub(crate) const SILENT_PEERS_WAIT: Duration = Duration::from_secs(3);

@@ -193,6 +193,9 @@ impl Problem {
             Error::Busy { .. } => {
                 Self::failed(app, (429, "overloaded", "overloaded"), detail).retry_after(100)
             }
+            Error::Full { .. } => {
+                Self::failed(app, (507, "state_full", "the multi-master data is full"), detail)
+            }
             Error::TooLarge { .. } => Self::too_large(app, detail),
             Error::Name { .. } | Error::Overflow => Self::bad_request(app, detail),
             _ => Self::new(

@@ -9,7 +9,7 @@ use super::metric_set::metric_set;
 
 metric_set! {
     pub(super) struct MergedMetrics {
-        /// multi-master writes that the slowest reachable master lacks
+        /// multi-master writes that the slowest master lacks
         lag: Gauge = "quorate_merged_lag_writes",
         /// masters that this node cannot reach
         unreachable: Gauge = "quorate_merged_unreachable_masters",
@@ -22,8 +22,12 @@ impl MergedMetrics {
     /// Updates the gauges.
     pub(super) fn observe(&self, node: &Node) {
         let Some(data) = node.merged() else { return };
-        let masters = data.status();
-        let lag = masters.iter().filter_map(|master| master.lag).max().unwrap_or(0);
+        let status = node.status();
+        let mut masters = data.status();
+        masters.retain(|it| status.configuration.member(&it.master).is_some());
+        // A master that hasn't reported since this node started may lack everything.
+        let lags = masters.iter().map(|master| master.lag.unwrap_or_else(|| data.writes()));
+        let lag = lags.max().unwrap_or(0);
         self.lag.set(lag.try_into().unwrap_or(i64::MAX));
         let unreachable = masters.iter().filter(|master| !master.reachable).count();
         self.unreachable.set(unreachable as i64);

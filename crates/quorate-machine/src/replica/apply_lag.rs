@@ -13,7 +13,8 @@ use quorate_replication::Log;
 pub const APPLY_BEHIND: &str = "apply_behind";
 /// See [`APPLY_BEHIND`].
 pub const APPLY_STUCK: &str = "stuck";
-const APPLY_SLOW: &str = "slow";
+/// The state machine makes progress, but applies commands late.
+pub const APPLY_SLOW: &str = "slow";
 
 /// From this age of its oldest unapplied entry on, a node is behind.
 pub(crate) const BEHIND: Duration = Duration::from_secs(1);

@@ -11,12 +11,12 @@ use quorate_core::{Instant, Machine, NodeId, Outbox, mutant};
 
 use crate::crdt_store::{Change, Received, Store};
 use crate::io::{ConsistencyLevel, Input, MasterStatus, Output, RequestId, Write, WriteError};
-use crate::limits::{NAME_BYTES_MAX, PENDING_MAX, VALUE_BYTES_MAX};
+use crate::limits::{DATA_BYTES_MAX, NAME_BYTES_MAX, PENDING_MAX, VALUE_BYTES_MAX};
 use crate::lww_cell::{Cell, Key, Value};
 use crate::master::tombstones::{FORGET_EVERY, FORGET_NEXT};
 use crate::message::{Body, Message};
 use crate::ordered_delivery::Arrival;
-use crate::peer::{Peer, Pull};
+use crate::peer::{Peer, Pull, SILENT_PEERS_WAIT};
 use crate::pending_writes::{PendingWrite, PendingWrites};
 use crate::reconcile::reconcile;
 use crate::version_vector::{Actor, VersionVector};
@@ -139,6 +139,14 @@ impl MultiMaster {
         (writes > 0 || !self.is_ready).then_some(writes)
     }
 
+    /// Whether this master has all writes that the reachable masters had when they connected. A master gets 3 s to report,
+    /// after this one has started and after each new connection.
+    #[must_use]
+    pub fn has_caught_up(&self, now: Instant) -> bool {
+        let is_awaited = |peer: &Peer| peer.had.is_none() && now < peer.awaited_until;
+        self.left_to_copy().is_none() && !self.listed().any(is_awaited)
+    }
+
     /// Makes an empty master ready if there is nothing to copy. Otherwise the end of its pull does that.
     fn check_ready(&mut self, now: Instant) {
         let ready_at = self.ready_at.take().unwrap_or(now + SILENT_PEERS_WAIT);
@@ -164,9 +172,10 @@ impl MultiMaster {
         let mut writes = self.store.seen().clone();
         writes.join(&self.unclaimed);
         let status = |master: &NodeId| {
-            let had = self.peers.get(master).and_then(|peer| peer.had.as_ref());
-            let lag = had.map(|had| writes.count_missing_in(had));
-            MasterStatus { master: master.clone(), reachable: had.is_some(), lag }
+            let peer = self.peers.get(master);
+            let reachable = peer.is_some_and(|peer| peer.had.is_some());
+            let lag = peer.and_then(Peer::last_known).map(|had| writes.count_missing_in(had));
+            MasterStatus { master: master.clone(), reachable, lag }
         };
         others.map(status).collect()
     }
@@ -189,6 +198,7 @@ impl MultiMaster {
     fn connect(&mut self, now: Instant, id: &NodeId, out: &mut Outbox<Output>) {
         if let Some(peer) = self.peers.get_mut(id) {
             peer.is_connected = true;
+            peer.awaited_until = now + SILENT_PEERS_WAIT;
             peer.tell_at = now;
         }
         self.restart_lane(now, id, out);
@@ -269,6 +279,9 @@ impl MultiMaster {
             return Err(WriteError::Busy { waiting });
         }
         let (key, value) = self.key_and_value(write)?;
+        if self.store.grows_to(&key, &value).is_some_and(|bytes| bytes > DATA_BYTES_MAX) {
+            return Err(WriteError::Full { max: DATA_BYTES_MAX });
+        }
         Ok((self.store.write(self.actor, wall, key, value), needed))
     }
 
@@ -549,9 +562,6 @@ fn send(out: &mut Outbox<Output>, to: &NodeId, message: Option<Message>) {
 
 /// The time until a new lane is requested again.
 const OPEN_EVERY: Duration = Duration::from_secs(1);
-
-/// How long empty masters wait for the report of another one, which may have data: three attempts to open its lane.
-const SILENT_PEERS_WAIT: Duration = Duration::from_secs(3);
 
 /// How often a master without changes reports its writes to its peers.
 const TELL_EVERY: Duration = Duration::from_secs(10);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use quorate_core::{NodeId, since_1970};
+use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
 use quorate_tokio::driver::StopHandle;
 use quorate_tokio::{Ended, WithPermit};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
@@ -19,6 +19,7 @@ use crate::hybrid_clock::is_ahead;
 use crate::io::{ConsistencyLevel, Input, MasterStatus, RequestId, Write, WriteError};
 use crate::lww_cell::Conflict;
 use crate::master::MultiMaster;
+use crate::version_vector::VersionVector;
 
 /// A handle to the multi-master data of a running master. Clones refer to the same master, which stops when the last
 /// one is dropped.
@@ -71,7 +72,8 @@ impl Merged {
         &self.shared.me
     }
 
-    /// A handle to the same data that writes at `level`. The default is [`ConsistencyLevel::Eventual`].
+    /// A handle to the same data that writes at `level`. The default is [`ConsistencyLevel::Eventual`], unless the handle
+    /// comes from a node with the option `replication.consistency`.
     #[must_use]
     pub fn at_level(&self, level: ConsistencyLevel) -> Self {
         Self { level, ..self.clone() }
@@ -181,6 +183,24 @@ impl Merged {
     #[must_use]
     pub fn is_ready(&self) -> bool {
         !self.shared.ended.is_set() && self.shared.master.read().is_ready()
+    }
+
+    /// Whether this master has all writes that the reachable masters had when they connected.
+    #[must_use]
+    pub fn has_caught_up(&self) -> bool {
+        self.shared.master.read().has_caught_up(BootClock.now())
+    }
+
+    /// How many writes this master has seen, from all masters and since the data was created.
+    #[must_use]
+    pub fn writes(&self) -> u64 {
+        self.shared.master.read().store().seen().count_missing_in(&VersionVector::default())
+    }
+
+    /// The size of the data, which [`DATA_BYTES_MAX`](crate::DATA_BYTES_MAX) limits.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.shared.master.read().store().size_bytes()
     }
 
     /// For the crate `quorate`: see [`MultiMaster::left_to_copy`].

@@ -28,6 +28,17 @@ pub(super) struct Opened {
     pub(super) tail: Tail,
 }
 
+impl Opened {
+    /// Makes `store` the data of the directory, atomically and durably.
+    pub(super) fn replace_data(mut self, store: Store) -> Result<(), StartError> {
+        let snapshot = encode_snapshot(store, LogId::new(1, self.tail.last.0 + 1));
+        let snapshot =
+            snapshot.ok_or_else(|| StartError::Disk("the data is too large".to_owned()))?;
+        complete_snapshot(&mut self.journal, snapshot)
+            .map_err(|error| StartError::Disk(error.to_string()))
+    }
+}
+
 /// The changes after the snapshot from which this process started.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Tail {
@@ -119,11 +130,7 @@ fn restore(snapshot: Option<Snapshot>, entries: Vec<Entry>) -> Result<(Store, Ta
     let mut store = Store::default();
     let mut tail = Tail::default();
     if let Some(snapshot) = snapshot {
-        let (format, state): (u32, Store) = decode(&snapshot.state).map_err(unreadable)?;
-        if format != FORMAT {
-            return Err(StartError::Unreadable(format!("its format is {format}")));
-        }
-        store = state;
+        store = decode_store(&snapshot.state)?;
         tail.last = snapshot.last.index;
         tail.snapshot_bytes = snapshot.state.len();
     }
@@ -137,6 +144,13 @@ fn restore(snapshot: Option<Snapshot>, entries: Vec<Entry>) -> Result<(Store, Ta
         tail.last = entry.id.index;
     }
     Ok((store, tail))
+}
+
+pub(super) fn decode_store(state: &[u8]) -> Result<Store, StartError> {
+    match decode(state).map_err(unreadable)? {
+        (FORMAT, store) => Ok(store),
+        (format, _) => Err(StartError::Unreadable(format!("its format is {format}"))),
+    }
 }
 
 /// Passes records to the storage thread.
@@ -241,7 +255,7 @@ fn complete_snapshot(
 }
 
 /// `None` if the data is too large, which the log reports.
-fn encode_snapshot(store: Store, last: LogId) -> Option<Snapshot> {
+pub(super) fn encode_snapshot(store: Store, last: LogId) -> Option<Snapshot> {
     // A growing buffer would copy all data again and again, which stalls the other threads, too.
     let mut state = Vec::with_capacity(store.size_bytes());
     match encode_into(&(FORMAT, store), &mut state) {

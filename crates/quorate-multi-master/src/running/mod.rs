@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use crate::io::{Input, Output};
 use crate::master::MultiMaster;
 
+pub(crate) mod backup;
 mod damaged_journal;
 mod durability_barrier;
 mod error;

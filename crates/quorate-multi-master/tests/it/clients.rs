@@ -348,3 +348,17 @@ fn a_master_knows_how_much_it_has_left_to_copy() {
     cluster.settle();
     assert_eq!(left(&cluster), None);
 }
+
+#[test]
+fn the_lag_of_an_unreachable_master_grows_with_each_write() {
+    let mut cluster = cluster(2);
+    write(&mut cluster, 0, set("before", "v"), EVENTUAL);
+    cluster.settle();
+    cluster.crash(1);
+    for name in ["a", "b", "c"] {
+        write(&mut cluster, 0, set(name, "v"), EVENTUAL);
+    }
+    cluster.tick(30_000_000_000);
+    let status = cluster.nodes[0].machine.as_ref().unwrap().status();
+    assert_eq!((status[0].reachable, status[0].lag), (false, Some(3)));
+}

@@ -8,6 +8,7 @@ mod convergence;
 mod membership;
 #[cfg(feature = "tokio")]
 mod running;
+mod size_limit;
 mod slow_line;
 
 #[cfg(feature = "tokio")]

@@ -405,3 +405,39 @@ async fn a_master_can_be_downgraded_after_a_crash_during_a_copy_and_one_more_sta
     assert_eq!(unreadable_for_29345a6(&directory), 0);
     assert_eq!(start(&masters, 0, folder.path()).await.get("stays").unwrap(), "value");
 }
+
+/// Each side has a write that the other lacks, and one has deleted a register and discarded the tombstone.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_merges_with_an_older_or_a_newer_directory() {
+    use quorate_multi_master::internal::{back_up, restore};
+
+    for deletes in [0, 1] {
+        let masters = addresses(1);
+        let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let restore_to = |side: usize, backup: &[u8]| {
+            restore(&folders[side].path().join("m0"), &masters[0].0, backup).unwrap();
+        };
+        let first = start(&masters, 0, folders[0].path()).await;
+        first.set("deleted", "v").await.unwrap();
+        first.add("visits", 1).await.unwrap();
+        let mut backup = back_up(&first).unwrap();
+        first.stop().await;
+        restore_to(1, &backup);
+        for (side, visits) in [(0, 10), (1, 100)] {
+            let master = start(&masters, 0, folders[side].path()).await;
+            master.add("visits", visits).await.unwrap();
+            if side == deletes {
+                let before = master.size_bytes();
+                master.delete("deleted").await.unwrap();
+                until(&master, |it| it.size_bytes() < before - 64).await;
+            }
+            backup = back_up(&master).unwrap();
+            master.stop().await;
+        }
+        // A crash can make a node do this twice.
+        restore_to(0, &backup);
+        restore_to(0, &backup);
+        let both = start(&masters, 0, folders[0].path()).await;
+        assert_eq!((both.count("visits"), both.get("deleted")), (111, None));
+    }
+}
