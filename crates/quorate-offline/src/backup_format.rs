@@ -1,7 +1,9 @@
 //! The backup file format: a header with the format version, the encoded [`Backup`], and a CRC-32C of both.
 //!
-//! The state is the last field of the encoding, so the file is written and read as a stream.
+//! The state is the last field of the encoding, so the file is written and read as a stream. In version 2, the length of
+//! the multi-master data and that data follow. A backup without such data has version 1, which older releases read.
 
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
 
 use bytes::Bytes;
@@ -12,20 +14,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::OfflineError;
 
-/// The shared state of a cluster at one moment: see `State::backup` in the crate `quorate`.
+/// The shared state of a cluster at one moment, and its multi-master data: see `State::backup` in the crate `quorate`.
 ///
 /// It shares its keys and values with the node that it comes from, so drop it once it is written.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(from = "Encoded", into = "Encoded")]
+#[serde(try_from = "Encoded", into = "Encoded")]
 pub struct Backup {
     /// The cluster.
     cluster: ClusterId,
     /// All writes up to this revision are included, and perhaps later ones.
     revision: Revision,
     snapshot: SplitSnapshot,
+    /// Encoded by the crate `quorate-multi-master`.
+    pub(crate) multi_master: Option<Bytes>,
 }
 
-/// A [`Backup`] with its whole state encoded.
+/// A [`Backup`] with its whole state encoded. This type can't get another field, so with multi-master data, the whole
+/// file takes the place of the state.
 #[derive(PartialEq, Serialize, Deserialize)]
 #[serde(rename = "Backup")]
 struct Encoded {
@@ -59,6 +64,7 @@ pub enum InvalidBackup {
 
 /// The first bytes of each backup, with the version of the format.
 const HEADER: &[u8] = b"quorate backup 1\n";
+const HEADER_2: &[u8] = b"quorate backup 2\n";
 
 /// The file is written in pieces of this size, in bytes. The header and the [`Head`] fit into one.
 const PIECE: usize = 256 << 10;
@@ -68,7 +74,13 @@ impl Backup {
     #[doc(hidden)]
     #[must_use]
     pub fn new(cluster: ClusterId, revision: Revision, snapshot: impl Into<SplitSnapshot>) -> Self {
-        Self { cluster, revision, snapshot: snapshot.into() }
+        Self { cluster, revision, snapshot: snapshot.into(), multi_master: None }
+    }
+
+    /// Whether the backup has multi-master data.
+    #[must_use]
+    pub const fn has_multi_master_data(&self) -> bool {
+        self.multi_master.is_some()
     }
 
     /// All writes up to this revision are included, and perhaps later ones.
@@ -104,16 +116,19 @@ impl Backup {
     ///
     /// Those of `input`, or [`ErrorKind::InvalidData`] with an [`InvalidBackup`].
     pub fn read_from(input: impl Read) -> io::Result<Self> {
-        let (head, snapshot) = read(input, |of, state| SplitSnapshot::read(of, state))?;
+        let mut multi_master = Vec::new();
+        let (head, snapshot) =
+            read(input, &mut multi_master, |of, state| SplitSnapshot::read(of, state))?;
         let snapshot = snapshot.map_err(|_| invalid(InvalidBackup::Format))?;
-        Ok(Self { cluster: head.cluster, revision: head.revision, snapshot })
+        let multi_master = (!multi_master.is_empty()).then(|| multi_master.into());
+        Ok(Self { cluster: head.cluster, revision: head.revision, snapshot, multi_master })
     }
 
     /// Checks the file of a backup without keeping its state, and returns its revision. Fails as
     /// [`read_from`](Self::read_from) does.
     #[doc(hidden)]
     pub fn check(input: impl Read) -> io::Result<Revision> {
-        read(input, |_, _| ()).map(|(head, ())| head.revision)
+        read(input, io::sink(), |_, _| ()).map(|(head, ())| head.revision)
     }
 
     /// The file of the backup, in memory. For a large state, prefer [`write_to`](Self::write_to).
@@ -147,9 +162,19 @@ impl Backup {
             configuration: state.configuration().clone(),
             state_bytes: state.state_len() as u64,
         };
-        let mut start = HEADER.to_vec();
+        let (header, end) = match &self.multi_master {
+            None => (HEADER, VecDeque::new()),
+            Some(data) => {
+                let length = Bytes::copy_from_slice(&(data.len() as u64).to_le_bytes());
+                let pieces = data.chunks(PIECE).map(|piece| data.slice_ref(piece));
+                (HEADER_2, std::iter::once(length).chain(pieces).collect())
+            }
+        };
+        let mut start = header.to_vec();
         quorate_wire::encode_into(&head, &mut start).expect("a head can be encoded");
-        BackupFile { start: start.into(), state, position: 0, checksum: 0 }
+        let end_bytes: usize = end.iter().map(Bytes::len).sum();
+        let size = start.len() + state.state_len() + end_bytes + size_of::<u32>();
+        BackupFile { start: start.into(), state, end, size, position: 0, checksum: 0 }
     }
 }
 
@@ -160,6 +185,9 @@ pub struct BackupFile {
     /// What precedes the state.
     start: Bytes,
     state: SnapshotSource,
+    /// The remaining pieces between the state and the checksum.
+    end: VecDeque<Bytes>,
+    size: usize,
     /// The length and the checksum of the pieces so far.
     position: usize,
     checksum: u32,
@@ -168,8 +196,8 @@ pub struct BackupFile {
 impl BackupFile {
     /// The length of the whole file in bytes.
     #[must_use]
-    pub fn size(&self) -> usize {
-        self.start.len() + self.state.state_len() + size_of::<u32>()
+    pub const fn size(&self) -> usize {
+        self.size
     }
 }
 
@@ -181,8 +209,10 @@ impl Iterator for BackupFile {
         let piece = match self.position.checked_sub(self.start.len()) {
             None => self.start.clone(),
             Some(offset) if offset < length => self.state.read(offset..length.min(offset + PIECE)),
-            Some(offset) if offset == length => self.checksum.to_le_bytes().to_vec().into(),
-            Some(_) => return None,
+            Some(_) if self.position == self.size => return None,
+            Some(_) => {
+                self.end.pop_front().unwrap_or_else(|| self.checksum.to_le_bytes().to_vec().into())
+            }
         };
         self.position += piece.len();
         self.checksum = crc32c::crc32c_append(self.checksum, &piece);
@@ -193,11 +223,13 @@ impl Iterator for BackupFile {
 /// Reads and checks a whole file. `read_state` gets the detached snapshot, and may read its state.
 fn read<T>(
     mut input: impl Read,
+    multi_master: impl Write,
     read_state: impl FnOnce(&Snapshot, &mut dyn Read) -> T,
 ) -> io::Result<(Head, T)> {
     let mut first = Vec::new();
     input.by_ref().take(PIECE as u64).read_to_end(&mut first)?;
-    let encoded = first.strip_prefix(HEADER).ok_or_else(|| invalid(InvalidBackup::Format))?;
+    let header = if first.starts_with(HEADER_2) { HEADER_2 } else { HEADER };
+    let encoded = first.strip_prefix(header).ok_or_else(|| invalid(InvalidBackup::Format))?;
     let (head, rest) = quorate_wire::decode_first::<Head>(encoded)
         .map_err(|_| invalid(InvalidBackup::Checksum))?;
     let checksum = crc32c::crc32c(&first[..first.len() - rest.len()]);
@@ -211,7 +243,10 @@ fn read<T>(
         state: Snapshot::detached_state(head.state_bytes, 2),
     };
     let value = read_state(&detached, &mut state);
-    let checksum = state.finish()?;
+    let mut checksum = state.finish(io::sink())?;
+    if header == HEADER_2 {
+        checksum = read_multi_master_data(&mut input, checksum, multi_master)?;
+    }
 
     // One more byte shows whether the file ends here.
     let mut end = Vec::new();
@@ -221,6 +256,18 @@ fn read<T>(
     } else {
         Err(invalid(InvalidBackup::Checksum))
     }
+}
+
+/// Returns the checksum of the file up to the end of that data.
+fn read_multi_master_data(
+    mut input: impl Read,
+    checksum: u32,
+    output: impl Write,
+) -> io::Result<u32> {
+    let mut length = [0; size_of::<u64>()];
+    let field = input.by_ref().take(length.len() as u64);
+    let checksum = Summed { input: field, checksum, error: None }.finish(&mut length[..])?;
+    Summed { input: input.take(u64::from_le_bytes(length)), checksum, error: None }.finish(output)
 }
 
 fn invalid(why: InvalidBackup) -> io::Error {
@@ -235,11 +282,11 @@ struct Summed<R> {
 }
 
 impl<R: Read> Summed<R> {
-    /// Reads the rest, and returns the checksum.
-    fn finish(mut self) -> io::Result<u32> {
+    /// Copies the rest to `output`, which is in memory, and returns the checksum.
+    fn finish(mut self, mut output: impl Write) -> io::Result<u32> {
         if self.error.is_none() {
             // `self.error` has the real error.
-            let _ = io::copy(&mut self, &mut io::sink());
+            let _ = io::copy(&mut self, &mut output);
         }
         self.error.map_or(Ok(self.checksum), Err)
     }
@@ -259,14 +306,25 @@ impl<R: Read> Read for Summed<R> {
 }
 
 impl From<Backup> for Encoded {
-    fn from(Backup { cluster, revision, snapshot }: Backup) -> Self {
-        Self { cluster, revision, snapshot: snapshot.into_source(drop).encode() }
+    fn from(backup: Backup) -> Self {
+        let snapshot = if backup.has_multi_master_data() {
+            let state = backup.file().collect::<Vec<_>>().concat().into();
+            Snapshot { state, ..backup.snapshot.metadata().clone() }
+        } else {
+            backup.snapshot.into_source(drop).encode()
+        };
+        Self { cluster: backup.cluster, revision: backup.revision, snapshot }
     }
 }
 
-impl From<Encoded> for Backup {
-    fn from(Encoded { cluster, revision, snapshot }: Encoded) -> Self {
-        Self::new(cluster, revision, snapshot)
+impl TryFrom<Encoded> for Backup {
+    type Error = InvalidBackup;
+
+    fn try_from(Encoded { cluster, revision, snapshot }: Encoded) -> Result<Self, InvalidBackup> {
+        if snapshot.state.starts_with(HEADER_2) {
+            return Self::from_bytes(&snapshot.state);
+        }
+        Ok(Self::new(cluster, revision, snapshot))
     }
 }
 

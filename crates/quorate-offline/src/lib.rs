@@ -48,6 +48,7 @@ mod disk_tasks;
 mod error;
 mod inspection;
 mod load_state;
+mod multi_master;
 mod numbering;
 mod recovery;
 mod recovery_report;
@@ -63,3 +64,12 @@ pub use load_state::{LoadError, load_state};
 pub use recovery::{Recovery, is_recovered};
 pub use recovery_report::Statement;
 pub use restore::{restore, restore_to, restore_with};
+
+/// Internals used by the runtime of `quorate`. Not covered by semantic versioning.
+#[doc(hidden)]
+pub mod internal {
+    /// The multi-master data of a backup.
+    pub mod multi_master {
+        pub use crate::multi_master::{add_to, is_pending, read, remove};
+    }
+}

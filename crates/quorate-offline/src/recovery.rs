@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use bytes::Bytes;
 use quorate_core::{
     Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId,
     LogView as _, Member, MemberKind, Payload, Recovered, RestoreError, SnapshotSource, Term,
@@ -31,6 +32,8 @@ pub struct Recovery {
     disk: Box<dyn Disk>,
     /// Whether `disk` has no journal yet, because the state is that of a backup.
     is_disk_new: bool,
+    /// The multi-master data of that backup.
+    multi_master: Option<Bytes>,
     has_state_machine: bool,
     identity: Identity,
     ballot: Ballot,
@@ -155,6 +158,7 @@ impl Recovery {
         Ok(Self {
             disk,
             is_disk_new: false,
+            multi_master: None,
             has_state_machine,
             identity,
             ballot,
@@ -165,8 +169,8 @@ impl Recovery {
     }
 
     /// Marks the disk as one that has no journal yet.
-    pub(crate) fn on_new_disk(self) -> Self {
-        Self { is_disk_new: true, ..self }
+    pub(crate) fn on_new_disk(self, multi_master: Option<Bytes>) -> Self {
+        Self { is_disk_new: true, multi_master, ..self }
     }
 
     /// The effects that [`Self::carry_out`] will have.
@@ -186,6 +190,7 @@ impl Recovery {
         let Self {
             mut disk,
             is_disk_new,
+            multi_master,
             has_state_machine,
             identity,
             ballot,
@@ -200,6 +205,7 @@ impl Recovery {
                     if has_state_machine {
                         disk.open(CHECKED)?.sync()?;
                     }
+                    crate::multi_master::write(&mut *disk, multi_master.as_deref())?;
                     Ok(record_statement(&mut *disk, &statement)?)
                 })
                 .and_then(|()| {

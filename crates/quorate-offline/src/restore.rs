@@ -76,6 +76,6 @@ pub fn restore_to(
     };
     let state = StateSource::Backup(backup.snapshot().clone());
     let contents = Contents { identity, recovered, state, torn: None };
-    Ok(Recovery::of(disk, contents, Numbering::Persistent { earlier }, state_machine)?
-        .on_new_disk())
+    let recovery = Recovery::of(disk, contents, Numbering::Persistent { earlier }, state_machine)?;
+    Ok(recovery.on_new_disk(backup.multi_master.clone()))
 }

@@ -1,6 +1,7 @@
 //! Restoring a backup. The tests of `quorate` take backups from running nodes.
 
 use quorate_core::{Ballot, Configuration, LogIndex, Payload, Record, Rng, Term};
+use quorate_offline::internal::multi_master;
 use quorate_offline::{Backup, InvalidBackup, OfflineError, restore_to};
 use quorate_storage::{CrashMode, Journal, OpenError, Options, SimDisk};
 
@@ -55,15 +56,39 @@ fn the_streamed_file_is_the_encoded_backup_between_its_header_and_its_checksum()
 
 #[test]
 fn a_damaged_cut_or_extended_file_is_no_backup() {
-    let file = backup().to_bytes().unwrap();
+    refuses_all_damage(&backup().to_bytes().unwrap());
+    refuses_all_damage(&with_multi_master_data().to_bytes().unwrap());
+}
+
+#[test]
+fn multi_master_data_survives_the_file_and_serde() {
+    let backup = with_multi_master_data();
+    let file = backup.to_bytes().unwrap();
+    assert!(file.starts_with(b"quorate backup 2\n") && file.len() == backup.file().size());
+    let serialized = quorate_wire::encode(&Backup::from_bytes(&file).unwrap()).unwrap();
+    let backup = quorate_wire::decode(&serialized).unwrap();
+    let disk = SimDisk::new();
+    restore_to(disk.attach(), id("a"), &backup, 0, None).unwrap().carry_out().unwrap();
+    assert_eq!(multi_master::read(&mut *disk.attach()).unwrap(), b"carts");
+    disk.attach().open("merged-backup").unwrap().write_at(0, b"d").unwrap();
+    assert!(multi_master::read(&mut *disk.attach()).is_err());
+}
+
+fn with_multi_master_data() -> Backup {
+    let mut backup = backup();
+    multi_master::add_to(&mut backup, "carts".into());
+    backup
+}
+
+fn refuses_all_damage(file: &[u8]) {
     for at in 0..file.len() {
         let expected = if at < 17 { InvalidBackup::Format } else { InvalidBackup::Checksum };
-        let mut damaged = file.clone();
+        let mut damaged = file.to_vec();
         damaged[at] ^= 0x40;
         assert_eq!(Backup::from_bytes(&damaged).unwrap_err(), expected, "byte {at}");
         assert_eq!(Backup::from_bytes(&file[..at]).unwrap_err(), expected, "{at} bytes");
     }
-    assert_eq!(Backup::from_bytes(&[&file[..], &[0]].concat()), Err(InvalidBackup::Checksum));
+    assert_eq!(Backup::from_bytes(&[file, &[0]].concat()), Err(InvalidBackup::Checksum));
 }
 
 /// How a restore ends early.
@@ -79,11 +104,11 @@ enum End {
 #[test]
 #[ignore = "slow"]
 fn u8_no_node_starts_on_half_a_restore_and_the_next_restore_works() {
-    let backup = backup();
+    let backup = with_multi_master_data();
     let restore = |disk: &SimDisk| {
         restore_to(disk.attach(), id("a"), &backup, 0, None).and_then(|it| it.carry_out())
     };
-    let crashes = (0..24).flat_map(|after| CrashMode::ALL.map(|mode| End::Crash(after, mode)));
+    let crashes = (0..29).flat_map(|after| CrashMode::ALL.map(|mode| End::Crash(after, mode)));
     let full = (0..60).map(|step| End::Full(step * 16));
     let mut refused = 0;
     let mut whole = 0;
@@ -125,6 +150,7 @@ fn u8_no_node_starts_on_half_a_restore_and_the_next_restore_works() {
             }
             let node = start("a", &read(&disk));
             assert_eq!(value(&node, "k").as_deref(), Some(&b"v"[..]), "{end:?}");
+            assert_eq!(multi_master::read(&mut *disk.attach()).unwrap(), b"carts", "{end:?}");
             assert!(matches!(restore(&disk), Err(OfflineError::Used)), "{end:?}");
         }
     }

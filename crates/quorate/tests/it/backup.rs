@@ -100,3 +100,20 @@ async fn a_witness_says_that_it_has_no_state_to_back_up() {
     let node = started_in_memory(config.flag("cluster.witness", "true").build().unwrap()).await;
     assert_eq!(node.state().backup().await, Err(quorate::errors::BackupError::Incomplete));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn multi_master_data_returns_from_a_backup_even_after_a_start_in_the_other_mode() {
+    let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let master = |id| local(id).enable_state().flag("replication.mode", "multi_master");
+    let node = started(master("old").data_dir(old.path())).await;
+    crate::common::until("it is ready", || node.readiness().is_ok()).await;
+    node.merged().unwrap().within(PATIENCE).set("cart", "tea").await.unwrap();
+    let backup = node.state().within(PATIENCE).backup().await.unwrap();
+
+    restore(new.path(), NodeId::new("a").unwrap(), &backup, 0).unwrap().carry_out().unwrap();
+    start(new.path()).await.shutdown().await;
+    assert!(!new.path().join("merged-backup").exists());
+    let merged = started(master("a").data_dir(new.path())).await.merged().unwrap();
+    assert_eq!(merged.get("cart").unwrap(), "tea");
+    assert_eq!(merged.status(), [], "it waits for no master of the old cluster");
+}

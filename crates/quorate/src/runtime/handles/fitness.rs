@@ -41,6 +41,13 @@ impl NodeHost {
         if !has_data {
             assessment.lower_to(Fitness::Unfit, "its data was behind");
         }
+        #[cfg(feature = "multi-master")]
+        if let Some(data) = node.merged.get()
+            && data.is_returning(node.published.has_caught_up_once())
+            && data.merged().left_to_copy().is_some_and(|writes| writes > 0)
+        {
+            assessment.doubt("it was copying multi-master data");
+        }
         assessment
     }
 

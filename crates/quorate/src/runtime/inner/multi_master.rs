@@ -4,11 +4,13 @@
 //! waits for the leader.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use parking_lot::Mutex;
+use quorate_config::Config;
 use quorate_core::{Lane, MemberKind, NodeId};
 use quorate_machine::NodeStatus;
 use quorate_multi_master::{End, Link, Merged, MultiMaster};
@@ -100,6 +102,7 @@ impl MergedSlot {
 pub(crate) struct MergedData {
     merged: Merged,
     link: Arc<Link>,
+    has_returned: AtomicBool,
     peers: watch::Sender<Peers>,
     /// Sends the messages, once the node has bound its port.
     network: Arc<OnceLock<Weak<Network>>>,
@@ -128,12 +131,30 @@ impl MergedData {
         &self.merged
     }
 
-    /// Opens the journal below `data_dir`.
+    /// Whether this master has yet to catch up for the first time since its start. It may then serve very old values.
+    ///
+    /// Later partitions don't count, because all masters are behind when one heals. A node that starts during a partition
+    /// has caught up only once it `has_found_cluster`.
+    pub(crate) fn is_returning(&self, has_found_cluster: bool) -> bool {
+        if self.has_returned.load(Ordering::Relaxed) {
+            return false;
+        }
+        let has_caught_up = self.merged.has_caught_up();
+        self.has_returned.fetch_or(has_caught_up && has_found_cluster, Ordering::Relaxed);
+        !has_caught_up
+    }
+
+    /// Where the journal is; `None` if the node has no data directory.
+    pub(crate) fn directory(config: &Config) -> Option<PathBuf> {
+        let simulated = || quorate_tokio::simulated_disk().map(|_| PathBuf::new());
+        Some(config.node.data_dir.clone().or_else(simulated)?.join("merged"))
+    }
+
+    /// Opens the journal in `data_dir`.
     pub(crate) async fn start(
-        data_dir: &Path,
+        data_dir: PathBuf,
         me: &NodeId,
     ) -> Result<Self, quorate_multi_master::StartError> {
-        let data_dir = data_dir.join("merged");
         let network = Arc::new(OnceLock::<Weak<Network>>::new());
         let sender = Arc::clone(&network);
         let send = move |to: &NodeId, message: Bytes| {
@@ -149,7 +170,7 @@ impl MergedData {
         let (peers, changes) = watch::channel(Peers::default());
         let link = Arc::new(link);
         tokio::spawn(follow(changes, Arc::clone(&link)));
-        Ok(Self { merged, link, peers, network })
+        Ok(Self { merged, link, has_returned: AtomicBool::new(false), peers, network })
     }
 
     /// Sends over the transport of `network` from now on.

@@ -1,4 +1,4 @@
-//! Copies the shared state of a running node.
+//! Copies the shared state and the multi-master data of a running node.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ pub enum BackupError {
     /// No leader confirmed the newest revision in time, or this node did not reach it.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// This node is a witness, or is copying the state from another node.
+    /// This node is a witness, or is copying the state or the multi-master data from another node.
     #[error("this node has no complete copy of the state: query another data node")]
     Incomplete,
-    /// The sessions and locks alone take more than 1 GiB.
+    /// The sessions and locks alone take more than 1 GiB, or the multi-master data does.
     #[error("the state is too large for a backup: copy the data directory of a stopped node")]
     TooLarge,
     /// The program's state machine cannot be saved.
@@ -41,6 +41,17 @@ impl CopyState for Embedded {
         if self.inner.config.cluster.witness {
             return Err(BackupError::Incomplete);
         }
+        let backup = self.copy_shared_state(wait).await?;
+        #[cfg(feature = "multi-master")]
+        if let Some(data) = self.inner.merged.get() {
+            return add_multi_master_data(backup, data.merged().clone(), wait).await;
+        }
+        Ok(backup)
+    }
+}
+
+impl Embedded {
+    async fn copy_shared_state(&self, wait: Duration) -> Result<Backup, BackupError> {
         let copy = |machine: &NodeMachine| Some(machine.copy_state());
         let (image, newest) = self.in_newest_state(wait, copy).await?;
         let image = image.ok_or(BackupError::Incomplete)?;
@@ -60,4 +71,29 @@ impl CopyState for Embedded {
             Err(SnapshotError::Unencodable(_)) => Err(BackupError::TooLarge),
         }
     }
+}
+
+#[cfg(feature = "multi-master")]
+async fn add_multi_master_data(
+    mut backup: Backup,
+    data: quorate_multi_master::Merged,
+    wait: Duration,
+) -> Result<Backup, BackupError> {
+    let caught_up = async {
+        // The wait for a silent master ends without any change of the data.
+        while !data.has_caught_up() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(wait, caught_up).await.map_err(|_| BackupError::Incomplete)?;
+    if data.writes() > 0 || data.size_bytes() > 0 {
+        let encoding =
+            quorate_tokio::blocking(move || quorate_multi_master::internal::back_up(&data));
+        let encoded = encoding.await.map_err(|_| BackupError::Incomplete)?;
+        quorate_offline::internal::multi_master::add_to(
+            &mut backup,
+            encoded.ok_or(BackupError::TooLarge)?,
+        );
+    }
+    Ok(backup)
 }

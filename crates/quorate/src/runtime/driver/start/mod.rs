@@ -11,6 +11,7 @@ mod memory_limit;
 mod preflight;
 mod reconfigure;
 mod replay;
+mod restored_data;
 mod threads;
 mod wiring;
 

@@ -86,6 +86,7 @@ pub(super) async fn replay(
         let config = config.clone();
         let symptoms = symptoms.clone();
         move || {
+            super::restored_data::import(&config, &setup.me, journal.disk())?;
             let dry_runs = state_machine
                 .map(|state_machine| supervise(state_machine, &config, is_checked, symptoms, seed));
             let state_machine = dry_runs.as_ref().map(|runs| runs.state_machine.clone());
@@ -175,7 +176,6 @@ pub(super) async fn open_multi_master_data(
     {
         return Ok(None);
     }
-    let simulated = || quorate_tokio::simulated_disk().map(|_| std::path::PathBuf::new());
-    let data_dir = config.node.data_dir.clone().or_else(simulated).ok_or(StartError::NoDataDir)?;
-    Ok(Some(MergedData::start(&data_dir, me).await?))
+    let directory = MergedData::directory(config).ok_or(StartError::NoDataDir)?;
+    Ok(Some(MergedData::start(directory, me).await?))
 }

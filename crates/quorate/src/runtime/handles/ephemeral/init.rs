@@ -143,6 +143,11 @@ pub(crate) async fn first_state(
         let creator = Creator { status: &status, disk, since_1970: since_1970() };
         return FirstState::empty(cluster, creator).map_err(InitError::InDoubt);
     };
+    if backup.has_multi_master_data() {
+        tracing::warn!(
+            "ephemeral nodes can't keep multi-master data, so they restore only the backup's shared state"
+        );
+    }
     let state_machine = inner.dry_runs.as_ref().map(|runs| runs.state_machine.clone());
     let restored = quorate_tokio::blocking(move || {
         let creator = Creator { status: &status, disk, since_1970: since_1970() };
