@@ -3,6 +3,7 @@
 
 use std::net::Ipv4Addr;
 
+use quorate_replication::ConsistencyLevel;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ConfigError;
@@ -130,6 +131,16 @@ impl Config {
     pub fn api_options(&self) -> Vec<&'static str> {
         let names = KEYS.iter().map(|key| key.name).filter(|name| name.starts_with("api."));
         names.filter(|name| self.layers.origin(name).is_some()).collect()
+    }
+
+    /// The default level of multi-master writes: `replication.consistency` if it was set, and otherwise `eventual`, which
+    /// keeps both sides of a partition writable.
+    #[must_use]
+    pub fn multi_master_consistency(&self) -> ConsistencyLevel {
+        let level = self.replication.consistency;
+        let is_set = self.origin("replication.consistency").is_some()
+            || level != ReplicationConfig::default().consistency;
+        if is_set { level } else { ConsistencyLevel::Eventual }
     }
 
     /// The options with their values, as in a file.

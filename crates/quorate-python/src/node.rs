@@ -73,14 +73,18 @@ impl Node {
         }))
     }
 
-    /// The multi-master data, with writes at `level`.
-    fn merged(&self, level: &str) -> Result<Merged, Raise> {
-        let level = serde_json::from_value(level.into()).map_err(|error| Raise::failed(&error))?;
-        let Some(data) = self.node.get()?.merged() else {
+    /// The multi-master data, with writes at `level`, or else at the configured one.
+    fn merged(&self, level: Option<&str>) -> Result<Merged, Raise> {
+        let Some(mut data) = self.node.get()?.merged() else {
             let text = "this node has no multi-master data: set the replication mode to multi_master on all nodes";
             return Err(Raise("Failed", text.to_owned()));
         };
-        Ok(Merged::new(data.at_level(level).within(self.timeout)))
+        if let Some(level) = level {
+            let level =
+                serde_json::from_value(level.into()).map_err(|error| Raise::failed(&error))?;
+            data = data.at_level(level);
+        }
+        Ok(Merged::new(data.within(self.timeout)))
     }
 
     fn ready(&self, wait: f64) -> Result<Call, Raise> {

@@ -86,7 +86,7 @@ class Data(ManagedCase):
     async def test_multi_master_data_takes_writes_on_both_sides_and_the_keys_stay(self):
         alone, *others = members = await self.cluster()
         await alone("state.set_state('k', 'before')")
-        enable = "replication.enable(ReplicationMode.MULTI_MASTER, ConsistencyLevel.QUORUM)"
+        enable = "replication.enable(ReplicationMode.MULTI_MASTER)"
         write = "[await replication.merged.{}, await replication.merged.add('n', {})]"
         await everywhere(members, enable)
         await everywhere(members, enable)
@@ -121,6 +121,15 @@ class Data(ManagedCase):
         await alone("replication.enable(ReplicationMode.MASTER_SLAVE)")
         with self.assertRaisesRegex(Refused, "no multi-master data"):
             await alone("replication.merged.count('n')")
+
+    async def test_multi_master_writes_use_a_chosen_level_but_not_that_of_a_preset(self):
+        alone, *others = await self.cluster(HA_PRESET="full_ha", HA_STRATEGY="active_active")
+        await alone.until("await replication.merged.at_level('strong').set('r', 'all') or True")
+        await asyncio.gather(*(member.kill() for member in others))
+        await alone("replication.merged.set('r', 'alone')")
+        await alone("replication.enable(consistency=ConsistencyLevel.QUORUM)")
+        with self.assertRaises(Refused):
+            await alone("replication.merged.set('r', 'refused')")
 
     async def test_keys_and_locks_are_shared_and_a_lock_outlasts_a_crash_by_its_ttl(self):
         n1, n2, n3 = await self.cluster()

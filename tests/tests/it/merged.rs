@@ -156,3 +156,39 @@ fn a_set_is_continued_after_a_binary_element() {
     let (_, page) = client.call_with_retry("GET", rest, None);
     assert_eq!(page["elements"], json!([{"value": "/zI=", "encoding": "base64"}]), "{page}");
 }
+
+#[test]
+fn a_page_of_large_elements_ends_at_two_mebibytes() {
+    let file = Some("[replication]\nmode = 'multi_master'\n".to_owned());
+    let (cluster, _) = ready_cluster(ClusterOptions { file, ..ClusterOptions::of(1) });
+    let client = cluster.client(0);
+    for letter in ["a", "b", "c"] {
+        let body = json!({ "insert": letter.repeat(800_000) });
+        assert_eq!(client.call_with_retry("POST", "/v1/merged/set/s", Some(&body)).0, 200);
+    }
+    for (offset, letters, more) in [(0, "ab", true), (2, "c", false), (9, "", false)] {
+        let path = format!("/v1/merged/set/s?offset={offset}");
+        let (_, page) = client.call_with_retry("GET", &path, None);
+        let elements = page["elements"].as_array().unwrap().iter();
+        let found: String = elements.map(|it| &it["value"].as_str().unwrap()[..1]).collect();
+        assert_eq!((&*found, page["more"] == true), (letters, more));
+    }
+}
+
+#[test]
+fn writes_use_only_a_level_that_was_configured_and_the_lag_shows_the_others() {
+    for (option, status, lag) in [("", 200, 2.0), ("consistency = 'quorum'", 503, 1.0)] {
+        let file =
+            Some(format!("cluster.min_nodes = 2\n[replication]\nmode = 'multi_master'\n{option}"));
+        let (mut cluster, _) = ready_cluster(ClusterOptions { file, ..ClusterOptions::of(2) });
+        let client = cluster.client(0);
+        cluster.until(|| (add(&client, "strong")?.0 == 200).then_some(()));
+        cluster.kill(1);
+        let is_alone = || client.metric("quorate_merged_unreachable_masters", "") == Some(1.0);
+        cluster.until(|| is_alone().then_some(()));
+        let plain = client.call("POST", "/v1/merged/counter/visits", Some(&json!({ "add": 1 })));
+        assert_eq!(plain.unwrap().0, status);
+        assert_eq!(add(&client, "eventual").unwrap().0, 200);
+        assert_eq!(client.metric("quorate_merged_lag_writes", ""), Some(lag));
+    }
+}

@@ -30,7 +30,7 @@ _FAILOVER_SETTINGS = (
 _DEFAULTS = {
     "CLUSTER_ADDRESS": "127.0.0.1",
     "FAILOVER_MODE": "automatic",
-    "REPLICATION_CONSISTENCY": "quorum",
+    "REPLICATION_CONSISTENCY": _presets.DEFAULT_CONSISTENCY,
 }
 
 
@@ -123,7 +123,8 @@ class ManagedNode:
             logger.warning("restarting the node, because %s has changed", fixed)
             await self._stop()
             await self._start(wanted)
-        elif wanted.options != self._running.options:
+        else:
+            # Even equal options can differ in whether the user has set them.
             await self._reconfigure(wanted)
 
     async def _wait_until_ready(self) -> None:
@@ -207,9 +208,10 @@ class ManagedNode:
             )
         if options["replication.mode"] == "multi_master":
             self._warn_once(
-                "multi_master applies to ReplicationManager.merged, whose writes are eventual "
-                "unless you use at_level. The keys of DistributedStateManager stay where they are: "
-                "they need a majority, and are linearizable unless their consistency is eventual"
+                "multi_master applies to ReplicationManager.merged, which stays writable during a "
+                "partition unless you choose the consistency quorum or strong. The keys of "
+                "DistributedStateManager stay where they are: they need a majority, and are "
+                "linearizable unless their consistency is eventual"
             )
         if self.user_config().get("REPLICATION_ENABLED") is False and options["cluster.seeds"]:
             self._warn_once(

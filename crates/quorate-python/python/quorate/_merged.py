@@ -15,14 +15,15 @@ class Merged:
     connected. A write that raises `Unknown` may still count, so don't repeat an addition.
     """
 
-    def __init__(self, node: Callable[[], _native.Node], level: str = "eventual") -> None:
+    def __init__(self, node: Callable[[], _native.Node], level: str | None = None) -> None:
         self._node = node
         self._level = level
 
     def at_level(self, level: str) -> "Merged":
         """The same data, with writes that wait for a majority ("quorum") or all nodes ("strong").
 
-        By default a write is acknowledged once it is on this node's disk ("eventual").
+        The default is `replication.consistency` if you have set it. Otherwise a write is
+        acknowledged once it is on this node's disk ("eventual").
         """
         if text("level", level) not in _LEVELS:
             raise ValueError(f"level must be one of {', '.join(_LEVELS)}, not {level!r}")

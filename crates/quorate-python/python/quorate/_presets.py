@@ -4,6 +4,14 @@ from collections.abc import Mapping
 from typing import Any
 
 
+class _Unset(str):
+    """A default that programs can read, but that the node must not take for their choice."""
+
+
+#: Multi-master writes use a level only if the user has set it.
+DEFAULT_CONSISTENCY = _Unset("quorum")
+
+
 class _Preset(dict[str, Any]):
     """Any other setting overrides a preset, on whichever side of `|` it stands."""
 
@@ -25,7 +33,7 @@ def _preset(name: str, min_nodes: int) -> dict[str, Any]:
         FAILOVER_RECOVERY_WAIT_TIME=60,
         REPLICATION_ENABLED=True,
         REPLICATION_MODE="master_slave",
-        REPLICATION_CONSISTENCY="quorum",
+        REPLICATION_CONSISTENCY=DEFAULT_CONSISTENCY,
         DISTRIBUTED_STATE_ENABLED=True,
         HEALTH_MONITOR_ENABLED=True,
         HEALTH_RECOVERY_ENABLED=True,
@@ -51,7 +59,13 @@ def implied_by(config: Mapping[str, Any]) -> dict[str, Any]:
 def without_implied(config: Mapping[str, Any]) -> dict[str, Any]:
     """The node expands HA_PRESET itself, and lets it yield to settings that would conflict."""
     implied = _named_by(config).items()
-    return {key: it for key, it in config.items() if key == "HA_PRESET" or (key, it) not in implied}
+
+    def is_chosen(key: str, value: object) -> bool:
+        if key == "REPLICATION_CONSISTENCY":
+            return not isinstance(value, _Unset)
+        return key == "HA_PRESET" or (key, value) not in implied
+
+    return {key: value for key, value in config.items() if is_chosen(key, value)}
 
 
 def _named_by(config: Mapping[str, Any]) -> dict[str, Any]:

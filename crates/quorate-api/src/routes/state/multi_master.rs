@@ -18,6 +18,9 @@ use crate::http::problem::Problem;
 /// The maximum number of elements in a response.
 const PAGE_MAX: usize = 1_000;
 
+/// The maximum size of those elements, in bytes, as in a page of keys. A single element is always smaller.
+const PAGE_BYTES_MAX: usize = 2 << 20;
+
 type Name = Result<Path<String>, PathRejection>;
 
 #[derive(Debug, Serialize)]
@@ -69,6 +72,8 @@ struct SetParams {
     after: Option<String>,
     /// The encoding of `after`.
     key_encoding: KeyEncoding,
+    /// How many elements to skip after that, for sets whose elements are too long for a URL.
+    offset: usize,
 }
 
 /// Sets a register, or deletes it if `value` is `null`.
@@ -78,16 +83,14 @@ struct RegisterBody {
     value: Option<String>,
     #[serde(default)]
     encoding: Encoding,
-    #[serde(default)]
-    consistency: ConsistencyLevel,
+    consistency: Option<ConsistencyLevel>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CounterBody {
     add: i64,
-    #[serde(default)]
-    consistency: ConsistencyLevel,
+    consistency: Option<ConsistencyLevel>,
 }
 
 /// Exactly one of `insert` and `remove`.
@@ -98,8 +101,7 @@ struct SetBody {
     remove: Option<String>,
     #[serde(default)]
     encoding: Encoding,
-    #[serde(default)]
-    consistency: ConsistencyLevel,
+    consistency: Option<ConsistencyLevel>,
 }
 
 fn data(app: &App) -> Result<Merged, Problem> {
@@ -115,9 +117,12 @@ async fn write(
     app: &App,
     headers: &HeaderMap,
     write: Write,
-    level: ConsistencyLevel,
+    level: Option<ConsistencyLevel>,
 ) -> Result<Response, Problem> {
-    let data = data(app)?.at_level(level).within(deadline(app, headers)?);
+    let mut data = data(app)?.within(deadline(app, headers)?);
+    if let Some(level) = level {
+        data = data.at_level(level);
+    }
     let written = data.write(write).await;
     written.map_err(|error| Problem::of_merged(app, &error))?;
     Ok(ok(app, WrittenBody { written: true }))
@@ -177,12 +182,20 @@ pub(crate) async fn write_counter(
 /// `GET /v1/merged/set/{name}`
 pub(crate) async fn set(State(app): State<App>, name: Name, uri: Uri) -> Result<Response, Problem> {
     let name = params::path(&app, name)?;
-    let SetParams { after, key_encoding } = params::query(&app, &uri)?;
+    let SetParams { after, key_encoding, offset } = params::query(&app, &uri)?;
     let after = after.map(|after| key_of(&app, after, key_encoding)).transpose()?;
-    let mut elements = data(&app)?.elements(&name, after.as_deref(), PAGE_MAX + 1);
-    let more = elements.len() > PAGE_MAX;
-    elements.truncate(PAGE_MAX);
-    let elements = elements.iter().map(|element| value(element)).collect();
+    let found = data(&app)?.elements(&name, after.as_deref(), offset.saturating_add(PAGE_MAX + 1));
+    let found = found.get(offset..).unwrap_or_default();
+    let mut elements = Vec::new();
+    let mut bytes = 0;
+    for element in found.iter().take(PAGE_MAX) {
+        bytes += element.len();
+        if bytes > PAGE_BYTES_MAX {
+            break;
+        }
+        elements.push(value(element));
+    }
+    let more = found.len() > elements.len();
     Ok(ok(&app, ElementsBody { elements, more }))
 }
 

@@ -118,7 +118,14 @@ impl<S> Node<S> {
     #[must_use]
     #[doc(hidden)]
     pub fn limits(&self) -> Vec<quorate_machine::LimitUsage> {
-        self.inner.symptoms.limits()
+        let limits = self.inner.symptoms.limits();
+        #[cfg(feature = "multi-master")]
+        if let Some(data) = self.merged() {
+            let max = quorate_multi_master::DATA_BYTES_MAX;
+            let usage = quorate_machine::internal::multi_master_usage(data.size_bytes(), max);
+            return [limits, vec![usage]].concat();
+        }
+        limits
     }
 
     /// Begins to describe the servers and tasks that run with this node, and stop before it.
@@ -142,10 +149,20 @@ impl<S> Node<S> {
 
     /// The data that all data nodes write at once; `None` unless `replication.mode` is
     /// `multi_master` and this node stores data.
+    ///
+    /// Writes have the level `replication.consistency` if you have set that option, and are `eventual` otherwise.
     #[cfg(feature = "multi-master")]
     #[must_use]
     pub fn merged(&self) -> Option<quorate_multi_master::Merged> {
-        self.inner.merged.get().map(|data| data.merged().clone())
+        use quorate_multi_master::ConsistencyLevel as Level;
+        use quorate_replication::ConsistencyLevel as Configured;
+
+        let level = match self.inner.current_config.get().multi_master_consistency() {
+            Configured::Eventual => Level::Eventual,
+            Configured::Quorum => Level::Quorum,
+            Configured::Strong => Level::Strong,
+        };
+        self.inner.merged.get().map(|data| data.merged().at_level(level))
     }
 
     /// The gossip encryption keys; `None` without encryption.
