@@ -286,9 +286,9 @@ impl Client {
     #[must_use]
     pub fn metric(&self, name: &str, label: &str) -> Option<f64> {
         let (_, text) = self.call("GET", "/metrics", None)?;
-        let head = format!("{name}{{");
+        let is_named = |line: &str| line.split(['{', ' ']).next() == Some(name);
         let mut lines = text.as_str()?.lines();
-        let line = lines.find(|line| line.starts_with(&head) && line.contains(label))?;
+        let line = lines.find(|line| is_named(line) && line.contains(label))?;
         line.rsplit_once(' ')?.1.parse().ok()
     }
 
