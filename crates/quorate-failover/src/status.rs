@@ -39,6 +39,9 @@ pub struct FailoverStatus {
     pub is_primary: bool,
     /// The nodes that are ready to take over, the best one first.
     pub secondary_nodes: Vec<NodeId>,
+    /// Those of them that would take over without an operator. There are none during a pause.
+    #[serde(skip)]
+    pub successors: Vec<NodeId>,
     /// The node to which the role returns.
     pub home_node: Option<NodeId>,
     /// Whether this node may take over by itself.
@@ -122,11 +125,14 @@ impl Agent {
         let mut secondary_nodes = if is_fresh { view.ranking() } else { Vec::new() };
         // A new primary is still shown as ready for a moment.
         secondary_nodes.retain(|node| Some(node) != primary_node.as_ref());
+        let successors =
+            secondary_nodes.iter().filter(|node| view.takes_over(node)).cloned().collect();
         FailoverStatus {
             state,
             primary_node,
             is_primary: self.may_act(now),
             secondary_nodes,
+            successors,
             home_node: record.home.clone(),
             mode,
             is_paused: record.paused,
@@ -165,11 +171,7 @@ impl Agent {
         };
         let is_ordered = record.order.as_ref().is_some_and(|order| order.to == best);
         let is_last = record.last_primary().or(record.home.as_ref()) == Some(&best);
-        let is_automatic = |node: &NodeId| {
-            let candidate = record.candidates.get(node);
-            candidate.is_some_and(|candidate| candidate.mode == FailoverMode::Automatic)
-        };
-        if is_ordered || is_last || (!record.paused && view.ready.iter().any(is_automatic)) {
+        if is_ordered || is_last || view.ready.iter().any(|node| view.takes_over(node)) {
             return Summary::failing_over(&best);
         }
         let cause = if record.paused {

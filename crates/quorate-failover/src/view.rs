@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::{FencingToken, NodeId};
 
+use crate::config::FailoverMode;
 use crate::fitness::Fitness;
 use crate::record::{Candidate, Order, Record};
 
@@ -74,6 +75,12 @@ impl View {
             return Fitness::Unfit;
         }
         self.record.candidates.get(node).map_or(Fitness::Fit, Candidate::fitness)
+    }
+
+    /// Whether `node` may replace a failed primary without an operator.
+    pub(crate) fn takes_over(&self, node: &NodeId) -> bool {
+        let candidate = self.record.candidates.get(node);
+        !self.record.paused && candidate.is_some_and(|it| it.mode == FailoverMode::Automatic)
     }
 
     /// Whether the target of `order` is still running its checks.

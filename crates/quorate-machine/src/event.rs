@@ -155,6 +155,15 @@ pub enum NodeEvent {
     /// While this node was taking a snapshot or a backup, it found that its state in memory doesn't match its digest. It
     /// made no copy, and restarts to load the state from its disk.
     StateDamaged,
+    /// A health check of this node has a new status.
+    CheckChanged {
+        /// The name of the check.
+        check: String,
+        /// `healthy`, `degraded`, `unhealthy` or `unknown`.
+        status: String,
+        /// The reason for that status; may be empty.
+        detail: String,
+    },
 }
 
 /// Why a leader transfers its leadership.
@@ -220,6 +229,13 @@ impl NodeEvent {
             }
             Self::PrimaryChanged { to, reason, .. } => {
                 (INFO, "primary_changed", format!("{to} is primary: {reason}"))
+            }
+            Self::CheckChanged { check, status, detail } => {
+                let colon = if detail.is_empty() { "" } else { ": " };
+                // Backquotes would mark a command.
+                let text =
+                    format!("the check {check} is {status}{colon}{detail}").replace('`', "'");
+                (INFO, "check_changed", text)
             }
             Self::BecameLeader { term } => {
                 (INFO, "became_leader", format!("this node is the leader in term {term}"))

@@ -14,9 +14,9 @@ pub use quorate_replication::{
 
 #[cfg(feature = "tokio")]
 pub use crate::runtime::{
-    ClusterInfo, KeyStatus, Keyring, LeaderNode, Leadership, Level, NodeLag, Replication,
-    ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites, StopGuard,
-    Transferred, Verdict,
+    ClusterInfo, KeyStatus, Keyring, LeaderNode, Leadership, Level, NodeLag, Problem, Replication,
+    ReplicationStatus, ReportedProblem, Resubmitted, RolledBackBatch, RolledBackWrite,
+    RolledBackWrites, StopGuard, Transferred, Verdict,
 };
 
 // These are documented elsewhere, or serve only quorate's own crates.

@@ -69,13 +69,19 @@ impl JobMetrics {
             let problem = match problem {
                 JobProblem::GaveUp => "gave_up",
                 JobProblem::Failing => "failing",
+                JobProblem::LosingNodes => "losing_nodes",
                 JobProblem::Overdue => "overdue",
             };
             self.problem.get_or_create(&Problem { job: escaped(job), problem }).set(value);
         };
         self.problem.clear();
         for job in jobs {
-            for problem in [JobProblem::GaveUp, JobProblem::Failing, JobProblem::Overdue] {
+            for problem in [
+                JobProblem::GaveUp,
+                JobProblem::Failing,
+                JobProblem::LosingNodes,
+                JobProblem::Overdue,
+            ] {
                 set(&job.name, problem, 0);
             }
         }

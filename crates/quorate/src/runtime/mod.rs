@@ -8,7 +8,7 @@
 //! 4. `link`: the shared state through this node or another backend, with locks and watches.
 //! 5. `clients`: the server for remote clients.
 //! 6. `handles`: `Node`, `Cluster` and the other public handles.
-//! 7. `diagnosis`: the health summary and the advice for operators.
+//! 7. `diagnosis`: collects the facts for the health summary.
 //! 8. `driver`: start, event loop and shutdown.
 
 mod clients;
@@ -20,19 +20,20 @@ mod inner;
 mod link;
 mod upgrades;
 
-pub use diagnosis::{Level, StopGuard, Verdict, is_primary_failing};
+pub use diagnosis::is_primary_failing;
 pub use driver::{DiskLease, LoadProgress, NodeBuilder, StartError};
 pub use error::{ReadError, StopReason, TransferError, WriteError};
 pub use handles::{
-    Cluster, ClusterInfo, Failover, InitError, LeaderNode, Node, NodeLag, NotReady, RecoverError,
+    Cluster, ClusterInfo, Failover, InitError, LeaderNode, Node, NodeLag, RecoverError,
     Replication, ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite,
     RolledBackWrites, StopDelay, Transferred,
 };
 pub use inner::{
-    FailingJob, JobProblem, KeyStatus, Keyring, KeyringError, Leadership, LockStats,
-    OperationKindStats, OperationStats,
+    KeyStatus, Keyring, KeyringError, Leadership, LockStats, OperationKindStats, OperationStats,
 };
 pub use link::{
     ApplyError, BackupError, Collection, Local, Lock, Runner, Session, State, StateMachineHandle,
     Watch, adopt, connect,
 };
+pub use quorate_status::internal::{FailingJob, JobProblem};
+pub use quorate_status::{Level, NotReady, Problem, ReportedProblem, StopGuard, Verdict};

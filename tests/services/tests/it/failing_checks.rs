@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate::health::HealthStatus::{self, Degraded, Healthy, Unhealthy};
 use quorate::health::{Check, ComponentType, Finding, Recovery};
+use quorate::status::{Problem, StopGuard};
 use quorate::{Config, ConfigBuilder, FailoverError, FailoverRole, Node, NodeId};
 use tokio::time::sleep;
 
@@ -157,4 +158,54 @@ fn a_program_that_never_served_within_its_start_period_gets_no_failback() {
         serve(&me, config, check.start_period(Duration::from_secs(10))).await.map(drop)
     });
     assert!(matches!(notes.all("begins")[..], [(_, 0), (12_000..17_000, 1)]), "{notes:?}");
+}
+
+/// `n2` has no failover, so it depends on gossip.
+#[test]
+fn every_node_protects_the_last_working_service_and_reports_its_death() {
+    let notes = play((1, 60), &[], |me| async move {
+        let dies_at = [30_000, 15_000, 0][me.index()];
+        let check =
+            check(move || if (dies_at..45_000).contains(&now()) { Unhealthy } else { Healthy });
+        let node = match me.index() {
+            2 => node_with(&me, Config::builder().enable_state()).await?,
+            _ => serve(&me, config(&me), check.every(Duration::from_secs(1))).await?,
+        };
+        let mut events = node.events();
+        let sick = [Problem::ChecksFailing, Problem::ServiceUnready, Problem::NoSecondary];
+        for (time, problems, guards) in [
+            (12_000, Vec::new(), &[][..]),
+            (28_000, sick.to_vec(), &[StopGuard::Primary]),
+            (42_000, [&[Problem::ServiceDown], &sick[..]].concat(), &[]),
+            (56_000, Vec::new(), &[]),
+        ] {
+            at(time).await;
+            let mut codes: Vec<_> =
+                node.cluster().verdict().await.problems.iter().map(|it| it.code).collect();
+            codes.dedup();
+            assert_eq!(codes, problems, "at {time}");
+            let found =
+                node.cluster().stop_guards(&NodeId::new("n0")?, Duration::from_secs(1)).await?;
+            assert_eq!(found, guards, "at {time}");
+        }
+        while let Ok(event) = events.try_recv() {
+            note(&me, &event.describe().text);
+        }
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 3);
+    assert_eq!(notes.all("the check web is unhealthy: details").len(), 2);
+}
+
+#[test]
+fn a_primary_whose_program_has_never_served_is_down() {
+    let notes = play((1, 20), &[], |me| async move {
+        let check = check(|| Unhealthy).primary_only().start_period(Duration::from_secs(60));
+        let node = serve(&me, config(&me), check).await?;
+        at(12_000).await;
+        note(&me, &node.cluster().verdict().await.title);
+        Ok(())
+    });
+    assert_eq!(notes.all("The service is down on its primary, n0").len(), 3, "{notes:?}");
 }

@@ -7,7 +7,7 @@ use quorate::status::{Level, Verdict};
 use quorate::{Config, LockService, Node};
 use tokio::time::sleep;
 
-use crate::support::scene::{FOREVER, at, node, node_with, note, now, play, wall_clock};
+use crate::support::scene::{FOREVER, at, crash, node, node_with, note, now, play, wall_clock};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -184,4 +184,22 @@ fn a_node_without_failover_reports_the_problems_that_the_others_see() {
         pending().await
     });
     assert_eq!(notes.all("done").len(), 1);
+}
+
+#[test]
+fn a_job_that_has_only_lost_its_nodes_is_not_called_failing() {
+    let crashes = [8_000, 16_000, 24_000].map(|time| (time, crash(1, 500)));
+    let notes = play((1, 45), &crashes, |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 1 {
+            node.job("feed").takeover(2 * SECOND).run(|_| pending()).await?;
+        }
+        let summary = summary_at(40_000, &node).await;
+        assert_warns(&summary, "The job feed keeps losing its node", "continues by itself");
+        let job = &node.state().jobs().list().await?[0];
+        assert!(job.has_only_lost_nodes && job.history[0].is_node_lost, "{job:?}");
+        note(&me, "done");
+        Ok(())
+    });
+    notes.time("done");
 }

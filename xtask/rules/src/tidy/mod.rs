@@ -30,6 +30,7 @@ const SANS_IO: &[&str] = &[
     "quorate-health",
     "quorate-lin",
     "quorate-machine",
+    "quorate-status",
 ];
 
 /// The optional driver in such a crate.

@@ -10,6 +10,7 @@ use quorate_dist_state::{
     Answer, CLAIM, Failure, Found, LockError, LockOp, Revision, TicketState, UnknownOutcome,
     WaitCall, Watched, waits_max,
 };
+use quorate_status::Problem;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
@@ -39,7 +40,7 @@ impl OpenWaits {
         if is_full {
             let text =
                 format!("a client has reached the limit of {limit} watches and waits for locks");
-            inner.symptoms.incident("client waits", &text, Duration::from_secs(60));
+            inner.symptoms.incident(Problem::TooManyWaits, &text, Duration::from_secs(60));
         }
         is_full
     }

@@ -1,59 +1,27 @@
-//! The health summary of the cluster: one assessment for the program, the log, `quoratectl status` and the dashboard.
+//! Collects and publishes the facts from which the crate `quorate-status` judges the cluster.
 
-mod advice;
-mod apply_lag;
-mod can_stop_rules;
-mod certificate_expiry;
 #[cfg(feature = "multi-master")]
 pub(super) mod copy_progress;
 pub(super) mod ephemeral;
-mod health_summary;
-mod impairments;
+mod facts;
 pub(super) mod service_work;
-mod situation;
-mod size_advice;
+mod size_log;
 pub(super) mod summary_log;
 pub(super) mod unserved_api;
 pub(super) mod warning_tags;
 
 use std::time::Duration;
 
+use quorate_core::NodeId;
 use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request};
-use serde::Serialize;
+use quorate_status::internal::{Facts, advice, size_advice, stop_guards, summarize};
+use quorate_status::{StopGuard, Verdict};
 
-use self::situation::Situation;
-use crate::runtime::handles::{Cluster, Node};
+use crate::runtime::error::ReadError;
+use crate::runtime::handles::{Cluster, Node, NodeLag};
 
-pub use self::can_stop_rules::StopGuard;
 pub use self::service_work::is_primary_failing;
-pub(crate) use self::size_advice::SizeLog;
-
-/// The state of the cluster as one node sees it, with the next steps. The sentences are for people, and may change
-/// with each release. Backquotes mark commands.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct Verdict {
-    /// How urgent it is.
-    pub level: Level,
-    /// The worst problem, in one sentence.
-    pub title: String,
-    /// The leader and the quorum; then the primary, and the reason for it.
-    pub because: Vec<String>,
-    /// The steps for an operator, in order. If all is well, they would only make the cluster stronger.
-    pub next: Vec<String>,
-}
-
-/// How urgent a [`Verdict`] is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Level {
-    /// Nothing needs attention.
-    Good,
-    /// The cluster, a job or the work of the primary needs attention, or this node is not a member of it.
-    Warning,
-    /// This node takes no writes, or no node is primary.
-    Bad,
-}
+pub(crate) use self::size_log::SizeLog;
 
 impl Cluster {
     /// The state of the cluster, with reasons and next steps. `quoratectl status` and the dashboard show the same,
@@ -75,8 +43,49 @@ impl Cluster {
     pub async fn verdict_within(&self, wait: Duration) -> Verdict {
         let node = self.node.clone();
         let is_unheard = is_unheard(&node, wait.min(READ_MAX)).await;
-        let failover = service_work::failover_status(&node).await;
-        Situation { is_unheard, ..Situation::of(&node, failover) }.verdict()
+        let failover = node.failover().last_status().await.ok();
+        summarize(&Facts { is_unheard, ..facts::collect(&node, failover.as_ref()) })
+    }
+
+    /// Suggestions and problems, each in one sentence. The [health summary](Self::verdict) weighs them,
+    /// and adds the nodes that are not responding.
+    #[must_use]
+    pub fn advice(&self) -> Vec<String> {
+        advice(&facts::collect(&self.node, None))
+    }
+
+    /// Advice about the number of members; empty if the number is fine. The node logs the same advice.
+    #[must_use]
+    pub fn size_advice(&self) -> Vec<String> {
+        size_advice(&self.node.current_config(), &self.node.status().configuration)
+    }
+
+    /// The reasons not to stop `node` now; empty if everything that is enabled keeps working without it: the quorum, the
+    /// primary, and writes at their default level. Check this before each stop of a rolling restart. `cluster.autopilot`
+    /// must be the same on all nodes.
+    ///
+    /// # Errors
+    ///
+    /// [`ReadError`] if the leader did not respond within `wait`.
+    pub async fn stop_guards(
+        &self,
+        node: &NodeId,
+        wait: Duration,
+    ) -> Result<Vec<StopGuard>, ReadError> {
+        let replication = match self.node.replication().status(wait).await {
+            Ok(replication) => replication,
+            Err(ReadError::Failed(Failure::NoLeader)) => return Ok(vec![StopGuard::NoLeader]),
+            Err(error) => return Err(error),
+        };
+        let silent_max = LAG_MAX.max(self.node.inner.config.election_config().heartbeat * 2);
+        let keeps_up = |id: &NodeId| {
+            replication.nodes.get(id).is_some_and(|NodeLag { replica, .. }| {
+                let is_heard = replica.silent_for.is_some_and(|silent| silent <= silent_max);
+                is_heard && replica.durable.lag.age <= LAG_MAX
+            })
+        };
+        let failover = self.node.failover().status().await.ok();
+        Ok(stop_guards(&facts::collect(&self.node, failover.as_ref()), node, keeps_up))
     }
 }
 
@@ -95,3 +104,6 @@ async fn is_unheard(node: &Node, wait: Duration) -> bool {
 
 /// The dashboard waits 3 s for a health summary.
 const READ_MAX: Duration = Duration::from_secs(2);
+
+/// How long a healthy node may be silent, and how old the oldest write may be that it lacks.
+const LAG_MAX: Duration = Duration::from_secs(1);

@@ -8,9 +8,9 @@ use quorate_core::{Instant, millis, reserved_names, since_1970};
 use quorate_dist_state::{Answer, Found, Query, ReadLevel, Request};
 use quorate_failover::FailoverStatus;
 use quorate_lock::{JobError, JobState, JobStatus, Outcome, PastRun};
+use quorate_status::internal::{FailingJob, Failover, JobProblem, NOT_OFFERED};
 
 use crate::runtime::handles::{Cluster, Node};
-use crate::runtime::inner::{FailingJob, JobProblem};
 
 impl Cluster {
     /// For the metrics: the jobs that the health summary reports.
@@ -21,20 +21,10 @@ impl Cluster {
     }
 }
 
-/// `None` if failover is off or unused, or if the node is stopping.
-pub(super) async fn failover_status(node: &Node) -> Option<FailoverStatus> {
-    let status = node.failover().last_status().await.ok()?;
-    (!node.inner.symptoms.is_primary_optional() || status.epoch.0 > 0).then_some(status)
-}
-
 /// Whether the work of the primary keeps failing, on whichever nodes.
 #[must_use]
 pub fn is_primary_failing(status: &FailoverStatus) -> bool {
-    let now = millis(since_1970());
-    status
-        .last_failure
-        .as_ref()
-        .is_some_and(|it| it.in_a_row >= PRIMARY_FAILING_FROM && it.is_recent(now))
+    Failover::new(status, since_1970()).keeps_failing
 }
 
 /// Looks at all jobs every few seconds, until the node begins to stop.
@@ -118,7 +108,7 @@ fn problem_of(
     let failures = job.failed_attempts;
     match job.run.as_ref().and_then(|run| run.error.as_ref()) {
         Some(error) if failures >= FAILING_FROM => {
-            return Some((JobProblem::Failing, error.clone()));
+            return Some((repeated(job.has_only_lost_nodes), error.clone()));
         }
         // This lasts through the attempts of the next run, until one has succeeded.
         _ if job.has_given_up => {
@@ -128,10 +118,16 @@ fn problem_of(
         _ => {}
     }
     if let Some(error) = slow_failures(job, wall_ms) {
-        return Some((JobProblem::Failing, error));
+        let mut latest = job.history.iter().take(FAILING_FROM as usize);
+        return Some((repeated(latest.all(|past| past.is_node_lost)), error));
     }
     let cause = why_overdue(job, not_offered_for, wall_ms)?;
     Some((JobProblem::Overdue, cause.to_owned()))
+}
+
+/// Lost nodes are reported too, because the job may be what crashes them.
+const fn repeated(has_only_lost_nodes: bool) -> JobProblem {
+    if has_only_lost_nodes { JobProblem::LosingNodes } else { JobProblem::Failing }
 }
 
 /// The last error of a continuous job whose attempts keep failing, but last long enough to be forgiven. It has recovered
@@ -164,78 +160,8 @@ fn why_overdue(job: &JobStatus, not_offered_for: Duration, wall_ms: u64) -> Opti
     }
 }
 
-/// The title and the next step for a job.
-pub(super) fn job_advice(job: &FailingJob) -> (String, String) {
-    let name = plain(&job.name);
-    let cause = plain(&job.cause);
-    // A name that can't be shown as it is can't be pasted either.
-    let argument = if name == job.name { shell_word(&name) } else { "NAME".to_owned() };
-    let (what, step) = match job.problem {
-        JobProblem::GaveUp => (
-            "has given up",
-            format!(
-                "Fix that, and start a new run, which repeats all steps: `quoratectl jobs run {argument}`"
-            ),
-        ),
-        JobProblem::Failing => (
-            "keeps failing",
-            format!("Fix that, or stop the retries: `quoratectl jobs pause {argument}`"),
-        ),
-        JobProblem::Overdue if job.cause == NOT_OFFERED => (
-            "is overdue",
-            format!("Start its program, or remove the job: `quoratectl jobs forget {argument}`"),
-        ),
-        JobProblem::Overdue => ("is overdue", format!("See `quoratectl jobs show {argument}`")),
-    };
-    let title = format!("The job {name} {what}");
-    let step = format!("{title}: {}. {step}", cause.trim_end_matches('.'));
-    (title, step)
-}
-
-/// The next step if the work of a primary has failed lately.
-pub(super) fn primary_advice(status: &FailoverStatus) -> Option<String> {
-    let failure = status.last_failure.as_ref()?;
-    if !failure.is_recent(millis(since_1970())) {
-        return None;
-    }
-    let error = plain(&failure.error);
-    Some(format!(
-        "The work of the primary failed on {}: {}. Fix that; the work is retried after a pause.",
-        failure.node,
-        error.trim_end_matches('.')
-    ))
-}
-
-/// A user's text as part of one line, in which backquotes mark commands.
-fn plain(text: &str) -> String {
-    let mut line = String::new();
-    for character in text.chars().take(TEXT_MAX) {
-        match character {
-            '`' => line.push('\''),
-            _ if character.is_control() => line.extend(character.escape_default()),
-            _ => line.push(character),
-        }
-    }
-    line
-}
-
-/// `text` as one argument of a shell command.
-fn shell_word(text: &str) -> String {
-    let is_safe = |it: char| it.is_ascii_alphanumeric() || "-_./:".contains(it);
-    let end_of_options = if text.starts_with('-') { "-- " } else { "" };
-    if !text.is_empty() && text.chars().all(is_safe) {
-        return format!("{end_of_options}{text}");
-    }
-    format!("{end_of_options}'{}'", text.replace('\'', r"'\''"))
-}
-
-const NOT_OFFERED: &str = "no process offers it";
-
 /// Fewer failures in a row are what retries are for. A crash of the holder is one, too.
 const FAILING_FROM: u32 = 3;
-
-/// The failures of a primary include no crashes, and each one interrupts the service.
-const PRIMARY_FAILING_FROM: u32 = 2;
 
 const FAILURES_WITHIN: Duration = Duration::from_secs(3_600);
 
@@ -247,21 +173,3 @@ const RUNNING_LATE_MAX: Duration = Duration::from_secs(3_600);
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 const CHECK_EVERY_MAX: Duration = Duration::from_secs(30);
 const PAUSE_PER_JOB: Duration = Duration::from_millis(10);
-
-/// How many characters of a name or an error the summary shows.
-const TEXT_MAX: usize = 300;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_and_an_error_stay_text() {
-        let name = "it's $(x)".to_owned();
-        let cause = "`rm -r`\n\u{1b}[2J".to_owned();
-        let (title, step) = job_advice(&FailingJob { name, problem: JobProblem::GaveUp, cause });
-        assert_eq!(title, "The job it's $(x) has given up");
-        let rest = r"'rm -r'\n\u{1b}[2J. Fix that, and start a new run, which repeats all steps: `quoratectl jobs run 'it'\''s $(x)'`";
-        assert_eq!(step, format!("{title}: {rest}"));
-    }
-}

@@ -11,6 +11,7 @@ use quorate_dist_state::{Answer, Failure};
 use quorate_election::BootstrapStatus;
 use quorate_machine::{Effect, EventDescription, NodeEvent, NodeMachine, NodeStatus, PeerMessage};
 use quorate_membership::{self as membership, Channel};
+use quorate_status::Problem;
 use quorate_storage::{Journal, WriteError};
 use quorate_tokio::{
     Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, blocking,
@@ -120,7 +121,7 @@ impl Performer {
             let text = format!(
                 "the data of `{peer}` differs from the leader's: check that both run the same program"
             );
-            self.inner.symptoms.incident("diverged", &text, Duration::from_secs(30));
+            self.inner.symptoms.incident(Problem::Diverged, &text, Duration::from_secs(30));
         }
         if matches!(event, NodeEvent::Founded { .. }) {
             self.has_created_cluster = true;
@@ -165,7 +166,7 @@ impl Performer {
                      empty either node, check which one has your data"
                 )
             });
-            self.inner.symptoms.set_outside_problem("seeds", problem);
+            self.inner.symptoms.set_problem(Problem::ForeignSeed, problem);
         }
     }
 
@@ -182,7 +183,7 @@ impl Performer {
                  or remove it"
             ),
         });
-        self.inner.symptoms.set_outside_problem("cap", problem);
+        self.inner.symptoms.set_problem(Problem::CapsDiffer, problem);
     }
 
     /// Warns once if the cluster has another priority for this member than its configuration.
@@ -273,7 +274,11 @@ impl Perform<NodeMachine> for Performer {
             Effect::Reply { id, answer } => {
                 if matches!(answer, Answer::Failed(Failure::Overloaded)) {
                     let text = "requests are refused because too many are waiting: reduce the load, or check the disks";
-                    self.inner.symptoms.incident("overloaded", text, Duration::from_secs(10));
+                    self.inner.symptoms.incident(
+                        Problem::Overloaded,
+                        text,
+                        Duration::from_secs(10),
+                    );
                 }
                 self.inner.calls.answer(id, answer);
             }
@@ -313,7 +318,7 @@ impl Perform<NodeMachine> for Performer {
         self.note_other_cap(machine);
         self.inner.symptoms.turned(now, machine);
         let conflict = machine.state_machine_conflict().map(|event| event.describe().text);
-        self.inner.symptoms.set_outside_problem("state machine", conflict);
+        self.inner.symptoms.set_problem(Problem::StateMachinesDiffer, conflict);
         if let Some(runs) = &self.inner.dry_runs
             && let Some(version) = machine.state_machine_version()
         {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_core::{MasterSource, NodeId};
 use quorate_machine::NodeState;
+use quorate_status::Problem;
 use tokio::time::Instant;
 
 use crate::runtime::handles::Node;
@@ -28,7 +29,7 @@ pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
         let problem = source
             .problem()
             .map(|why| format!("the source that nominates the leader is failing: {why}"));
-        node.inner.symptoms.set_outside_problem("master", problem);
+        node.inner.symptoms.set_problem(Problem::MasterSourceFailing, problem);
         let leads = node.status().leader.as_ref() == Some(node.id());
         let Some(owner) = &named else { continue };
         if !leads || owner == node.id() {

@@ -10,6 +10,7 @@ use quorate_machine::NodeInput;
 use quorate_machine::internal::{BOOTSTRAP_TAG, MAY_CREATE};
 use quorate_membership::{Input, Tags};
 use quorate_offline::is_recovered;
+use quorate_status::Problem;
 use quorate_storage::Journal;
 use quorate_tokio::Joinable;
 use tokio::time::{sleep, timeout};
@@ -116,7 +117,7 @@ impl<'a> Poller<'a> {
             if !has_failed {
                 self.inner.discovery.set_polled();
             }
-            if self.inner.symptoms.set_outside_problem("peers", problem.clone()) {
+            if self.inner.symptoms.set_problem(Problem::DiscoveryFailing, problem.clone()) {
                 match problem {
                     Some(problem) => tracing::warn!("{problem}; retrying"),
                     None => tracing::info!("peer discovery works again"),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{FORMAT_4_STATE_BYTES_MAX, Instant, LogIndex};
 use quorate_machine::{NodeMachine, StateImage};
+use quorate_status::Problem;
 use quorate_storage::Journal;
 use quorate_tokio::blocking;
 use tokio::runtime::Handle;
@@ -36,7 +37,7 @@ impl Snapshots {
                         // An error means that the node has stopped.
                         drop(inner.calls.inputs().send(input.into()).await);
                     }
-                    inner.symptoms.set_outside_problem("snapshot", None);
+                    inner.symptoms.set_problem(Problem::SnapshotFailing, None);
                     return;
                 }
                 Ok(Ok(Err(error))) => error.0,
@@ -46,7 +47,7 @@ impl Snapshots {
             let text =
                 format!("{} cannot take a snapshot, so its log keeps growing: {error}", inner.me);
             tracing::error!("{text}");
-            inner.symptoms.set_outside_problem("snapshot", Some(text));
+            inner.symptoms.set_problem(Problem::SnapshotFailing, Some(text));
             *retry_at.lock() = Some(now + RETRY_AFTER);
         });
     }

@@ -7,6 +7,7 @@ use quorate_config::Config;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::NamedStateMachine;
 use quorate_machine::internal::{CHECKED, CallTimer, Supervision};
+use quorate_status::Problem;
 use quorate_storage::Journal;
 
 use crate::runtime::inner::Symptoms;
@@ -63,6 +64,6 @@ impl CallTimer for Timer {
     }
 
     fn slow(&self, text: String) {
-        self.0.incident("slow call", &text, Duration::from_secs(60));
+        self.0.incident(Problem::SlowStateMachineCall, &text, Duration::from_secs(60));
     }
 }

@@ -7,6 +7,7 @@ use quorate_core::{Instant, SnapshotPiece};
 use quorate_machine::internal::DiskTask;
 use quorate_machine::{DecodedState, Effect, EncodedState, NodeInput, NodeMachine};
 use quorate_offline::{OpenedState, run_disk_task};
+use quorate_status::Problem;
 use quorate_storage::Journal;
 use quorate_tokio::{Perform as _, blocking};
 use tokio::sync::{mpsc, oneshot};
@@ -60,7 +61,7 @@ impl Performer {
             total >> 20
         );
         let shown_for = if done < total { TRANSFER_SHOWN_FOR } else { Duration::ZERO };
-        self.inner.symptoms.incident("transfer", &text, shown_for);
+        self.inner.symptoms.incident(Problem::ReceivingState, &text, shown_for);
     }
 
     /// Loads the leader's snapshot once its file is `opened`, and passes the state to the node.
@@ -75,10 +76,10 @@ impl Performer {
                 let mut reporter = Reporter::new(|text| {
                     let text =
                         format!("{} has received the leader's state, and is {text}", node.me);
-                    node.symptoms.set_outside_problem("loading", Some(text));
+                    node.symptoms.set_problem(Problem::LoadingState, Some(text));
                 });
                 let loaded = state.load(|done, total| reporter.report("snapshot", done, total));
-                node.symptoms.set_outside_problem("loading", None);
+                node.symptoms.set_problem(Problem::LoadingState, None);
                 loaded
             };
             decode(load, inner, stop_sender).await;

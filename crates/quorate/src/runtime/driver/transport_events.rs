@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_core::{Clock as _, ClusterId, Instant, NodeId};
 use quorate_machine::{NodeInput, PeerMessage};
 use quorate_membership::{Channel, Packet};
+use quorate_status::Problem;
 use quorate_tokio::{BootClock, Joinable, MemoryPermit, TransportEvent, WithPermit, decode_packet};
 use quorate_wire::Refusal;
 use tokio::runtime::Handle;
@@ -140,7 +141,7 @@ impl Listener {
         if why == "client_overloaded" {
             let text = "clients are refused because too many are connected: share one `Client` in each \
                         process, or check the open-file limit";
-            symptoms.incident("clients", text, WARN_EVERY);
+            symptoms.incident(Problem::TooManyClients, text, WARN_EVERY);
         }
         let now = BootClock.now();
         let Some(cause) = wrong_setting(why) else { return };

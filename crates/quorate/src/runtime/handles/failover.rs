@@ -9,10 +9,12 @@ use quorate_failover::internal::start_on;
 use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
 use quorate_lock::{STORE_ID_PREFIX, store_id};
 use quorate_machine::NodeEvent;
+use quorate_status::Problem;
+use quorate_status::internal::StoreCheck;
 
 use super::fitness::NodeHost;
 use super::node::Node;
-use crate::runtime::inner::{Inner, StoreCheck};
+use crate::runtime::inner::Inner;
 use crate::runtime::link::{Local, State};
 
 /// Failover: one of the nodes is the primary. `docs/guides/failover.md` has examples.
@@ -49,6 +51,7 @@ pub(crate) fn start(
     let mut options =
         FailoverOptions { role, priority, policy, group: config.failover.group.clone() };
     let is_outside = store.is_some();
+    inner.symptoms.set_has_failover_store(is_outside);
     let binding = options.record_key();
     let state = match store.clone() {
         Some(store) => {
@@ -139,7 +142,7 @@ fn report_problem(inner: &Inner, problem: Option<Unanswered>, is_outside: bool) 
     // The health summary already explains why the cluster itself does not respond.
     let problem = problem.filter(|why| is_outside || matches!(why, Unanswered::Refused(_)));
     let text = problem.as_ref().map(|why| format!("failover is not working: {why}"));
-    if inner.symptoms.set_outside_problem("failover", text) {
+    if inner.symptoms.set_problem(Problem::FailoverStoreFailing, text) {
         match problem {
             Some(error @ Unanswered::Unknown(_)) => {
                 tracing::warn!(%error, "failover is not working; retrying");

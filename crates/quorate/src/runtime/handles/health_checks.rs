@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use quorate_health::{ComponentHealth, Health, HealthStatus, overall_status};
-use quorate_machine::NodeState;
+use quorate_machine::{NodeEvent, NodeState};
 use quorate_membership::HealthDigest;
+use quorate_status::NotReady;
 use tokio::sync::watch;
 
 use super::node::Node;
-use super::readiness::NotReady;
 use crate::runtime::inner::Inner;
 
 impl<S> Node<S> {
@@ -83,10 +83,16 @@ fn others(inner: Arc<Inner>) -> BTreeMap<String, ComponentHealth> {
 /// Publishes the status of the checks whenever it changes, until the node is dropped.
 async fn publish(node: Weak<Inner>, mut changes: watch::Receiver<()>) {
     let mut published = HealthDigest::Unknown;
+    let mut before = BTreeMap::new();
     while changes.changed().await.is_ok() {
         let Some(inner) = node.upgrade() else { return };
         let Some(health) = inner.health.checks().get() else { return };
-        let digest = digest(&health.checked());
+        let mut settled = health.checked();
+        // A new check doesn't count until it has had time for a status. Otherwise adding one would move the leadership.
+        settled.retain(|_, component| !component.is_pending);
+        tell_changes(&inner, &before, &settled);
+        let digest = digest(&settled);
+        before = settled;
         if digest != published {
             published = digest;
             inner.health.publish(&inner.calls, |reports| reports.checks = digest).await;
@@ -94,14 +100,26 @@ async fn publish(node: Weak<Inner>, mut changes: watch::Receiver<()>) {
     }
 }
 
-/// The status for the other nodes. A new component doesn't count until it has had time for a status: otherwise a leader
-/// would transfer its leadership when a check is added.
-fn digest(components: &BTreeMap<String, ComponentHealth>) -> HealthDigest {
-    let mut settled = components.values().filter(|component| !component.is_pending).peekable();
-    if settled.peek().is_none() {
+type Components = BTreeMap<String, ComponentHealth>;
+
+fn tell_changes(inner: &Inner, before: &Components, now: &Components) {
+    for (check, ComponentHealth { status, detail, .. }) in now {
+        if *status != before.get(check).map_or(HealthStatus::Healthy, |it| it.status) {
+            inner.published.tell(NodeEvent::CheckChanged {
+                check: check.clone(),
+                status: status.to_string(),
+                detail: detail.clone(),
+            });
+        }
+    }
+}
+
+/// The status for the other nodes.
+fn digest(components: &Components) -> HealthDigest {
+    if components.is_empty() {
         return HealthDigest::Unknown;
     }
-    match overall_status(settled) {
+    match overall_status(components.values()) {
         HealthStatus::Healthy => HealthDigest::Healthy,
         HealthStatus::Degraded => HealthDigest::Degraded,
         // In both cases, a critical component keeps the node from being ready.

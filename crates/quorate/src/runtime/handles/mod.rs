@@ -17,7 +17,6 @@ pub use self::ephemeral::init::InitError;
 pub use self::ephemeral::live_recovery::RecoverError;
 pub use self::failover::Failover;
 pub use self::node::Node;
-pub use self::readiness::NotReady;
 pub use self::replication::{NodeLag, Replication, ReplicationStatus};
 pub use self::rolled_back_writes::{
     Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites,

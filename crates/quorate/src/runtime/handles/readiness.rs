@@ -3,43 +3,13 @@
 
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, mutant};
+use quorate_core::{BootClock, Clock as _};
+use quorate_machine::NodeStatus;
+use quorate_status::NotReady;
+use quorate_status::internal::{MultiMasterState, Readiness};
 
 use super::node::Node;
-use crate::runtime::inner::{Inner, StoreCheck};
-
-/// Why a node is not ready.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum NotReady {
-    /// It is stopping, or has stopped.
-    #[error("draining")]
-    Stopping,
-    /// Its disk was lost or damaged.
-    #[error("repairing: waiting for the data of the other nodes")]
-    Repairing,
-    /// It knows no leader: an election is under way, or it reaches no majority.
-    #[error("no leader")]
-    NoLeader,
-    /// It lacks committed entries.
-    #[error("catching up: committed entries are missing")]
-    Behind,
-    /// It takes no writes of multi-master data: it has not reached another master yet, it was removed, or its disk hangs.
-    #[error("merged writes are refused now")]
-    Merged,
-    /// A critical component of the service is unhealthy, or was not checked yet.
-    #[error("{0}")]
-    Component(String),
-    /// Its event loop hangs, or the program's state machine has made no progress for a minute.
-    #[error("stuck")]
-    Stuck,
-    /// It is ephemeral, and could not take over a vote yet.
-    #[error("joining: not a member of the cluster yet")]
-    Joining,
-    /// Its failover group keeps the role of the primary in another store, so it could never become primary.
-    #[error("failover uses another store than on the other nodes")]
-    FailoverStore,
-}
+use crate::runtime::inner::Inner;
 
 impl<S> Node<S> {
     /// Whether load balancers should send requests to this process: see [`readiness`](Self::readiness).
@@ -70,7 +40,7 @@ impl<S> Node<S> {
         if self.since_last_turn() > TURN_MAX || self.inner.symptoms.apply_needs_restart() {
             return Err(NotReady::Stuck);
         }
-        self.inner.check_components(Wanted::Alive)
+        self.inner.check_components(Wanted::Alive).map_err(NotReady::Component)
     }
 }
 
@@ -83,55 +53,42 @@ enum Wanted {
 
 impl Inner {
     pub(crate) fn readiness(&self) -> Result<(), NotReady> {
-        if self.stop.has_begun() || self.stop.ended().is_set() {
-            return Err(NotReady::Stopping);
-        }
-        let takes_merged_writes = self.takes_merged_writes();
-        if takes_merged_writes == Some(false) {
-            return Err(NotReady::Merged);
-        }
-        self.check_components(Wanted::Ready)?;
-        let status = self.published.status();
-        // A restarted node must first find its cluster. Otherwise a rolling restart could stop a majority.
-        let has_caught_up_once = self.published.has_caught_up_once();
-        if status.leader.is_none() && takes_merged_writes == Some(true) && has_caught_up_once {
-            return Ok(());
-        }
-        if status.is_repairing {
-            return Err(NotReady::Repairing);
-        }
-        if status.leader.is_none() {
-            return Err(NotReady::NoLeader);
-        }
-        let store_check = self.symptoms.store_check();
-        if store_check == StoreCheck::Failed && !mutant!("other-store-is-ready") {
-            return Err(NotReady::FailoverStore);
-        }
-        // A rollout stops the next node as soon as this one is ready.
-        let is_joining = !status.is_member() || store_check == StoreCheck::Pending;
-        if self.config.ephemeral.enabled && is_joining {
-            return Err(NotReady::Joining);
-        }
-        if self.published.lags_for(BootClock.now()) >= BEHIND_MAX {
-            return Err(NotReady::Behind);
-        }
-        Ok(())
+        self.readiness_facts(&self.published.status()).check().map_err(|(_, why)| why)
     }
 
-    /// `None` if this node has no multi-master data.
+    pub(crate) fn readiness_facts<'a>(&self, status: &'a NodeStatus) -> Readiness<'a> {
+        Readiness {
+            status,
+            is_stopping: self.stop.has_begun() || self.stop.ended().is_set(),
+            is_ephemeral: self.config.ephemeral.enabled,
+            failed_check: self.check_components(Wanted::Ready).err(),
+            multi_master: self.multi_master_state(),
+            store_check: self.symptoms.store_check(),
+            lags_for: self.published.lags_for(BootClock.now()),
+            has_caught_up_once: self.published.has_caught_up_once(),
+        }
+    }
+
     #[cfg(feature = "multi-master")]
-    fn takes_merged_writes(&self) -> Option<bool> {
-        self.merged.get().map(|data| data.merged().is_ready() && !self.symptoms.disk().hangs())
+    pub(crate) fn multi_master_state(&self) -> MultiMasterState {
+        let Some(data) = self.merged.get() else { return MultiMasterState::Off };
+        if !data.merged().is_ready() || self.symptoms.disk().hangs() {
+            MultiMasterState::Refusing
+        } else if data.is_returning(self.published.has_caught_up_once()) {
+            MultiMasterState::Returning
+        } else {
+            MultiMasterState::Serving
+        }
     }
 
     #[cfg(not(feature = "multi-master"))]
     #[expect(clippy::unused_self, reason = "as with the feature")]
-    const fn takes_merged_writes(&self) -> Option<bool> {
-        None
+    pub(crate) const fn multi_master_state(&self) -> MultiMasterState {
+        MultiMasterState::Off
     }
 
     #[cfg(feature = "health")]
-    fn check_components(&self, wanted: Wanted) -> Result<(), NotReady> {
+    fn check_components(&self, wanted: Wanted) -> Result<(), String> {
         let Some(health) = self.health.checks().get() else { return Ok(()) };
         let probe = match wanted {
             Wanted::Alive => quorate_health::Probe::Alive,
@@ -139,19 +96,16 @@ impl Inner {
         };
         match probe.answer(&health.checked()) {
             (true, _) => Ok(()),
-            (false, why) => Err(NotReady::Component(why)),
+            (false, why) => Err(why),
         }
     }
 
     #[cfg(not(feature = "health"))]
     #[expect(clippy::unnecessary_wraps, clippy::unused_self, reason = "as with the feature")]
-    const fn check_components(&self, _: Wanted) -> Result<(), NotReady> {
+    const fn check_components(&self, _: Wanted) -> Result<(), String> {
         Ok(())
     }
 }
 
 /// The longest pause between two turns of a healthy event loop. An idle loop turns every second.
 const TURN_MAX: Duration = Duration::from_secs(5);
-
-/// How long a ready node may lack committed entries.
-const BEHIND_MAX: Duration = Duration::from_millis(500);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use quorate_core::NodeId;
+use quorate_status::Problem;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -49,7 +50,7 @@ impl Tasks {
                 "{me} has stopped {activity}, because a task panicked: see its log, and restart it"
             );
             tracing::error!("{text}");
-            symptoms.set_outside_problem(activity, Some(text));
+            symptoms.set_problem(Problem::TaskPanicked, Some(text));
         };
         tokio::spawn(on_panic(task, report));
     }

@@ -44,6 +44,18 @@ impl NodeHealth {
         !self.is_reported_unhealthy()
     }
 
+    /// The names of the checks that aren't healthy.
+    #[cfg_attr(not(feature = "health"), expect(clippy::unused_self, clippy::missing_const_for_fn))]
+    pub(crate) fn failing_checks(&self) -> Vec<String> {
+        #[cfg(feature = "health")]
+        if let Some(checks) = self.checks.get() {
+            let mut checks = checks.checked();
+            checks.retain(|_, it| it.status != quorate_health::HealthStatus::Healthy);
+            return checks.into_keys().collect();
+        }
+        Vec::new()
+    }
+
     pub(crate) fn is_reported_unhealthy(&self) -> bool {
         self.reports.lock().program == HealthDigest::Unhealthy
     }

@@ -41,8 +41,7 @@ pub(crate) use self::network::Network;
 pub use self::published_status::Leadership;
 pub(crate) use self::published_status::Published;
 pub(crate) use self::shutdown_state::Stop;
-pub use self::symptoms::{FailingJob, JobProblem};
-pub(crate) use self::symptoms::{RecentRefusal, StoreCheck, Symptoms};
+pub(crate) use self::symptoms::Symptoms;
 pub use self::waits::LockStats;
 pub(crate) use self::waits::{Reading, Waits, change_size};
 

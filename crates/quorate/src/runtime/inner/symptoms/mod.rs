@@ -1,7 +1,6 @@
 //! [`Symptoms`]: the signs of trouble that the driver notices, for the diagnosis.
 
 mod disk_progress;
-mod failing_jobs;
 mod refusals;
 mod stalls;
 mod udp_loss;
@@ -13,22 +12,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::{LimitUsage, NodeMachine};
+use quorate_status::Problem;
+use quorate_status::internal::{FailingJob, StoreCheck};
 
 use self::disk_progress::DiskProgress;
 use self::refusals::Refusals;
 use self::stalls::Stalls;
 use self::udp_loss::GossipHeard;
-
-pub use self::failing_jobs::{FailingJob, JobProblem};
-pub(crate) use self::refusals::RecentRefusal;
-
-/// Whether this node keeps the role of the primary in the same store as the rest of its failover group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StoreCheck {
-    Pending,
-    Passed,
-    Failed,
-}
 
 /// The signs of trouble that the status does not show.
 pub(crate) struct Symptoms {
@@ -37,10 +27,10 @@ pub(crate) struct Symptoms {
     refusals: Refusals,
     /// The seeds that have not responded, while this node is in no cluster.
     silent_seeds: Mutex<Vec<String>>,
-    /// The problems of the parts that the program has plugged in, by part.
-    outside: Mutex<BTreeMap<&'static str, String>>,
+    /// The problems that last until a task clears them, each with its next step.
+    lasting: Mutex<BTreeMap<Problem, String>>,
     /// The newest incident of each kind, and until when the health summary shows it.
-    incidents: Mutex<BTreeMap<&'static str, (String, Instant)>>,
+    incidents: Mutex<BTreeMap<Problem, (String, Instant)>>,
     failing_jobs: Mutex<Vec<FailingJob>>,
     stalls: Mutex<Stalls>,
     limits: Mutex<Option<[LimitUsage; 3]>>,
@@ -48,6 +38,8 @@ pub(crate) struct Symptoms {
     has_api: AtomicBool,
     /// Whether failover is only enabled in case the program wants a primary.
     is_primary_optional: AtomicBool,
+    /// Whether an outside store has the primary role.
+    has_failover_store: AtomicBool,
     store_check: Mutex<StoreCheck>,
     /// Whether the program's state machine has made no progress for a minute.
     apply_needs_restart: AtomicBool,
@@ -60,13 +52,14 @@ impl Symptoms {
             gossip: GossipHeard::new(now),
             refusals: Refusals::default(),
             silent_seeds: Mutex::default(),
-            outside: Mutex::default(),
+            lasting: Mutex::default(),
             incidents: Mutex::default(),
             failing_jobs: Mutex::default(),
             stalls: Mutex::new(Stalls::new(now)),
             limits: Mutex::default(),
             has_api: AtomicBool::new(false),
             is_primary_optional: AtomicBool::new(false),
+            has_failover_store: AtomicBool::new(false),
             store_check: Mutex::new(StoreCheck::Passed),
             apply_needs_restart: AtomicBool::new(false),
         }
@@ -108,19 +101,15 @@ impl Symptoms {
         *self.silent_seeds.lock() = seeds;
     }
 
-    pub(crate) fn outside_problems(&self) -> Vec<String> {
+    pub(crate) fn problems(&self) -> Vec<(Problem, String)> {
         let mut incidents = self.incidents.lock();
         incidents.retain(|_, (_, until)| BootClock.now() < *until);
-        self.outside
-            .lock()
-            .values()
-            .chain(incidents.values().map(|(text, _)| text))
-            .cloned()
-            .collect()
+        let incidents = incidents.iter().map(|(problem, (step, _))| (*problem, step.clone()));
+        self.lasting.lock().clone().into_iter().chain(incidents).collect()
     }
 
     /// Shows `text` in the health summary for a while. Of consecutive incidents of one kind, only the first is logged.
-    pub(crate) fn incident(&self, kind: &'static str, text: &str, shown_for: Duration) {
+    pub(crate) fn incident(&self, kind: Problem, text: &str, shown_for: Duration) {
         let now = BootClock.now();
         let before = self.incidents.lock().insert(kind, (text.to_owned(), now + shown_for));
         if before.is_none_or(|(_, until)| until <= now) {
@@ -160,12 +149,20 @@ impl Symptoms {
         self.stalls.lock().has_run_for(BootClock.now(), span)
     }
 
-    /// Returns whether `part` has begun or ceased to have a problem.
-    pub(crate) fn set_outside_problem(&self, part: &'static str, problem: Option<String>) -> bool {
-        match problem {
-            Some(problem) => self.outside.lock().insert(part, problem).is_none(),
-            None => self.outside.lock().remove(part).is_some(),
+    /// Sets the next step for `problem`, or clears the problem. Returns whether it has begun or ended.
+    pub(crate) fn set_problem(&self, problem: Problem, step: Option<String>) -> bool {
+        match step {
+            Some(step) => self.lasting.lock().insert(problem, step).is_none(),
+            None => self.lasting.lock().remove(&problem).is_some(),
         }
+    }
+
+    pub(crate) fn has_failover_store(&self) -> bool {
+        self.has_failover_store.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_has_failover_store(&self, has_store: bool) {
+        self.has_failover_store.store(has_store, Ordering::Relaxed);
     }
 
     pub(crate) fn has_api(&self) -> bool {

@@ -5,16 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{Instant, NodeId};
-
-/// Why this node and another one refused each other, such as another cluster name, another keyring or a bad
-/// certificate. Any host can cause such a text, so it only explains another problem.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RecentRefusal {
-    /// The other node, if it has sent its name.
-    pub(crate) node: Option<NodeId>,
-    /// The reason, in one sentence.
-    pub(crate) text: String,
-}
+use quorate_status::internal::RecentRefusal;
 
 /// The newest refusal of each kind.
 #[derive(Debug, Default)]

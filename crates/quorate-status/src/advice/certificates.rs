@@ -2,22 +2,27 @@
 
 use std::time::Duration;
 
+use quorate_core::NodeId;
 use quorate_machine::NodeStatus;
+
+pub(crate) const CLUSTER_CERTIFICATE: &str = "cluster.tls_cert";
 
 /// Advice about a certificate that expires soon.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Renewal {
-    pub(super) text: String,
+pub(crate) struct Renewal {
+    pub(crate) node: NodeId,
+    pub(crate) option: &'static str,
+    pub(crate) text: String,
     /// The certificate is already invalid.
-    pub(super) has_expired: bool,
+    pub(crate) has_expired: bool,
 }
 
 /// The certificates of all known nodes that need a renewal: each node publishes its own as tags.
-pub(super) fn renewals(status: &NodeStatus, now: Duration) -> Vec<Renewal> {
+pub(crate) fn renewals(status: &NodeStatus, now: Duration) -> Vec<Renewal> {
     let mut renewals = Vec::new();
     for (id, peer) in &*status.neighbours {
         for (option, effect) in [
-            ("cluster.tls_cert", "it cannot open new connections to other nodes"),
+            (CLUSTER_CERTIFICATE, "it cannot open new connections to other nodes"),
             ("api.tls_cert", "clients refuse to connect to its API"),
         ] {
             let until = peer.tags.extra.get(option).and_then(|seconds| seconds.parse().ok());
@@ -31,7 +36,7 @@ pub(super) fn renewals(status: &NodeStatus, now: Duration) -> Vec<Renewal> {
                 format!("the certificate of {id} expires in {}", rough(left))
             };
             let text = format!("{text}: renew the file of its option {option}, without a restart");
-            renewals.push(Renewal { text, has_expired });
+            renewals.push(Renewal { node: id.clone(), option, text, has_expired });
         }
     }
     renewals

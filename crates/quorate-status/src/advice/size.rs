@@ -1,21 +1,11 @@
-//! Advice about the number of members, for the log, the API and the dashboard.
-
-use std::time::Duration;
+//! Advice about the number of members.
 
 use quorate_config::Config;
-use quorate_core::{Configuration, Instant, MemberKind};
+use quorate_core::{Configuration, MemberKind};
 
-use crate::runtime::handles::Cluster;
-
-impl Cluster {
-    /// Advice about the number of members; empty if the number is fine. The node logs the same advice.
-    #[must_use]
-    pub fn size_advice(&self) -> Vec<String> {
-        size_advice(&self.node.current_config(), &self.node.status().configuration)
-    }
-}
-
-fn size_advice(config: &Config, members: &Configuration) -> Vec<String> {
+/// What would make the cluster stronger; empty if the number of members is fine.
+#[must_use]
+pub fn size_advice(config: &Config, members: &Configuration) -> Vec<String> {
     let voters = members.voters().count();
     let is_witness = |kind| kind == MemberKind::Witness;
     let data_nodes = members.members.values().filter(|member| !is_witness(member.kind)).count();
@@ -33,10 +23,15 @@ fn size_advice(config: &Config, members: &Configuration) -> Vec<String> {
         ));
     }
     if config.failover.enabled && data_nodes == 2 && !members.has_witness() {
-        advice.push(
-            "with two data nodes, automatic failover needs a witness (cluster.witness) or an arbiter"
-                .to_owned(),
-        );
+        let fix = third_vote(config, members);
+        advice.push(format!(
+            "with two data nodes, automatic failover needs a witness or a third node. {fix}"
+        ));
+    } else if voters == 2 && !members.has_witness() {
+        advice.push(format!(
+            "2 voters tolerate no more failures than 1. {}",
+            third_vote(config, members)
+        ));
     } else if voters == 1 {
         advice.push("one voter: its loss stops the cluster; use three voters".to_owned());
     } else if voters.is_multiple_of(2) {
@@ -45,41 +40,20 @@ fn size_advice(config: &Config, members: &Configuration) -> Vec<String> {
     advice
 }
 
-/// Logs the advice when it has stayed the same for a while, because the number of members changes step by
-/// step while a cluster starts.
-#[derive(Debug)]
-pub(crate) struct SizeLog {
-    checked_at: Instant,
-    found: Vec<String>,
-    found_at: Instant,
-    is_logged: bool,
-}
-
-impl SizeLog {
-    pub(crate) const fn new(now: Instant) -> Self {
-        Self { checked_at: now, found: Vec::new(), found_at: now, is_logged: true }
+fn third_vote(config: &Config, members: &Configuration) -> String {
+    if config.ephemeral.enabled {
+        return "Start a third node".to_owned();
     }
-
-    pub(crate) fn check(&mut self, now: Instant, config: &Config, members: &Configuration) {
-        if now.since(self.checked_at) < CHECK_EVERY {
-            return;
-        }
-        self.checked_at = now;
-        let found = size_advice(config, members);
-        if found != self.found {
-            *self = Self { checked_at: now, found, found_at: now, is_logged: false };
-        }
-        // A new member becomes a voter after `cluster.stabilisation`.
-        if !self.is_logged && now.since(self.found_at) >= config.cluster.stabilisation * 2 {
-            self.is_logged = true;
-            for advice in &self.found {
-                tracing::warn!("{advice}");
-            }
-        }
+    let mut seeds = config.cluster.seeds.clone();
+    if seeds.is_empty() {
+        seeds.extend(members.members.values().map(|member| member.address.clone()));
     }
+    format!(
+        "Start a witness on a third machine, with the same cluster name and security options: `quorated --witness \
+         --seeds {} --bind ADDRESS --data-dir DIRECTORY`",
+        seeds.join(",")
+    )
 }
-
-const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {

@@ -1,0 +1,102 @@
+//! The advice for jobs that need an operator.
+
+use super::Advice;
+use crate::problem::Problem;
+use crate::text::{plain, shell_word};
+
+/// A job that the health summary and the metrics report.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailingJob {
+    /// The name of the job.
+    pub name: String,
+    /// What is wrong with it.
+    pub problem: JobProblem,
+    /// Its last error, or why it is overdue.
+    pub cause: String,
+}
+
+/// What is wrong with a job, the worst problem first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum JobProblem {
+    /// Its last run was given up.
+    GaveUp,
+    /// Several attempts in a row have failed.
+    Failing,
+    /// Several attempts in a row have lost their nodes.
+    LosingNodes,
+    /// It should have run by now.
+    Overdue,
+}
+
+impl From<JobProblem> for Problem {
+    fn from(problem: JobProblem) -> Self {
+        match problem {
+            JobProblem::GaveUp => Self::JobGaveUp,
+            JobProblem::Failing => Self::JobFailing,
+            JobProblem::LosingNodes => Self::JobLosingNodes,
+            JobProblem::Overdue => Self::JobOverdue,
+        }
+    }
+}
+
+/// The advice for those of `jobs` that have `problem`.
+pub(super) fn advice(problem: Problem, jobs: &[FailingJob]) -> Advice {
+    let mut affected = jobs.iter().filter(|job| problem == job.problem.into());
+    let mut advice = Advice::of_all(affected.by_ref().take(JOBS_NAMED_MAX).map(job_advice));
+    if affected.next().is_some() {
+        advice.steps.push(format!("{} jobs need attention in all: `quoratectl jobs`", jobs.len()));
+    }
+    advice
+}
+
+/// The title and the next step for a job.
+fn job_advice(job: &FailingJob) -> (String, String) {
+    let name = plain(&job.name);
+    let cause = plain(&job.cause);
+    // A name that can't be shown as it is can't be pasted either.
+    let argument = if name == job.name { shell_word(&name) } else { "NAME".to_owned() };
+    let (what, step) = match job.problem {
+        JobProblem::GaveUp => (
+            "has given up",
+            format!(
+                "Fix that, and start a new run, which repeats all steps: `quoratectl jobs run {argument}`"
+            ),
+        ),
+        JobProblem::Failing => (
+            "keeps failing",
+            format!("Fix that, or stop the retries: `quoratectl jobs pause {argument}`"),
+        ),
+        JobProblem::LosingNodes => (
+            "keeps losing its node",
+            "It continues by itself. Unless you know why those nodes stopped, check their logs and their memory.".to_owned(),
+        ),
+        JobProblem::Overdue if job.cause == NOT_OFFERED => (
+            "is overdue",
+            format!("Start its program, or remove the job: `quoratectl jobs forget {argument}`"),
+        ),
+        JobProblem::Overdue => ("is overdue", format!("See `quoratectl jobs show {argument}`")),
+    };
+    let title = format!("The job {name} {what}");
+    let step = format!("{title}: {}. {step}", cause.trim_end_matches('.'));
+    (title, step)
+}
+
+/// The cause of an overdue job without a holder.
+pub const NOT_OFFERED: &str = "no process offers it";
+
+const JOBS_NAMED_MAX: usize = 5;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_and_an_error_stay_text() {
+        let name = "it's $(x)".to_owned();
+        let cause = "`rm -r`\n\u{1b}[2J".to_owned();
+        let (title, step) = job_advice(&FailingJob { name, problem: JobProblem::GaveUp, cause });
+        assert_eq!(title, "The job it's $(x) has given up");
+        let rest = r"'rm -r'\n\u{1b}[2J. Fix that, and start a new run, which repeats all steps: `quoratectl jobs run 'it'\''s $(x)'`";
+        assert_eq!(step, format!("{title}: {rest}"));
+    }
+}

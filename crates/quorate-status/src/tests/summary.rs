@@ -1,0 +1,150 @@
+//! What the health summary says.
+
+use std::time::Duration;
+
+use quorate_core::DiskId;
+use quorate_core::MemberKind::Witness;
+use quorate_membership::State;
+
+use super::{cluster, id, three};
+use crate::Level::{self, Bad, Good, Warning};
+use crate::Problem;
+use crate::internal::{Facts, RecentRefusal, summarize};
+
+/// Checks the level, the worst problem with its node, and that the summary has each of `texts`, in this order.
+#[track_caller]
+fn check(facts: &Facts, level: Level, worst: &str, texts: &[&str]) {
+    let verdict = summarize(facts);
+    let found = verdict.problems.first().map(|it| match &it.node {
+        Some(node) => format!("{:?} {node}", it.code),
+        None => format!("{:?}", it.code),
+    });
+    assert_eq!((verdict.level, &*found.unwrap_or_default()), (level, worst), "{verdict:?}");
+    let all = prose(facts);
+    let mut rest = &*all;
+    for text in texts {
+        rest = rest.split_once(text).unwrap_or_else(|| panic!("no {text:?} in {all}")).1;
+    }
+}
+
+/// The first step follows `=> `.
+fn prose(facts: &Facts) -> String {
+    let verdict = summarize(facts);
+    format!("{}\n{}\n=> {}", verdict.title, verdict.because.join("\n"), verdict.next.join("\n"))
+}
+
+#[test]
+fn each_warning_comes_with_a_first_step() {
+    check(&three(), Good, "", &["All is well", "1 more may fail"]);
+    check(&cluster("a"), Good, "", &["=> one voter"]);
+    let warns = |facts: Facts, worst, title, step| {
+        check(&facts, Warning, worst, &[title, &format!("=> {step}")])
+    };
+    warns(three().dead("c"), "MemberUnreachable c", "c is not responding", "Start c again");
+    warns(three().unconnected("c"), "MemberUnreachable c", "c is not", "`c` is running, but");
+    let stopped = three().with_peers("c", |peer| peer.state = State::Left);
+    warns(stopped, "MemberStopped c", "c was stopped", "Start c again, or remove");
+    warns(
+        three().with(|it| it.has_single_copy = true),
+        "SingleCopy",
+        "none may fail",
+        "New writes",
+    );
+    let behind = three().kind("c", Witness).with(|it| it.is_behind = true);
+    warns(behind, "MayBeBehind a", "a may lack", "Wait");
+    warns(three().tagged("b", "lacks=entries"), "Behind b", "b is behind", "b lacks");
+    warns(three().tagged("b", "cut_off=c"), "LinkBroken b", "cannot reach each", "`b` and `c`");
+    let look = "See what is wrong with b: `quoratectl --api b:8080 health`";
+    warns(three().sick("b"), "ChecksFailing b", "Health checks are failing on b", look);
+    warns(three().primary("a", "b").paused(), "FailoverPaused", "needs attention", "failover is");
+    let expired = || three().tagged("c", "cluster.tls_cert=1");
+    warns(expired(), "CertificateExpired c", "needs attention", "the certificate");
+    warns(expired().dead("c"), "MemberUnreachable c", "c is not", "the certificate");
+    warns(cluster(""), "NoCluster a", "a has not joined", "peer discovery");
+    let removed = cluster("b").with(|it| it.configuration.removed.push(id("a")));
+    warns(removed, "Removed a", "a was removed", "Stop a permanently");
+    warns(Facts { unready: Some(Problem::Joining), ..three() }, "Joining a", "joining", "Wait");
+}
+
+#[test]
+fn a_service_that_is_down_is_never_a_mere_warning() {
+    let dead = three().primary("b", "").sick("a b");
+    check(&dead, Bad, "ServiceDown b", &["service is down", "2 are needed.", "wrong with b"]);
+    check(&three().primary("b", "a").tagged("b", "service=unready"), Bad, "ServiceDown b", &[]);
+    check(&three().tagged("b", "role=primary").sick("b"), Bad, "ServiceDown b", &[]);
+    check(&three().sick("a b c"), Bad, "ServiceDown", &["so the service is down"]);
+    let run = "Run `quoratectl resume`, or `quoratectl switchover b`.";
+    check(&three().primary("", "b").paused(), Bad, "NoPrimary", &["No node is primary", run]);
+    check(&three().tagged("b", "failover_problem=no_primary"), Bad, "NoPrimary", &["b reports"]);
+}
+
+#[test]
+fn the_summary_promises_only_what_survives_a_crash() {
+    check(&three().primary("a", "b"), Good, "", &["1 more may fail", "Ready to take over: b."]);
+    check(&cluster("a b c d e").primary("a", "b"), Good, "", &["1 more may fail"]);
+    let texts = ["2 are needed.", "A crash of a stops the service."];
+    check(&three().primary("a", ""), Warning, "NoSecondary a", &texts);
+    check(&cluster("a").primary("a", ""), Good, "", &[]);
+    let pair = cluster("a b").primary("a", "b");
+    let texts = ["only for a planned", "A crash of a or b stops the service.", "--witness"];
+    check(&pair, Good, "", &texts);
+    let outside = Facts { has_failover_store: true, ..pair };
+    check(&outside, Good, "", &["Ready to take over", "A crash of a or b stops writes"]);
+}
+
+#[test]
+fn writes_are_judged_at_their_default_level() {
+    let strong = || three().tagged("a b c", "writes=strong");
+    check(&strong(), Good, "", &["A crash of a, b or c stops writes"]);
+    check(&strong().dead("c"), Bad, "StrongWritesFail", &["Start c again"]);
+    check(&strong().unconnected("c"), Bad, "StrongWritesFail", &[]);
+    check(&strong().unconnected("c").led_by("b"), Warning, "MemberUnreachable c", &[]);
+    let masters = three().kind("c", Witness).tagged("a b", "merged=quorum");
+    check(&masters.dead("b"), Bad, "MultiMasterWritesFail", &[]);
+
+    let region = |level| Facts {
+        accepts_multi_master_writes: true,
+        silent_masters: [(id("b"), 50)].into(),
+        ..cluster("a b").tagged("a b", level).dead("b").led_by("")
+    };
+    let texts = ["accepts only multi-master writes", "b lacks 50", "is running, fix the network"];
+    check(&region("merged=eventual"), Bad, "NoLeader a", &texts);
+    check(&region("merged=quorum"), Bad, "NoLeader a", &["cannot accept writes"]);
+}
+
+/// An operator who follows the last step must not lose writes that a running node has.
+#[test]
+fn the_advice_to_recover_names_a_node_with_the_data() {
+    let advises = |facts: Facts, texts: &[&str]| check(&facts.led_by(""), Bad, "NoLeader a", texts);
+    let alone = || three().dead("b c");
+    let recover =
+        "stop a and continue with its data: `quoratectl recover --from-this-node --data-dir /data`";
+    advises(alone(), &["=> Query another node", "start b or c: you need at least 1", recover]);
+    advises(three().dead("b"), &["=> Wait", "start b: the others may lack"]);
+    advises(three().unconnected("c"), &["=> `c` is running, but"]);
+    advises(cluster("a b c d e").dead("c d e"), &["stop a and b, compare their data"]);
+    let emptied = |facts: Facts, name| facts.with(|it| it.another_disk.insert(id(name), DiskId(2)));
+    advises(emptied(emptied(three(), "b"), "c"), &["=> b and c started without data", recover]);
+    // A witness and a node that lags are a majority, and cannot elect a leader.
+    advises(emptied(three().kind("c", Witness), "b"), &["=> b started without data", recover]);
+
+    let refusal = RecentRefusal { node: Some(id("b")), text: "another cluster name".to_owned() };
+    let refused = || Facts { refusals: vec![refusal.clone()], ..alone() };
+    advises(refused(), &["=> another cluster name"]);
+    let starting = Facts { leaderless_for: Duration::from_secs(5), ..alone() };
+    let empty = alone().with(|it| it.is_repairing = true);
+    for facts in [refused(), starting, empty, alone().kind("a", Witness)] {
+        let text = prose(&facts.led_by(""));
+        assert!(!text.contains("recover"), "{text}");
+    }
+}
+
+#[test]
+fn no_problem_hides_the_steps_of_another() {
+    let both = three().primary("", "").dead("c").sick("b");
+    check(&both, Bad, "NoPrimary", &["Start c again", "wrong with b"]);
+    let hanging = || three().tagged("b", "node.data_dir=hangs");
+    let single = hanging().with(|it| it.has_single_copy = true);
+    check(&single, Warning, "DiskHangs b", &["none may fail", "keep its data", "one disk only"]);
+    check(&hanging().dead("c"), Bad, "DisksBlockWrites", &["disk of b hangs, so", "Start c"]);
+}
