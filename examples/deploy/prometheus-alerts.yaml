@@ -2,6 +2,23 @@
 groups:
   - name: quorate-availability
     rules:
+      # These two cover every problem of the health summary. The other rules name the common ones.
+      - alert: QuorateDown
+        expr: quorate_status_level == 2
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports that the service or its writes are down"
+          description: "`quoratectl status` says why, and what to do: docs/operations/monitoring.md#status"
+
+      - alert: QuorateNeedsAttention
+        expr: quorate_status_level >= 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has reported a problem for 5 minutes"
+          description: "`quoratectl status` says which, and what to do: docs/operations/monitoring.md#status"
+
       - alert: QuorateNoLeader
         expr: quorate_has_leader == 0
         for: 10s

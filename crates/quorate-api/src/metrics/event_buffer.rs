@@ -111,6 +111,9 @@ fn fields(event: &NodeEvent) -> Option<Value> {
         NodeEvent::PrimaryChanged { from, to, reason } => {
             json!({ "from": from, "to": to, "reason": reason })
         }
+        NodeEvent::CheckChanged { check, status, detail } => {
+            json!({ "check": check, "status": status, "detail": detail })
+        }
         NodeEvent::BecameLeader { term } => json!({ "term": term.0 }),
         NodeEvent::BecameFollower { term, leader } => json!({ "term": term.0, "leader": leader }),
         NodeEvent::HandingOver { to, why } => {

@@ -21,6 +21,9 @@ pub(crate) struct Sample {
     time_ms: u64,
     /// Changes of the shared state, from all nodes.
     writes_per_second: f64,
+    /// Multi-master writes that have reached this node; left out without such data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    merged_writes_per_second: Option<f64>,
     /// The mean time of the writes that this node received; `null` if there were none.
     write_ms: Option<f64>,
     /// How far each replica is behind the leader; empty without a leader.
@@ -31,14 +34,19 @@ pub(crate) struct Sample {
 #[derive(Debug, Clone, Copy)]
 struct Counters {
     at: Instant,
-    revision: Revision,
+    /// `None` until the node has a state. Its first snapshot may begin at any revision.
+    revision: Option<Revision>,
+    merged_writes: Option<u64>,
     operations: OperationStats,
 }
 
 impl Counters {
     fn of(node: &Node) -> Self {
         let operations = node.operation_stats();
-        Self { at: node.now(), revision: node.status().revision, operations }
+        let status = node.status();
+        let revision = (status.applied.index.0 > 0).then_some(status.revision);
+        let merged_writes = node.merged().map(|data| data.writes());
+        Self { at: node.now(), revision, merged_writes, operations }
     }
 }
 
@@ -78,12 +86,15 @@ impl History {
 impl Sample {
     fn between(before: &Counters, now: &Counters, lag_seconds: BTreeMap<NodeId, f64>) -> Self {
         let seconds = now.at.since(before.at).as_secs_f64().max(f64::MIN_POSITIVE);
-        let changes = now.revision.0.saturating_sub(before.revision.0);
+        let rate = |before: u64, now: u64| rounded(now.saturating_sub(before) as f64 / seconds);
+        let revisions = before.revision.zip(now.revision);
+        let merged_writes = before.merged_writes.zip(now.merged_writes);
         let writes = now.operations.writes.ok - before.operations.writes.ok;
         let took = now.operations.write_time.saturating_sub(before.operations.write_time);
         Self {
             time_ms: wall_clock_ms(),
-            writes_per_second: rounded(changes as f64 / seconds),
+            writes_per_second: revisions.map_or(0.0, |(before, now)| rate(before.0, now.0)),
+            merged_writes_per_second: merged_writes.map(|(before, now)| rate(before, now)),
             write_ms: (writes > 0).then(|| rounded(took.as_secs_f64() * 1e3 / writes as f64)),
             lag_seconds,
         }
@@ -113,11 +124,17 @@ mod tests {
             operations.writes.ok = writes;
             operations.write_time = Duration::from_millis(took);
             let at = Instant::from_nanos(seconds * 1_000_000_000);
-            Counters { at, revision: Revision(revision), operations }
+            Counters {
+                at,
+                revision: Some(Revision(revision)),
+                merged_writes: Some(writes * 10),
+                operations,
+            }
         };
         let before = counters(10, 100, 5, 50);
         let busy = Sample::between(&before, &counters(12, 130, 9, 56), BTreeMap::new());
         assert_eq!((busy.writes_per_second, busy.write_ms), (15.0, Some(1.5)));
+        assert_eq!(busy.merged_writes_per_second, Some(20.0));
         // A node that installed an older backup begins again.
         let idle = Sample::between(&before, &counters(12, 3, 5, 50), BTreeMap::new());
         assert_eq!((idle.writes_per_second, idle.write_ms), (0.0, None));

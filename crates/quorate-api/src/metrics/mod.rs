@@ -28,6 +28,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
+use quorate::status::Level;
 use quorate::{Answer, Node, NodeEvent, OperationKindStats, OperationStats, Replica, Request};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -69,6 +70,8 @@ metric_set! {
         answers: Family<Status, Counter> = "quorate_http_answers",
         /// operations on the shared state by kind and outcome
         operations: Family<Operation, Counter> = "quorate_state_operations",
+        /// level of the health summary: 0 good, 1 warning, 2 down
+        status_level: Gauge = "quorate_status_level",
         /// current term
         term: Gauge = "quorate_term",
         /// 1 on the leader
@@ -251,6 +254,12 @@ impl Metrics {
 
     /// All metrics of `node`, in the `OpenMetrics` format.
     pub(crate) async fn page(&self, node: &Node) -> String {
+        let summary = node.cluster().verdict_within(Duration::from_secs(1)).await;
+        self.own.status_level.set(match summary.level {
+            Level::Good => 0,
+            Level::Warning => 1,
+            Level::Bad => 2,
+        });
         let replicas = replicas(node).await;
         let failover = node.failover().last_status().await;
         // The jobs as this node knows them.

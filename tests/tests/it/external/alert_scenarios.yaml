@@ -17,6 +17,21 @@ tests:
         eval_time: 8m
         exp_samples: [{ labels: '{}', value: 1 }]
 
+  - name: the status warns, is down for a while, and warns again
+    interval: 1m
+    input_series:
+      - { series: 'quorate_status_level{job="quorate", instance="a"}', values: 0 1 2 2 1 1 1 1 0 }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QuorateDown", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{ labels: '{}', value: 1 }]
+      - expr: count by (alertname) (ALERTS{instance="a", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{ labels: '{alertname="QuorateNeedsAttention"}', value: 1 }]
+      - expr: ALERTS{instance="a"}
+        eval_time: 8m
+        exp_samples: []
+
   - name: a difference is found and repaired
     interval: 1m
     input_series:

@@ -13,7 +13,7 @@ use crate::jobs::FAR_AWAY;
 use crate::jobs::operators::NAME;
 
 /// The path of the browser. Skips the test and returns `None` if there is none.
-fn chromium() -> Option<PathBuf> {
+pub(super) fn chromium() -> Option<PathBuf> {
     let program = Browser::find();
     if program.is_none() {
         skip(std::thread::current().name().unwrap_or_default(), "Chromium is not installed");

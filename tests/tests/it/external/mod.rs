@@ -4,6 +4,7 @@
 mod backends;
 mod certificates;
 mod dashboard;
+mod dead_service;
 mod firewalls;
 mod health;
 mod jobs;

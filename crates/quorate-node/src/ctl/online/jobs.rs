@@ -85,7 +85,7 @@ fn show(api: &Api, name: &str) -> Result<(), CommandError> {
         print_line(&format!("\nschedule: {}\n", text(&job[0]["schedule"])));
         let row = |run: &Value| {
             let outcome = if run["outcome"] == "failed" && run["is_node_lost"] == true {
-                "lost its node".to_owned()
+                "interrupted".to_owned()
             } else {
                 text(&run["outcome"]).replace('_', " ")
             };
