@@ -17,7 +17,7 @@
 //! - **I2** Nothing acknowledged is lost or doubled, except in a disaster. All ready pods belong to one cluster.
 //! - **I3** A read shows a state that existed, and a mirror catches up or fails.
 //! - **I4** A command that returned `Ok` is obeyed.
-//! - **I5** The status is true, and an outage yields an error and a remedy.
+//! - **I5** The status and `can-stop` are true, and an outage yields an error and a remedy.
 //! - **I6** A graceful stop costs nothing: no failed request, no counted failure and no timeout.
 //! - **I7** After the faults, everything works and comes to rest.
 //!
@@ -33,6 +33,7 @@ use std::time::Duration;
 /// The seeded bugs that this simulation finds. Some need a hundred seeds or more.
 pub const MUTANTS: &[&str] = &[
     "address-taken-for-identity",
+    "can-stop-judges-raft",
     "client-outlives-cluster",
     "drain-fails-lock-waits",
     "drain-waits-for-watches",
@@ -70,6 +71,7 @@ pub const MUTANTS: &[&str] = &[
     "strangers-count-as-silent",
     "streamed-replay-skips-commands",
     "summary-ignores-jobs",
+    "summary-judges-raft",
     "suspects-block-recovery",
     "takeover-spends-request",
     "target-trusts-old-checks",

@@ -63,6 +63,8 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("takeover-spends-request", 4, 228, &["jobs", "commands", "misbehaviour"]),
     ("joiner-polls-late", 5, 2, &["registry"]),
     ("summary-ignores-jobs", 5, 128, &["jobs", "misbehaviour"]),
+    ("summary-judges-raft", 5, 25, &["broken-machine"]),
+    ("can-stop-judges-raft", 5, 25, &["broken-machine"]),
     ("suspects-block-recovery", 5, 31, &[]),
     ("watch-hides-outage", 5, 31, &["readers"]),
     ("drain-fails-lock-waits", 6, 0, &["locks"]),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate::status::Problem;
 use tokio::task::JoinSet;
 
 use super::Operator;
@@ -24,14 +25,12 @@ pub(super) enum Advice {
 pub(super) fn advice_of(world: &World, pod: PodId, since: Duration) -> Option<Advice> {
     let pod = &world.pods[pod];
     let (_, verdict) = pod.container.as_ref()?.verdict.as_ref().filter(|(at, _)| *at > since)?;
-    let says = |text: &str| verdict.next.iter().any(|step| step.contains(text));
-    if says(&format!("`quoratectl recover --live` on {},", pod.name)) {
-        Some(Advice::Recover)
-    } else if says(&format!("delete {} and its data", pod.name)) {
-        Some(Advice::Delete)
-    } else {
-        says("`quoratectl init`").then_some(Advice::Init)
-    }
+    verdict.problems.iter().find_map(|problem| match problem.code {
+        Problem::NeedsRecovery if problem.node.as_ref() == Some(&pod.name) => Some(Advice::Recover),
+        Problem::Superseded => Some(Advice::Delete),
+        Problem::NeedsInit => Some(Advice::Init),
+        _ => None,
+    })
 }
 
 /// Whether a cluster has just been created, so that a summary may still ask for one.

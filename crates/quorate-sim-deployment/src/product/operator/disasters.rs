@@ -88,6 +88,9 @@ pub(super) async fn recover_offline(operator: &mut Operator) -> Checked {
 /// Follows "Restore a backup" in the manual.
 pub(super) async fn restore_offline(operator: &mut Operator) -> Checked {
     operator.await_calm().await;
+    let visits = operator.world.lock().data.merged_min;
+    // By then, every master has these writes.
+    operator.wait(seconds(3), seconds(3)).await;
     take_backup(operator).await;
     let failed = FailedCheck { invariant: Invariant::Rest, claim: "a node makes a backup" };
     let (backup, totals) = operator.backup.take().ok_or(failed)?;
@@ -95,7 +98,9 @@ pub(super) async fn restore_offline(operator: &mut Operator) -> Checked {
     let pods = operator.shuffled_replicas();
     operator.stop(&pods).await;
     operator.world.lock().pods[pods[0]].disk = SimDisk::new();
-    start_over(operator, &pods, Repair::Restore(backup), totals).await
+    start_over(operator, &pods, Repair::Restore(backup), totals).await?;
+    operator.world.lock().data.merged_min += visits;
+    Ok(())
 }
 
 /// Starts the first of `pods` as a new cluster, and the others with empty disks.

@@ -2,6 +2,7 @@
 
 use quorate::Node;
 use quorate::health::HealthStatus::{self, Degraded, Unhealthy};
+use quorate::status::{Level, Problem};
 use tokio::time::sleep;
 
 use super::{Checked, FailedCheck, Operator};
@@ -25,7 +26,9 @@ pub(super) async fn expect_role_to_follow(operator: &Operator) -> Checked {
     for status in [Unhealthy, Degraded] {
         set_sick(operator, &pods, status);
         sleep(seconds(14)).await;
+        let reported = expect_report(operator, &pods, status == Unhealthy).await;
         set_sick(operator, &[], status);
+        reported?;
         sleep(seconds(10)).await;
     }
     let has_stayed = primary(&operator.world.lock()) == before;
@@ -41,6 +44,19 @@ pub(super) async fn expect_role_to_follow(operator: &Operator) -> Checked {
     let left = operator.expect(claim, seconds(30), |world| primary(world) > before).await;
     set_sick(operator, &[], Unhealthy);
     left
+}
+
+/// Every node must report a dead service as down, and no node a degraded one.
+async fn expect_report(operator: &Operator, pods: &[PodId], is_dead: bool) -> Checked {
+    let is_right = |world: &World, pod: PodId| {
+        let summary = world.pods[pod].container.as_ref().and_then(|it| it.verdict.as_ref());
+        summary.is_some_and(|(_, verdict)| {
+            let has_code = verdict.problems.iter().any(|it| it.code == Problem::ServiceDown);
+            has_code == is_dead && (verdict.level == Level::Bad) == is_dead
+        })
+    };
+    let claim = (Invariant::TrueStatus, "a service that stays down is reported as down");
+    operator.expect(claim, seconds(3), |world| pods.iter().all(|pod| is_right(world, *pod))).await
 }
 
 /// Retries for longer than the longest pause after failed work.

@@ -12,6 +12,7 @@ mod fixed;
 mod mistakes;
 mod orchestrator;
 mod partitions;
+mod planned_stops;
 mod rest;
 mod steps;
 

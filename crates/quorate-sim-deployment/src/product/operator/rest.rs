@@ -7,7 +7,7 @@ use quorate::Node;
 use quorate::parts::{PeerSource as _, Registry};
 use tokio::time::sleep;
 
-use super::{Checked, FailedCheck, Operator, REPLICAS, failing_checks};
+use super::{Checked, FailedCheck, Operator, REPLICAS, failing_checks, planned_stops};
 use crate::product::options::{CLIENT, JOBS, LOCKS, PRIMARY, REGISTRATION};
 use crate::product::service::VISITS;
 use crate::product::world::pods::Kind;
@@ -33,6 +33,7 @@ pub(super) async fn come_to_rest(operator: &mut Operator) -> Checked {
         expect_convergence(operator).await,
         failing_checks::expect_role_to_follow(operator).await,
         operator.expect_steady_cluster().await,
+        planned_stops::expect_approvals_to_hold(operator).await,
     ];
     for failed in checks.into_iter().filter_map(Result::err) {
         operator.report(&failed);

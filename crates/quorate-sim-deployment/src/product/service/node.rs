@@ -4,7 +4,7 @@ use quorate::config::ReplicationMode;
 use quorate::offline::{Recovery, restore_to};
 use quorate::parts::Registry;
 use quorate::state::ConsistencyLevel;
-use quorate::status::{Level, Verdict};
+use quorate::status::{Level, Problem, Verdict};
 use quorate::{BoxError, Config, ConfigBuilder, Node};
 use quorate_sim::service::{Me, SimDisk};
 use tokio::sync::mpsc;
@@ -146,9 +146,9 @@ async fn read_summaries(process: Process, node: Node) {
 
 fn misses_running_pod(process: &Process, verdict: &Verdict) -> bool {
     let World { pods, conditions, .. } = &*process.world.lock();
-    let is_named =
-        |pod: &PodId| verdict.title.split([' ', ',']).any(|word| word == pods[*pod].name.as_str());
-    verdict.title.ends_with("not responding")
+    let missing = verdict.problems.iter().filter(|it| it.code == Problem::MemberUnreachable);
+    let mut missing = missing.filter_map(|it| pods.named(it.node.as_ref()?));
+    verdict.level == Level::Warning
         && conditions.is_quiet_since(conditions.now())
-        && pods.running(process.kind).iter().any(is_named)
+        && missing.any(|pod| pods.running(process.kind).contains(&pod))
 }
