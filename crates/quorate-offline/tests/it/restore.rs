@@ -85,8 +85,12 @@ fn refuses_all_damage(file: &[u8]) {
         let expected = if at < 17 { InvalidBackup::Format } else { InvalidBackup::Checksum };
         let mut damaged = file.to_vec();
         damaged[at] ^= 0x40;
-        assert_eq!(Backup::from_bytes(&damaged).unwrap_err(), expected, "byte {at}");
-        assert_eq!(Backup::from_bytes(&file[..at]).unwrap_err(), expected, "{at} bytes");
+        assert_eq!(Backup::from_bytes(&damaged).expect_err("it is damaged"), expected, "byte {at}");
+        assert_eq!(
+            Backup::from_bytes(&file[..at]).expect_err("it is cut short"),
+            expected,
+            "{at} bytes"
+        );
     }
     assert_eq!(Backup::from_bytes(&[file, &[0]].concat()), Err(InvalidBackup::Checksum));
 }

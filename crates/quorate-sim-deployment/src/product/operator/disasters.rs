@@ -98,7 +98,7 @@ pub(super) async fn restore_offline(operator: &mut Operator) -> Checked {
     let pods = operator.shuffled_replicas();
     operator.stop(&pods).await;
     operator.world.lock().pods[pods[0]].disk = SimDisk::new();
-    start_over(operator, &pods, Repair::Restore(backup), totals).await?;
+    start_over(operator, &pods, Repair::Restore(Box::new(backup)), totals).await?;
     operator.world.lock().data.merged_min += visits;
     Ok(())
 }

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::Process;
 use crate::product::Outside;
 use crate::product::options::{CLIENT, FIXED, MULTI_MASTER, PRIMARY};
-use crate::product::world::pods::{Exec, Kind, PodId, Probe, Repair};
+use crate::product::world::pods::{Exec, Kind, Probe, Repair};
 use crate::product::world::trap::Trap;
 use crate::product::world::{Action, Invariant, World, millis, seconds};
 

@@ -86,7 +86,7 @@ enum Phase {
 /// An offline tool.
 pub(crate) enum Repair {
     Recover,
-    Restore(Backup),
+    Restore(Box<Backup>),
 }
 
 /// A command that runs in a container, as with `kubectl exec`.
