@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorate_core::{MemberKind, NodeId, majority};
-use quorate_membership::State;
+use quorate_membership::{HealthDigest, State};
 use quorate_replication::ConsistencyLevel;
 
 use crate::problem::Problem;
-use crate::tags::{MERGED, PRIMARY, ROLE, SUCCESSOR, WRITES};
+use crate::tags::{CHECKS, MERGED, PASS, PRIMARY, ROLE, SUCCESSOR, WRITES};
 use crate::view::View;
 
 /// Something that the cluster must provide.
@@ -142,11 +142,23 @@ fn primary(view: &View<'_>, Roles { primary, mut successors }: Roles) -> Require
     Requirement { need: Need::Primary, providers: providers.collect(), needed: 1 }
 }
 
-/// Nothing is known about the service until some node reports that it is down.
+/// `None` while no node has critical checks or reports that it is unhealthy.
 fn service(view: &View<'_>) -> Option<Requirement> {
-    let running = view.data_members().filter(|id| view.runs(id)).cloned();
-    let (down, providers): (BTreeSet<_>, _) = running.partition(|id| view.is_service_down_on(id));
-    (!down.is_empty()).then_some(Requirement { need: Need::Service, providers, needed: 1 })
+    let running = || view.data_members().filter(|id| view.runs(id));
+    let is_checked = running().any(|id| view.tag(id, CHECKS).is_some());
+    if !is_checked && !running().any(|id| view.is_service_down_on(id)) {
+        return None;
+    }
+    let works = |id: &&NodeId| match view.tag(id, CHECKS) {
+        _ if view.is_service_down_on(id) => false,
+        Some(result) => result == PASS,
+        // Older releases gossip only their overall health.
+        None if is_checked => view.tags(id).is_some_and(|it| it.health != HealthDigest::Unknown),
+        // A program without checks may report nothing while it is healthy.
+        None => true,
+    };
+    let providers = running().filter(works).cloned().collect();
+    Some(Requirement { need: Need::Service, providers, needed: 1 })
 }
 
 fn strong_writes(view: &View<'_>) -> Option<Requirement> {
@@ -174,7 +186,11 @@ fn multi_master_writes(view: &View<'_>) -> Option<Requirement> {
         ConsistencyLevel::Quorum => majority(masters),
         ConsistencyLevel::Strong => masters,
     };
-    let works = |id: &&NodeId| view.can_write(id) && !view.facts.silent_masters.contains_key(*id);
+    let works = |id: &&NodeId| {
+        view.can_write(id)
+            && !view.facts.silent_masters.contains_key(*id)
+            && !view.has_other_mode(id)
+    };
     let providers = view.data_members().filter(works).cloned().collect();
     Some(Requirement { need: Need::MultiMasterWrites, providers, needed })
 }

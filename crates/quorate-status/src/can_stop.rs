@@ -49,7 +49,7 @@ pub enum StopGuard {
     Service,
     /// The default level is `strong`, which needs every data voter and replica.
     #[error(
-        "`replication.consistency` is strong, so writes fail while it is down: accept that, or set the level quorum"
+        "`replication.consistency` is strong, so writes fail while it is down: accept that, or lower the level"
     )]
     StrongWrites,
     /// Too few masters would be left for the default level of multi-master writes.

@@ -87,6 +87,7 @@ impl Detector<'_> {
             return self.remedy();
         }
         self.members();
+        self.on(Problem::ChecksFailing, self.view.in_state(NodeState::Degraded));
         let outages = availability.outages(&[], None);
         if outages.contains(&Need::MultiMasterWrites) {
             self.in_cluster(Problem::MultiMasterWritesFail);
@@ -163,7 +164,6 @@ impl Detector<'_> {
     /// What the running nodes say of themselves.
     fn nodes(&mut self) {
         let view = self.view;
-        self.on(Problem::ChecksFailing, view.in_state(NodeState::Degraded));
         for problem in Problem::GOSSIPED.iter().copied() {
             match problem {
                 // A node with failover knows these sooner and better.
@@ -189,6 +189,7 @@ impl Detector<'_> {
             view.tags(id).and_then(left_to_copy).is_some_and(|writes| writes > 0 || is_learner)
         };
         self.on(Problem::MultiMasterBehind, view.data_members().filter(is_copying));
+        self.on(Problem::NotMultiMaster, view.data_members().filter(|id| view.has_other_mode(id)));
         if view.facts.limits.iter().any(|limit| limit.problem().is_some()) {
             self.in_cluster(Problem::LimitNear);
         }

@@ -46,8 +46,8 @@ pub struct Facts {
     pub failover: Option<Failover>,
     /// Whether an outside store has the primary role, which then needs no quorum.
     pub has_failover_store: bool,
-    /// The masters with which this node can't exchange multi-master data, and how many of its writes each is known to lack.
-    pub silent_masters: BTreeMap<NodeId, u64>,
+    /// The masters with which this node can't exchange multi-master data, and how many of its writes each lacks, if that is known.
+    pub silent_masters: BTreeMap<NodeId, Option<u64>>,
     /// Whether this node accepts them at the level `eventual`.
     pub accepts_multi_master_writes: bool,
     /// How full the data is.

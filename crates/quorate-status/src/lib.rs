@@ -63,5 +63,7 @@ pub mod internal {
     pub use crate::readiness::{MultiMasterState, Readiness, StoreCheck};
     pub use crate::summary::{advice, summarize};
     pub use crate::summary_log::VerdictLog;
-    pub use crate::tags::{Debouncer, OwnTags, failing_checks_tag, shared_facts};
+    pub use crate::tags::{
+        Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, has_masters, shared_facts,
+    };
 }

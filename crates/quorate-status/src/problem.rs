@@ -31,7 +31,7 @@ pub enum Problem {
     LeaderStuck,
     /// No node is primary.
     NoPrimary,
-    /// The service's critical checks fail on the primary or, without failover, on all data nodes.
+    /// The service's critical checks fail on the primary or, without failover, on all nodes that have some.
     ServiceDown,
     /// The default level is `strong`, and a data node is missing.
     StrongWritesFail,
@@ -61,6 +61,8 @@ pub enum Problem {
     ApiTlsUnusable,
     /// A node is copying multi-master data, or hasn't met another master yet.
     MultiMasterBehind,
+    /// A data node has no multi-master data, although others do.
+    NotMultiMaster,
     /// A node lacks committed writes.
     Behind,
     /// The data has reached 80 % of a limit.
@@ -231,6 +233,7 @@ impl Problem {
             | Self::MemberUnreachable
             | Self::MemberStopped
             | Self::ChecksFailing
+            | Self::NotMultiMaster
             | Self::LimitNear
             | Self::SingleCopy
             | Self::PrimaryFailing

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_machine::NodeStatus;
+use quorate_replication::ConsistencyLevel;
 
 use crate::problem::Problem;
 
@@ -55,6 +56,8 @@ pub struct Readiness<'a> {
     pub failed_check: Option<String>,
     /// The state of its multi-master data.
     pub multi_master: MultiMasterState,
+    /// Its default level for that data.
+    pub multi_master_level: ConsistencyLevel,
     /// Whether its failover store is the right one.
     pub store_check: StoreCheck,
     /// For how long the node has lacked committed entries.
@@ -104,10 +107,10 @@ impl Readiness<'_> {
 
     fn problems(&self) -> impl Iterator<Item = Problem> + use<> {
         let status = self.status;
+        let writes_alone = self.multi_master == MultiMasterState::Serving
+            && self.multi_master_level == ConsistencyLevel::Eventual;
         // A restarted node must first find its cluster. Otherwise a rolling restart could stop a majority.
-        let needs_log = status.leader.is_some()
-            || self.multi_master != MultiMasterState::Serving
-            || !self.has_caught_up_once;
+        let needs_log = status.leader.is_some() || !writes_alone || !self.has_caught_up_once;
         let has_other_store = self.store_check == StoreCheck::Failed
             && !quorate_core::mutant!("other-store-is-ready");
         // A rollout stops the next node as soon as this one is ready.

@@ -139,11 +139,16 @@ fn explain(view: &View<'_>, availability: &Availability<'_>) -> Vec<String> {
     if view.status.leader.is_some() {
         because.extend(single_points_of_failure(view, availability));
     }
-    for (id, writes) in &view.facts.silent_masters {
-        if *writes > 0 && view.is_member(id) {
-            let me = view.me;
-            because.push(format!("{id} lacks {writes} of the multi-master writes of {me}, and gets them when it reconnects."));
-        }
+    for (id, lag) in view.facts.silent_masters.iter().filter(|(id, _)| view.is_member(id)) {
+        let lacks = match lag {
+            Some(0) => continue,
+            Some(writes) => format!("lacks {writes}"),
+            None => "may lack some".to_owned(),
+        };
+        let me = view.me;
+        because.push(format!(
+            "{id} {lacks} of the multi-master writes of {me}, and gets them when it reconnects."
+        ));
     }
     because
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_config::{Config, ReplicationMode};
 use quorate_core::{Instant, NodeId};
 use quorate_failover::FailoverRole;
+use quorate_machine::NodeStatus;
 use quorate_replication::ConsistencyLevel;
 
 use crate::facts::Failover;
@@ -25,6 +26,10 @@ pub(crate) const WRITES: &str = "writes";
 
 /// The node's default level for multi-master data, if it has such data.
 pub(crate) const MERGED: &str = "merged";
+
+/// Whether the node's critical checks [`PASS`] or `fail` at this moment, if it has some and no failover.
+pub(crate) const CHECKS: &str = "checks";
+pub(crate) const PASS: &str = "pass";
 
 /// The tags that let a node with other options, such as a witness, judge what this one needs.
 #[must_use]
@@ -52,6 +57,19 @@ pub fn shared_facts(me: &NodeId, config: &Config, failover: Option<&Failover>) -
     };
     tags.insert(ROLE, role.to_owned());
     tags
+}
+
+/// Whether some member has multi-master data, going by the latest tags that this node has seen.
+#[must_use]
+pub fn has_masters(status: &NodeStatus) -> bool {
+    let mut members = status.configuration.ids().filter_map(|id| status.neighbours.get(id));
+    members.any(|peer| peer.tags.extra.contains_key(MERGED))
+}
+
+/// Says that this node runs the service, and whether that works.
+#[must_use]
+pub fn critical_checks_tag(pass: bool) -> (&'static str, String) {
+    (CHECKS, if pass { PASS } else { "fail" }.to_owned())
 }
 
 /// The names of the checks that aren't healthy, for the dashboard.

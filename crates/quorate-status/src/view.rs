@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_config::ReplicationMode;
 use quorate_core::{Configuration, MemberKind, NodeId, majority};
 use quorate_machine::{NodeState, NodeStatus};
 use quorate_membership::{HealthDigest, Tags};
 
 use crate::facts::Facts;
 use crate::problem::Problem;
+use crate::tags::{MERGED, has_masters};
 use crate::text::ask;
 
 pub(crate) struct View<'a> {
@@ -116,6 +118,17 @@ impl<'a> View<'a> {
     pub(crate) fn is_service_down_on(&self, id: &NodeId) -> bool {
         self.tags(id).is_some_and(|tags| tags.health == HealthDigest::Unhealthy)
             || self.reports(id, Problem::ServiceUnready)
+    }
+
+    /// Whether `id` runs without multi-master data, although other members have some.
+    pub(crate) fn has_other_mode(&self, id: &NodeId) -> bool {
+        // The masters of older releases have no tag.
+        let takes_part = if id == self.me {
+            self.facts.config.replication.mode == ReplicationMode::MultiMaster
+        } else {
+            !self.facts.silent_masters.contains_key(id)
+        };
+        has_masters(self.status) && self.runs(id) && self.tag(id, MERGED).is_none() && !takes_part
     }
 
     /// The address of the API of `id`, if that node has announced it.

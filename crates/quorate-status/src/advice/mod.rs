@@ -81,7 +81,7 @@ impl Problem {
             Self::ServiceDown => Advice::new(format!("The service is down on its primary, {first}"), each(&see_checks)),
             Self::StrongWritesFail => Advice::new(
                 "Writes at the default level, strong, fail because a data node is missing",
-                ["Bring that node back, remove it, or set `replication.consistency` to quorum."],
+                ["Bring that node back, remove it, or lower `replication.consistency`."],
             ),
             Self::MultiMasterWritesFail => Advice::new(
                 "Too few masters are reachable for multi-master writes at their default level",
@@ -111,6 +111,9 @@ impl Problem {
             Self::MultiMasterBehind => Advice::new(format!("{first} lacks multi-master data"), each(&|id| format!(
                 "Keep the other data nodes running, with the same `replication.mode`, until {id} has \
                  copied their multi-master data."
+            ))),
+            Self::NotMultiMaster => Advice::new(format!("{first} has no multi-master data"), each(&|id| format!(
+                "Set `replication.mode` to multi_master on {id}, as on the other data nodes, and restart it."
             ))),
             Self::MultiMasterRefused => Advice::new(
                 format!("{me} refuses multi-master writes"),

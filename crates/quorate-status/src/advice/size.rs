@@ -1,6 +1,6 @@
 //! Advice about the number of members.
 
-use quorate_config::Config;
+use quorate_config::{Config, Timing};
 use quorate_core::{Configuration, MemberKind};
 
 /// What would make the cluster stronger; empty if the number of members is fine.
@@ -20,6 +20,14 @@ pub fn size_advice(config: &Config, members: &Configuration) -> Vec<String> {
         let wanted = preset.nodes();
         advice.push(format!(
             "the preset {preset} is for {wanted} nodes, but there are {nodes}: start the others"
+        ));
+    }
+    if let Some(learner) = members.ids().find(|id| members.kind(id) == Some(MemberKind::Learner))
+        && members.members.len() == 2
+    {
+        advice.push(format!(
+            "writes wait for one disk only, because {learner} is a learner. If there won't be a third node, promote \
+             it: `POST /v1/members/{learner}/promote`"
         ));
     }
     if config.failover.enabled && data_nodes == 2 && !members.has_witness() {
@@ -48,9 +56,13 @@ fn third_vote(config: &Config, members: &Configuration) -> String {
     if seeds.is_empty() {
         seeds.extend(members.members.values().map(|member| member.address.clone()));
     }
+    let timing = match config.election.timing {
+        Timing::Lan | Timing::Dev => String::new(),
+        other => format!("--preset {} ", other.name()),
+    };
     format!(
-        "Start a witness on a third machine, with the same cluster name and security options: `quorated --witness \
-         --seeds {} --bind ADDRESS --data-dir DIRECTORY`",
+        "Start a witness on a third machine, with the same cluster name, election and security options: `quorated \
+         --witness {timing}--seeds {} --bind ADDRESS --data-dir DIRECTORY`",
         seeds.join(",")
     )
 }
@@ -83,5 +95,7 @@ mod tests {
         let two = Config::builder().preset(Preset::SimpleFailover).build().unwrap();
         assert!(advice(&two, &["a", "b"], None).contains("needs a witness"));
         assert_eq!(advice(&two, &["a", "b", "w"], Some("w")), "");
+        let wan = Config::builder().option("election.timing", "wan").build().unwrap();
+        assert!(advice(&wan, &["a", "b"], None).contains("--witness --preset wan --seeds"));
     }
 }

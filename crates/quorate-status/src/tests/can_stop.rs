@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_core::MemberKind::{Lagging, Learner, Replica, Witness};
+use quorate_membership::HealthDigest::Healthy;
 
 use super::{cluster, id, ids, three};
 use crate::StopGuard::{self, Certificate, MultiMasterWrites, Primary, Service, StrongWrites};
@@ -96,6 +97,20 @@ fn writes_must_keep_their_default_level() {
     check(&witnessed("merged=quorum"), "b", MultiMasterWrites);
     let mut masters = three().tagged("a b", "merged=quorum");
     check(&masters, "b", None);
-    masters.silent_masters.insert(id("c"), 0);
+    masters.silent_masters.insert(id("c"), None);
     check(&masters, "b", MultiMasterWrites);
+}
+
+#[test]
+fn a_service_that_has_just_restarted_counts_once_its_checks_pass() {
+    let restarted = || three().tagged("a", "checks=pass").tagged("b", "checks=fail");
+    check(&restarted(), "a", Service);
+    check(&restarted().tagged("b", "checks=pass"), "a", None);
+    let with_older_release = restarted().with_peers("c", |it| it.tags.health = Healthy);
+    check(&with_older_release, "a", None);
+}
+
+#[test]
+fn a_node_in_another_mode_cannot_replace_a_master() {
+    check(&cluster("a b").tagged("b", "merged=eventual"), "b", MultiMasterWrites);
 }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use quorate_core::DiskId;
-use quorate_core::MemberKind::Witness;
+use quorate_core::MemberKind::{Learner, Witness};
 use quorate_membership::State;
 
 use super::{cluster, id, three};
 use crate::Level::{self, Bad, Good, Warning};
-use crate::Problem;
 use crate::internal::{Facts, RecentRefusal, summarize};
+use crate::problem::Problem;
 
 /// Checks the level, the worst problem with its node, and that the summary has each of `texts`, in this order.
 #[track_caller]
@@ -104,7 +104,7 @@ fn writes_are_judged_at_their_default_level() {
 
     let region = |level| Facts {
         accepts_multi_master_writes: true,
-        silent_masters: [(id("b"), 50)].into(),
+        silent_masters: [(id("b"), Some(50))].into(),
         ..cluster("a b").tagged("a b", level).dead("b").led_by("")
     };
     let texts = ["accepts only multi-master writes", "b lacks 50", "is running, fix the network"];
@@ -147,4 +147,27 @@ fn no_problem_hides_the_steps_of_another() {
     let single = hanging().with(|it| it.has_single_copy = true);
     check(&single, Warning, "DiskHangs b", &["none may fail", "keep its data", "one disk only"]);
     check(&hanging().dead("c"), Bad, "DisksBlockWrites", &["disk of b hangs, so", "Start c"]);
+}
+
+#[test]
+fn the_second_of_two_nodes_should_not_stay_a_learner() {
+    check(
+        &cluster("a b").kind("b", Learner),
+        Good,
+        "",
+        &["one disk only", "/v1/members/b/promote"],
+    );
+}
+
+#[test]
+fn a_region_without_a_leader_still_reports_its_failing_checks() {
+    let verdict = summarize(&cluster("a b").dead("b").led_by("").sick("a"));
+    assert!(verdict.problems.iter().any(|it| it.code == Problem::ChecksFailing), "{verdict:?}");
+}
+
+#[test]
+fn an_unknown_lag_is_not_reported_as_none() {
+    let mut restarted = cluster("a b").tagged("a b", "merged=eventual").dead("b").led_by("");
+    restarted.silent_masters.insert(id("b"), None);
+    check(&restarted, Bad, "NoLeader a", &["b may lack some of the multi-master writes of a"]);
 }

@@ -209,3 +209,25 @@ fn a_primary_whose_program_has_never_served_is_down() {
     });
     assert_eq!(notes.all("The service is down on its primary, n0").len(), 3, "{notes:?}");
 }
+
+/// The service works on `n0` until 20 s. It never works on `n1`, and `n2` doesn't run it.
+#[test]
+fn without_failover_only_a_node_whose_checks_have_passed_counts() {
+    let notes = play((1, 40), &[], |me| async move {
+        let node = node_with(&me, Config::builder().enable_state()).await?;
+        let dies_at = [Some(20_000), Some(0), None][me.index()];
+        if let Some(dies_at) = dies_at {
+            let check = check(move || if now() < dies_at { Healthy } else { Unhealthy });
+            node.health().add(check.every(Duration::from_secs(1)));
+        }
+        at(15_000).await;
+        let guards =
+            node.cluster().stop_guards(&NodeId::new("n0")?, Duration::from_secs(1)).await?;
+        assert_eq!(guards, [StopGuard::Service]);
+        at(35_000).await;
+        assert_eq!(node.cluster().verdict().await.problems[0].code, Problem::ServiceDown);
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 3);
+}

@@ -1,8 +1,10 @@
-//! When a master that has missed writes is ready.
+//! When a master that misses writes is ready.
 
 use std::time::Duration;
 
-use quorate::Config;
+use quorate::errors::BackupError;
+use quorate::status::Problem;
+use quorate::{Config, NodeId};
 use quorate_sim::{Direction, Fault};
 use tokio::time::sleep;
 
@@ -53,4 +55,42 @@ fn the_end_of_a_partition_takes_no_region_out_of_service() {
     let notes = miss_writes(&[(8_000, Fault::Partition { shape, way, lasting, hold: false })]);
     assert_eq!(notes.all("MergedBehind"), []);
     assert!(notes.time("stale") < notes.time("current"));
+}
+
+#[test]
+fn a_master_that_is_cut_off_is_ready_only_if_it_can_write_at_its_default_level() {
+    for (level, expected) in [("eventual", "Ok(())"), ("quorum", "Err(NoLeader)")] {
+        let faults = [(8_000, partition(2, Direction::Both, 12_000))];
+        let notes = play((1, 25), &faults, move |me| async move {
+            let config =
+                Config::builder().enable_state().option("replication.mode", "multi_master");
+            let node = node_with(&me, config.option("replication.consistency", level)).await?;
+            at(15_000).await;
+            if me.index() == 2 {
+                note(&me, &format!("{:?}", node.readiness()));
+            }
+            Ok(())
+        });
+        assert_eq!(notes.all(expected).len(), 1, "{notes:?}");
+    }
+}
+
+#[test]
+fn a_node_in_another_mode_is_reported_and_makes_no_backup() {
+    let notes = play((1, 25), &[], |me| async move {
+        let mode = if me.index() == 2 { "master_slave" } else { "multi_master" };
+        let node =
+            node_with(&me, Config::builder().enable_state().option("replication.mode", mode))
+                .await?;
+        at(15_000).await;
+        let problems = node.cluster().verdict().await.problems;
+        let found = problems.into_iter().find(|it| it.code == Problem::NotMultiMaster);
+        assert_eq!(found.and_then(|it| it.node), Some(NodeId::new("n2")?));
+        if me.index() == 2 {
+            assert_eq!(node.state().backup().await.err(), Some(BackupError::Incomplete));
+        }
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 3);
 }

@@ -51,14 +51,14 @@ pub(super) fn failover_in_use(node: &Node, status: &FailoverStatus) -> Option<Fa
 }
 
 #[cfg(feature = "multi-master")]
-fn silent_masters(node: &Node) -> BTreeMap<NodeId, u64> {
+fn silent_masters(node: &Node) -> BTreeMap<NodeId, Option<u64>> {
     let mut masters = node.merged().map(|data| data.status()).unwrap_or_default();
     masters.retain(|it| !it.reachable);
-    masters.into_iter().map(|it| (it.master, it.lag.unwrap_or(0))).collect()
+    masters.into_iter().map(|it| (it.master, it.lag)).collect()
 }
 
 #[cfg(not(feature = "multi-master"))]
-const fn silent_masters(_: &Node) -> BTreeMap<NodeId, u64> {
+const fn silent_masters(_: &Node) -> BTreeMap<NodeId, Option<u64>> {
     BTreeMap::new()
 }
 

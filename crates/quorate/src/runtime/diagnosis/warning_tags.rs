@@ -8,7 +8,9 @@ use quorate_core::{NodeId, since_1970};
 use quorate_machine::internal::CUT_OFF;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_status::Problem;
-use quorate_status::internal::{Debouncer, OwnTags, failing_checks_tag, shared_facts};
+use quorate_status::internal::{
+    Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, shared_facts,
+};
 use quorate_tokio::blocking;
 use tokio::task::JoinHandle;
 
@@ -72,6 +74,9 @@ impl SelfChecks {
 
         tags.extend(shared_facts(&inner.me, &node.current_config(), failover.as_ref()));
         tags.extend(failing_checks_tag(&inner.health.failing_checks()));
+        if failover.is_none() && inner.health.has_critical_checks() {
+            tags.extend([critical_checks_tag(inner.health.is_ready())]);
+        }
         for (option, validity) in inner.network.certificates() {
             if let Some(validity) = validity
                 && validity.ends_soon(since_1970())

@@ -63,6 +63,7 @@ impl Inner {
             is_ephemeral: self.config.ephemeral.enabled,
             failed_check: self.check_components(Wanted::Ready).err(),
             multi_master: self.multi_master_state(),
+            multi_master_level: self.config.multi_master_consistency(),
             store_check: self.symptoms.store_check(),
             lags_for: self.published.lags_for(BootClock.now()),
             has_caught_up_once: self.published.has_caught_up_once(),

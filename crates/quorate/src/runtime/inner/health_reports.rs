@@ -56,6 +56,15 @@ impl NodeHealth {
         Vec::new()
     }
 
+    #[cfg_attr(not(feature = "health"), expect(clippy::unused_self, clippy::missing_const_for_fn))]
+    pub(crate) fn has_critical_checks(&self) -> bool {
+        #[cfg(feature = "health")]
+        if let Some(checks) = self.checks.get() {
+            return checks.checked().values().any(|it| it.critical);
+        }
+        false
+    }
+
     pub(crate) fn is_reported_unhealthy(&self) -> bool {
         self.reports.lock().program == HealthDigest::Unhealthy
     }

@@ -6,6 +6,7 @@ use quorate_dist_state::running::CopyState;
 use quorate_machine::internal::SnapshotError;
 use quorate_machine::{DecodedState, NodeInput, NodeMachine};
 use quorate_offline::Backup;
+use quorate_status::internal::has_masters;
 
 use super::embedded::Embedded;
 use crate::runtime::error::ReadError;
@@ -17,7 +18,7 @@ pub enum BackupError {
     /// No leader confirmed the newest revision in time, or this node did not reach it.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// This node is a witness, or is copying the state or the multi-master data from another node.
+    /// This node is a witness, is copying the state, or lacks multi-master data that another node has.
     #[error("this node has no complete copy of the state: query another data node")]
     Incomplete,
     /// The sessions and locks alone take more than 1 GiB, or the multi-master data does.
@@ -45,6 +46,9 @@ impl CopyState for Embedded {
         #[cfg(feature = "multi-master")]
         if let Some(data) = self.inner.merged.get() {
             return add_multi_master_data(backup, data.merged().clone(), wait).await;
+        }
+        if has_masters(&self.inner.published.status()) {
+            return Err(BackupError::Incomplete);
         }
         Ok(backup)
     }
