@@ -38,7 +38,7 @@ fn each_warning_comes_with_a_first_step() {
     check(&three(), Good, "", &["All is well", "1 more may fail"]);
     check(&cluster("a"), Good, "", &["=> one voter"]);
     let warns = |facts: Facts, worst, title, step| {
-        check(&facts, Warning, worst, &[title, &format!("=> {step}")])
+        check(&facts, Warning, worst, &[title, &format!("=> {step}")]);
     };
     warns(three().dead("c"), "MemberUnreachable c", "c is not responding", "Start c again");
     warns(three().unconnected("c"), "MemberUnreachable c", "c is not", "`c` is running, but");
