@@ -1,11 +1,11 @@
 //! Requests that wait for changes.
 //!
 //! A node keeps a limited number of waiting requests for each client. Streams, mirrors and jobs take only part of them,
-//! so that waits for locks still fit. Beyond that part they ask once a second, with requests that don't wait.
+//! so that waits for locks still fit. Beyond that part they ask about once a second, with requests that don't wait.
 
 use std::time::Duration;
 
-use quorate_core::{limit, mutant};
+use quorate_core::{Rng, entropy, limit, mutant};
 use quorate_dist_state::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -38,7 +38,9 @@ impl Remote {
         }
         let found = self.short_poll(call.clone()).await?;
         if is_unchanged(&call, &found) {
-            tokio::time::sleep(wait.min(POLL_EVERY)).await;
+            // At a fixed rate, a standby could miss every moment at which a periodic job's lock is free.
+            let pause = Rng::seeded(entropy()).duration(POLL_EVERY / 2, POLL_EVERY);
+            tokio::time::sleep(wait.min(pause)).await;
         }
         Ok(found)
     }
