@@ -75,7 +75,7 @@ impl Problem {
             ),
             Self::NoPrimary => failover::no_primary(view),
             Self::ServiceDown if nodes.is_empty() => Advice::new(
-                "Health checks are failing on every running data node, so the service is down",
+                "The health checks pass on no running node, so the service is down",
                 view.data_members().filter(|id| view.is_service_down_on(id)).map(see_checks),
             ),
             Self::ServiceDown => Advice::new(format!("The service is down on its primary, {first}"), each(&see_checks)),
