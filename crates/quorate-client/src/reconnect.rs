@@ -141,13 +141,17 @@ impl Reconnector {
             }
             // Waiting calls hold nothing that others need, because their owners may stop polling them.
             let is_late = self.start_dialing() && timeout_at(deadline, dialed).await.is_err();
-            let current = waiting.borrow();
-            if let Some(connection) = current.open() {
-                return Ok(connection);
+            {
+                let current = waiting.borrow();
+                if let Some(connection) = current.open() {
+                    return Ok(connection);
+                }
+                if is_late || current.refused {
+                    return Err(current.last.clone());
+                }
             }
-            if is_late || current.refused {
-                return Err(current.last.clone());
-            }
+            // A runtime that is shutting down drops each dial task at once, and waits for this task to yield.
+            tokio::task::yield_now().await;
         }
     }
 

@@ -6,6 +6,7 @@ mod limits;
 mod locks;
 mod real_nodes;
 mod retries;
+mod runtime_shutdown;
 mod scripted;
 
 #[path = "../../../quorate-core/tests/support/clocks.rs"]
