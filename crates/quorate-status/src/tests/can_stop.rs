@@ -95,6 +95,7 @@ fn writes_must_keep_their_default_level() {
     check(&witnessed("writes=strong").dead("c"), "c", None);
     check(&witnessed("merged=eventual"), "b", None);
     check(&witnessed("merged=quorum"), "b", MultiMasterWrites);
+    check(&three().tagged("a b c", "merged=strong"), "b", MultiMasterWrites);
     let mut masters = three().tagged("a b", "merged=quorum");
     check(&masters, "b", None);
     masters.silent_masters.insert(id("c"), None);
