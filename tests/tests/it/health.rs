@@ -70,7 +70,7 @@ fn a_critical_check_that_cannot_run_fails_the_status_commands() {
     let flags = ["--check", "app=exec:exit 3?critical=true&timeout=60s"];
     let cluster = Cluster::start(ClusterOptions::of(1).with_flags(&flags)).expect("it starts");
     let run = |command| ctl(&["--api", cluster.api_address(0), command]);
-    cluster.until(|| run("status").1.contains("Health checks are failing").then_some(()));
+    cluster.until(|| run("status").1.contains("so the service is down").then_some(()));
     let (code, said) = run("health");
     assert!(code == 1 && said.contains("the node is unknown"), "{code}: {said}");
 }

@@ -48,7 +48,7 @@ async fn a_check_without_a_result_shows_in_the_health_summary() {
     publishes(&node, HealthDigest::Degraded).await;
     node.health().add(check("db").critical());
     publishes(&node, HealthDigest::Unhealthy).await;
-    assert!(node.cluster().verdict().await.title.starts_with("Health checks are failing"));
+    assert!(node.cluster().verdict().await.title.ends_with("so the service is down"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
