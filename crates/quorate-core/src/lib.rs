@@ -131,6 +131,14 @@ pub use system::wall_clock_and_entropy::{entropy, since_1970};
 pub use time::{Clock, ClusterTime, Instant, millis};
 pub use trim_setting::bare;
 
+/// For the other crates of quorate. Not covered by semantic versioning.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::coordination::job_problem::{FailingJob, JobProblem, NOT_OFFERED};
+    #[cfg(feature = "boot-clock")]
+    pub use crate::system::host_name::host_name;
+}
+
 /// Whether this build contains test switches: seeded bugs, forced rare branches or a simulated clock. They stay off
 /// until a test turns them on, but a production build should not contain them.
 pub const HAS_FAULT_SWITCHES: bool =

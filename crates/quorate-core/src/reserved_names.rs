@@ -85,8 +85,13 @@ pub fn failover_record(group: &str) -> String {
 /// Whether `lock` belongs to a job, or to the primary of a failover group.
 #[must_use]
 pub fn is_job_or_primary(lock: &str) -> bool {
-    let is_primary = lock.starts_with(FAILOVER) && lock.ends_with("/primary");
-    lock.starts_with(JOB_PREFIX) || is_primary
+    lock.starts_with(JOB_PREFIX) || is_primary(lock)
+}
+
+/// Whether `lock` belongs to the primary of a failover group.
+#[must_use]
+pub fn is_primary(lock: &str) -> bool {
+    lock.starts_with(FAILOVER) && lock.ends_with("/primary")
 }
 
 /// The lock whose holder is nominated as the leader of `cluster`.

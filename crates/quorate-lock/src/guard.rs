@@ -11,7 +11,7 @@ use quorate_core::{
 };
 use tokio::sync::{Notify, oneshot, watch};
 
-use crate::renewal::{reached, renew_aligned, repeat};
+use crate::renewal::{extend_lock, reached, renew_aligned, repeat};
 
 /// A held lock. It is extended until the guard is released or dropped.
 ///
@@ -312,7 +312,7 @@ pub(crate) async fn keep_until(
     revoke: impl Future<Output = ()>,
 ) {
     let extend = || async {
-        let extended = service.extend(&name, ticket).await;
+        let extended = extend_lock(&service, &name, ticket, ttl).await;
         if extended == Err(Unanswered::Stopped) {
             keeper.end();
         }

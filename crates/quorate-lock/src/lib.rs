@@ -77,10 +77,12 @@ mod renewal;
 mod store_id;
 mod work;
 
-/// For `quorate-failover`; not part of the public API.
+/// For the other crates of quorate; not part of the public API.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::change_hints::ChangeHints;
+    pub use crate::job::problems::JobJudge;
+    pub use crate::renewal::extend_lock;
     pub use crate::work::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};
 }
 

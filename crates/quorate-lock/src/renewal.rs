@@ -4,9 +4,28 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, Instant, Lease, Unanswered};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use quorate_core::{
+    BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered, certain,
+};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+
+/// Sends one renewal of a lock with the TTL `ttl`. Its response counts for as long as the lease that it would grant
+/// lasts, so that is how long this waits. If the future is dropped, the lock may or may not be extended.
+///
+/// # Errors
+///
+/// That of the service, or [`Unanswered::Unknown`] after this time.
+pub async fn extend_lock(
+    service: &impl LockService,
+    name: &str,
+    ticket: FencingToken,
+    ttl: Duration,
+) -> Result<bool, Unanswered> {
+    let wait = certain(ttl);
+    within(wait, service.extend_within(name, ticket, wait)).await
+}
 
 /// Renews `lease` until it [is fresh](Lease::is_fresh), so that work may begin under it. Returns when the acknowledged
 /// request was sent, or `None` if the lease is lost. `extend` reports whether it was still held. This is cancel safe.
@@ -43,7 +62,8 @@ where
 /// Renews `lease` whenever that is due, and passes it to `renewed` after each acknowledgement. Returns when
 /// `extend` reports that the lease is lost.
 ///
-/// Failed renewals are repeated without a limit. The holder stops by itself at [`Lease::until`].
+/// Failed renewals are repeated without a limit, and a slow one stays open beside the next. The holder stops by itself
+/// at [`Lease::until`].
 ///
 /// # Cancel safety
 ///
@@ -66,19 +86,40 @@ pub(crate) async fn renew_aligned<F>(
     F: Future<Output = Result<bool, Unanswered>>,
 {
     let mut has_warned = false;
+    let mut pending = FuturesUnordered::new();
+    // When the newest renewal was sent, until it has ended.
+    let mut awaited: Option<Instant> = None;
     loop {
         let now = BootClock.now();
-        let due = if is_aligned { aligned_renewal(&lease, now) } else { lease.renew_at() };
-        sleep(due.since(now)).await;
-        let sent = BootClock.now();
-        lease.renewing(sent);
-        match within(lease.renewal_timeout(), extend()).await {
+        let due = match awaited {
+            // A slow store gets no more requests than a fast one.
+            Some(sent) => sent + lease.renewal_timeout(),
+            None if is_aligned => aligned_renewal(&lease, now),
+            None => lease.renew_at(),
+        };
+        let (sent, response) = tokio::select! {
+            biased;
+            Some(ended) = pending.next() => ended,
+            () = sleep(due.since(now)) => {
+                let sent = BootClock.now();
+                lease.renewing(sent);
+                awaited = Some(sent);
+                let response = within(certain(lease.ttl()), extend());
+                pending.push(async move { (sent, response.await) });
+                continue;
+            }
+        };
+        if awaited == Some(sent) {
+            awaited = None;
+        }
+        match response {
             Ok(true) => {
                 lease.renewed(sent);
                 renewed(&lease);
                 has_warned = false;
             }
             Ok(false) => return,
+            Err(_) if lease.since() > Some(sent) => {}
             Err(error) if !has_warned && error != Unanswered::Stopped => {
                 let left = lease.until().since(BootClock.now());
                 tracing::warn!(%error, ?left, "could not renew a lock or session; retrying");

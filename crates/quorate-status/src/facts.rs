@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::Config;
+use quorate_core::internal::FailingJob;
 use quorate_core::{Instant, NodeId, millis};
 use quorate_failover::{FailoverState, FailoverStatus};
 use quorate_machine::internal::Survey;
 use quorate_machine::{LimitUsage, NodeStatus};
 
-use crate::advice::jobs::FailingJob;
 use crate::problem::Problem;
 
 /// The cluster, as one node sees it.

@@ -56,7 +56,6 @@ pub use summary::{Level, ReportedProblem, Verdict};
 /// Internals used by the runtime of `quorate`. Not covered by semantic versioning.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::advice::jobs::{FailingJob, JobProblem, NOT_OFFERED};
     pub use crate::advice::size::size_advice;
     pub use crate::can_stop::stop_guards;
     pub use crate::facts::{Discovery, Facts, Failover, RecentRefusal};

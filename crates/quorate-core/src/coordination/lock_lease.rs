@@ -104,7 +104,7 @@ impl Lease {
         self.since.map_or(Instant::ZERO, |since| since + self.interval).max(self.retry_at)
     }
 
-    /// How long a driver that sends one renewal at a time waits for its response.
+    /// How long a driver waits for the response to a renewal before it sends another one. A later response still counts.
     #[must_use]
     pub const fn renewal_timeout(&self) -> Duration {
         self.interval

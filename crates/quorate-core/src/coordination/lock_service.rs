@@ -74,6 +74,23 @@ pub trait LockService: Send + Sync {
     /// if `ticket` no longer holds the lock.
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool>;
 
+    /// As [`extend`](Self::extend), for a holder that can still use the response after `wait`. A service with a timeout
+    /// of its own should wait that long instead. The holder may renew again while this call is pending.
+    fn extend_within<'a>(
+        &'a self,
+        name: &'a str,
+        ticket: FencingToken,
+        _wait: Duration,
+    ) -> Asked<'a, bool> {
+        self.extend(name, ticket)
+    }
+
+    /// Whether an extension fails if it reaches another store of the same kind, even one that has issued the same
+    /// ticket. If not, which is the default, a node reads the ID of its failover store after each extension.
+    fn extends_only_own_locks(&self) -> bool {
+        false
+    }
+
     /// Releases the lock. If `ticket` does not hold it, nothing changes.
     fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()>;
 
@@ -141,6 +158,19 @@ impl LockService for Arc<dyn LockService> {
 
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
         (**self).extend(name, ticket)
+    }
+
+    fn extend_within<'a>(
+        &'a self,
+        name: &'a str,
+        ticket: FencingToken,
+        wait: Duration,
+    ) -> Asked<'a, bool> {
+        (**self).extend_within(name, ticket, wait)
+    }
+
+    fn extends_only_own_locks(&self) -> bool {
+        (**self).extends_only_own_locks()
     }
 
     fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {

@@ -4,6 +4,8 @@
 #[cfg(feature = "boot-clock")]
 pub(crate) mod boot_clock;
 #[cfg(feature = "boot-clock")]
+pub(crate) mod host_name;
+#[cfg(feature = "boot-clock")]
 pub(crate) mod platform_clock;
 #[cfg(feature = "simulated")]
 pub(crate) mod simulated;

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use super::store_retries::RetryingStore;
 use crate::change_hints::ChangeHints;
 use crate::guard::{Lock, RELEASE_WITHIN, keep_until};
-use crate::renewal::refresh;
+use crate::renewal::{extend_lock, refresh};
 
 /// The held lock of a job. Dropping it releases the lock once the work has dropped its guards, too.
 pub(super) struct JobLock<S> {
@@ -118,7 +118,7 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         let Some(token) = service.try_lock(name, owner, *ttl).await? else { return Ok(None) };
         let lease = Lease::new(*ttl, *since);
         let deadline = BootClock.now() + *ttl;
-        let since = refresh(lease, deadline, || service.extend(name, token)).await?;
+        let since = refresh(lease, deadline, || extend_lock(service, name, token, *ttl)).await?;
         Ok(since.map(|since| self.hold(token, since)))
     }
 

@@ -15,6 +15,7 @@ mod job_lock;
 mod main_loop;
 mod operator;
 mod owner_name;
+pub(crate) mod problems;
 mod record;
 mod record_writer;
 mod rules;
@@ -25,6 +26,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_core::internal::host_name;
 use quorate_core::{BoxFuture, LockService, Unanswered};
 
 #[cfg(feature = "cron")]
@@ -78,7 +80,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
         Self {
             service,
             name: name.as_ref().to_owned(),
-            node: None,
+            node: host_name(),
             ttl: TTL,
             every: None,
             timeout: None,
@@ -89,7 +91,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
         }
     }
 
-    /// Names this process in the job's status and history. A node does this for its own jobs.
+    /// Names this process in the job's status and history. The default is the ID of its node, or else the host name.
     pub fn on(mut self, node: &str) -> Self {
         self.node = Some(node.to_owned());
         self
@@ -102,7 +104,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
         self
     }
 
-    /// The time after which another node takes over from a node that died. Default 10 s.
+    /// The time after which another node takes over from a node that died. Default 10 s, and at least 10 ms. A cluster
+    /// needs 100 ms.
     pub const fn takeover(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
@@ -178,8 +181,9 @@ impl<S: LockService + Clone + 'static> Job<S> {
     ///
     /// # Errors
     ///
-    /// [`Unanswered::Refused`] if the service refuses the job's name or its first try for the lock, or with the cause if the
-    /// node of this process has failed. All other errors of the service are logged and retried.
+    /// [`Unanswered::Refused`] if [`takeover`](Self::takeover) is too short, if the service refuses the job's name or its
+    /// first try for the lock, or with the cause if the node of this process has failed.
+    /// All other errors of the service are logged and retried.
     ///
     /// # Cancel safety
     ///
@@ -198,6 +202,12 @@ impl<S: LockService + Clone + 'static> Job<S> {
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
+        if self.ttl < TTL_MIN {
+            return Err(Unanswered::Refused(format!(
+                "the job {:?} has `takeover({:?})`, which leaves no time to renew its lock: use a few seconds",
+                self.name, self.ttl
+            )));
+        }
         let rules = Rules { schedule, attempts: self.attempts };
         main_loop::offer(self, rules, work).await
     }
@@ -205,3 +215,5 @@ impl<S: LockService + Clone + 'static> Job<S> {
 
 /// The default TTL of a job's lock.
 const TTL: Duration = Duration::from_secs(10);
+
+const TTL_MIN: Duration = Duration::from_millis(10);

@@ -17,7 +17,7 @@ pub struct JobStatus {
     pub name: String,
     /// What it is doing.
     pub state: JobState,
-    /// The node that holds it. A process that is not a node has a name only if it calls [`Job::on`](super::Job::on).
+    /// The node or host that holds it, or the name that its process has given to [`Job::on`](super::Job::on).
     pub node: Option<String>,
     /// The cron expression and time zone, the period, or `continuous`.
     pub schedule: Option<String>,

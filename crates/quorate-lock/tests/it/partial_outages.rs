@@ -1,11 +1,12 @@
 //! Jobs over a store that fails some calls and serves the others.
 
+use std::cell::{Cell, RefCell};
 use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{LockService as _, Unanswered, reserved_names};
-use quorate_lock::{Job, Jobs, MemoryLocks};
+use quorate_core::{BootClock, Clock as _, Lease, LockService as _, Unanswered, reserved_names};
+use quorate_lock::{Job, Jobs, MemoryLocks, renew};
 use tokio::time::{sleep, timeout};
 
 use crate::clocks::in_simulated_time;
@@ -101,5 +102,34 @@ fn a_periodic_run_that_fails_after_a_restore_is_no_success() {
         sleep(60 * SECOND).await;
         assert!(jobs.get("import").await.unwrap().failed_attempts > 0);
         assert!(last_success().await <= second_run_ended);
+    });
+}
+
+#[test]
+fn a_late_renewal_counts_from_its_request_and_causes_no_extra_ones() {
+    in_simulated_time(async {
+        let began = BootClock.now();
+        let sent = Cell::new(0);
+        let granted = RefCell::new(Vec::new());
+        let extend = || async {
+            sent.set(sent.get() + 1);
+            sleep(13 * SECOND).await;
+            Ok(true)
+        };
+        let renewed =
+            |lease: &Lease| granted.borrow_mut().push(lease.until().since(began).as_secs());
+        let renewals = renew(Lease::new(30 * SECOND, began), extend, renewed);
+        assert!(timeout(45 * SECOND, renewals).await.is_err());
+        assert_eq!(granted.into_inner(), [34, 44, 54]);
+        assert_eq!(sent.get(), 4);
+    });
+}
+
+#[test]
+fn a_job_without_time_to_renew_its_lock_fails() {
+    in_simulated_time(async {
+        let job = Job::new(MemoryLocks::new(), "import").takeover(Duration::ZERO);
+        let error = job.run(|_| pending()).await.unwrap_err();
+        assert!(error.to_string().contains("`takeover(0ns)`"), "{error}");
     });
 }

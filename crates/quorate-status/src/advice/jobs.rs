@@ -1,32 +1,10 @@
 //! The advice for jobs that need an operator.
 
+use quorate_core::internal::{FailingJob, JobProblem, NOT_OFFERED};
+
 use super::Advice;
 use crate::problem::Problem;
 use crate::text::{plain, shell_word};
-
-/// A job that the health summary and the metrics report.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FailingJob {
-    /// The name of the job.
-    pub name: String,
-    /// What is wrong with it.
-    pub problem: JobProblem,
-    /// Its last error, or why it is overdue.
-    pub cause: String,
-}
-
-/// What is wrong with a job, the worst problem first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum JobProblem {
-    /// Its last run was given up.
-    GaveUp,
-    /// Several attempts in a row have failed.
-    Failing,
-    /// Several attempts in a row have lost their nodes.
-    LosingNodes,
-    /// It should have run by now.
-    Overdue,
-}
 
 impl From<JobProblem> for Problem {
     fn from(problem: JobProblem) -> Self {
@@ -80,9 +58,6 @@ fn job_advice(job: &FailingJob) -> (String, String) {
     let step = format!("{title}: {}. {step}", cause.trim_end_matches('.'));
     (title, step)
 }
-
-/// The cause of an overdue job without a holder.
-pub const NOT_OFFERED: &str = "no process offers it";
 
 const JOBS_NAMED_MAX: usize = 5;
 

@@ -35,5 +35,5 @@ pub use link::{
     ApplyError, BackupError, Collection, Local, Lock, Runner, Session, State, StateMachineHandle,
     Watch, adopt, connect,
 };
-pub use quorate_status::internal::{FailingJob, JobProblem};
+pub use quorate_core::internal::{FailingJob, JobProblem};
 pub use quorate_status::{Level, NotReady, Problem, ReportedProblem, StopGuard, Verdict};

@@ -47,12 +47,27 @@ impl<L: Link> LockService for State<L> {
     }
 
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        self.extend_within(name, ticket, self.wait)
+    }
+
+    fn extend_within<'a>(
+        &'a self,
+        name: &'a str,
+        ticket: FencingToken,
+        wait: Duration,
+    ) -> Asked<'a, bool> {
         Box::pin(async move {
             match self.external().await? {
                 // The role must not outlive its node.
                 Some(_) if self.link.has_stopped() => Err(Unanswered::Stopped),
-                Some(store) => self.confirmed(store.extend(name, ticket)).await,
-                None => lock_calls::extend_call(self, name, ticket, self.call).await,
+                Some(store) if store.extends_only_own_locks() => {
+                    store.extend_within(name, ticket, wait).await
+                }
+                Some(store) => self.confirmed(store.extend_within(name, ticket, wait)).await,
+                None => {
+                    let state = self.clone().within(wait);
+                    lock_calls::extend_call(&state, name, ticket, self.call).await
+                }
             }
         })
     }

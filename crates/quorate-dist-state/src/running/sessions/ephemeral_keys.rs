@@ -1,7 +1,7 @@
 //! [`Entry`]: a key that ends with its session, which is renewed as long as the entry exists.
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Lease};
+use quorate_core::{BootClock, Clock as _, Lease, certain};
 use quorate_lock::{reached, renew};
 use tokio::sync::{Notify, watch};
 
@@ -102,7 +102,7 @@ async fn keep_alive<L: Link>(
     kept: Kept,
 ) {
     let lease = *shared.borrow();
-    let state = state.within(lease.renewal_timeout());
+    let state = state.within(certain(lease.ttl()));
     let extend = || async {
         if shared.borrow().is_lost() {
             return Ok(false);

@@ -1,7 +1,5 @@
 //! The identity of a starting node: its id, boot number and disk id.
 
-use std::fs;
-
 use quorate_config::Config;
 use quorate_core::{BootEpoch, ClusterId, Identity, NodeId, Recovered, mutant};
 use quorate_tokio::{boot_by_clock, entropy};
@@ -46,10 +44,7 @@ fn is_empty_pod(config: &Config, recovered: &Recovered) -> bool {
 
 /// `host-xxxxxx`, generated once and kept in the data directory.
 fn generate_node_id() -> Result<NodeId, StartError> {
-    // Services seldom have `HOSTNAME` in their environment.
-    let host =
-        std::env::var("HOSTNAME").or_else(|_| fs::read_to_string("/proc/sys/kernel/hostname"));
-    let host = host.unwrap_or_else(|_| "node".to_owned());
+    let host = quorate_core::internal::host_name().unwrap_or_default();
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let host: String = host.chars().filter(|c| allowed(*c)).take(48).collect();
     let host = if host.is_empty() { "node" } else { &host };

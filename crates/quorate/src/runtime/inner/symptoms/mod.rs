@@ -10,10 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_core::internal::FailingJob;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::{LimitUsage, NodeMachine};
 use quorate_status::Problem;
-use quorate_status::internal::{FailingJob, StoreCheck};
+use quorate_status::internal::StoreCheck;
 
 use self::disk_progress::DiskProgress;
 use self::refusals::Refusals;
