@@ -64,8 +64,9 @@ pub enum Input {
 
 /// An instruction of an [`Agent`](crate::Agent).
 ///
-/// The first five are calls of a `LockService`. Each of them except `Release` must get one response, within half a
-/// lease (`Look`: within `wait` and half a lease).
+/// The first five are calls of a `LockService`. Each of them except `Release` must get one response. Report a lost
+/// call after about half a lease (`Look`: after `wait` and half a lease), because the agent waits for that. It doesn't
+/// wait for `Extend`, whose response counts however late it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
     /// Wait for a change after `seen`, but not longer than `wait`. Then read the record and the locks.

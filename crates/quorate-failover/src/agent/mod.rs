@@ -246,7 +246,7 @@ impl Agent {
     ) {
         let interval = self.config.policy.health_check_interval;
         let retry = self.step_time();
-        let held = |ticket, interval| {
+        let held = |ticket, interval, retry| {
             let retry = if mutant!("extension-without-retry") { interval } else { retry };
             let lease =
                 Lease::new(self.config.policy.lease(), sent).with_intervals(interval, retry);
@@ -256,7 +256,7 @@ impl Agent {
             Lock::Primary => {
                 self.phase = match reply.flatten() {
                     Some(ticket) => Phase::Confirming {
-                        held: held(ticket, interval / 2),
+                        held: held(ticket, interval / 2, retry),
                         is_recorded: false,
                         renewals: 0,
                     },
@@ -266,7 +266,8 @@ impl Agent {
             }
             Lock::Ready => {
                 self.ready = match reply.flatten() {
-                    Some(ticket) => Ready::Yes(held(ticket, interval)),
+                    // Every candidate has such a lock, so frequent retries would add to the load of a slow store.
+                    Some(ticket) => Ready::Yes(held(ticket, interval, interval / 2)),
                     None => Ready::No(now + retry),
                 };
             }

@@ -1,13 +1,15 @@
 //! Carries out the calls of an agent over a lock service.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_core::{
     FencingToken, LockService, NodeId, Unanswered, millis, reserved_names, since_1970,
 };
-use quorate_lock::internal::ChangeHints;
+use quorate_lock::internal::{ChangeHints, extend_lock};
+use tokio::time::Instant;
 
 use crate::io::{Input, Lock, Output};
 use crate::record::{PrimaryFailure, Record};
@@ -19,12 +21,14 @@ pub(super) struct Group<S> {
     pub(super) service: S,
     name: Arc<str>,
     hints: Arc<ChangeHints>,
+    /// How long the last successful read of the record took.
+    latency_ms: Arc<AtomicU64>,
 }
 
 impl<S: LockService> Group<S> {
     /// The group `name`. Groups with different names share no lock and no record.
     pub(super) fn new(service: S, name: &str) -> Self {
-        Self { service, name: name.into(), hints: Arc::default() }
+        Self { service, name: name.into(), hints: Arc::default(), latency_ms: Arc::default() }
     }
 
     /// The name of the lock of the primary.
@@ -48,30 +52,34 @@ impl<S: LockService> Group<S> {
         }
     }
 
+    /// How long a call may take before it counts as lost. A slow store gets more time, or no node could take over.
+    fn patience(&self, lease: Duration) -> Duration {
+        let latency = Duration::from_millis(self.latency_ms.load(Ordering::Relaxed));
+        (lease / 2).max(latency * ROUND_TRIPS_MAX)
+    }
+
     /// Carries out `output`, if it is a call. Returns the input for the agent, and the error if there was no response.
-    ///
-    /// Each response arrives within half a `lease`, as the agent requires.
     pub(super) async fn call(
         self,
         node: NodeId,
         lease: Duration,
         output: Output,
     ) -> (Option<Input>, Option<Unanswered>) {
-        let half = lease / 2;
+        let patience = self.patience(lease);
         match output {
             Output::Look { seen, wait } => {
-                let (reply, error) = split(within(half + wait, self.look(seen, wait)).await);
+                let (reply, error) = split(within(patience + wait, self.look(seen, wait)).await);
                 (Some(Input::Seen(reply.map(Box::new))), error)
             }
             Output::TryLock { lock, owner, sent } => {
                 let name = self.name_of(lock, &node);
-                let locked = within(half, self.service.try_lock(&name, &owner, lease));
+                let locked = within(patience, self.service.try_lock(&name, &owner, lease));
                 let (reply, error) = split(locked.await);
                 (Some(Input::Locked { lock, sent, reply }), error)
             }
             Output::Extend { lock, ticket, sent } => {
                 let name = self.name_of(lock, &node);
-                let (reply, error) = split(within(half, self.service.extend(&name, ticket)).await);
+                let (reply, error) = split(extend_lock(&self.service, &name, ticket, lease).await);
                 (Some(Input::Extended { lock, ticket, sent, reply }), error)
             }
             Output::Release { lock, ticket } => {
@@ -79,7 +87,7 @@ impl<S: LockService> Group<S> {
             }
             Output::Write { version, record } => {
                 let epoch = record.epoch();
-                let (reply, error) = split(within(half, self.write(version, &record)).await);
+                let (reply, error) = split(within(patience, self.write(version, &record)).await);
                 (Some(Input::Written { epoch, reply }), error)
             }
             Output::Begin { .. } | Output::Extended { .. } | Output::End | Output::Lost => {
@@ -103,13 +111,9 @@ impl<S: LockService> Group<S> {
         let service = &self.service;
         let prefix = reserved_names::failover_prefix(&self.name);
         let seen = self.hints.wait(service, &prefix, seen, wait).await?;
-        let record = self.record();
         let primary = self.primary();
-        let (record, holder) = tokio::join!(service.get(&record), service.holder(&primary));
-        let (record, version) = match record? {
-            None => (Record::default(), 0),
-            Some((text, version)) => (parse(&text)?, version),
-        };
+        let (record, holder) = tokio::join!(self.read_record(), service.holder(&primary));
+        let (record, version) = record?;
         let candidates = record.candidates.keys().map(async |node| {
             let holder = service.holder(&self.ready(node)).await?;
             Ok(holder.map(|_| node.clone()))
@@ -119,6 +123,30 @@ impl<S: LockService> Group<S> {
         let ready = ready?.into_iter().flatten().collect();
         let holder = holder?.map(|(owner, ticket)| Holder { owner, ticket });
         Ok(View { seen, record, version, holder, ready, wall_ms: wall_clock_ms() })
+    }
+
+    /// The record and its version.
+    async fn read_record(&self) -> Result<(Record, u64), Unanswered> {
+        let sent = Instant::now();
+        let stored = self.service.get(&self.record()).await?;
+        self.latency_ms.store(millis(sent.elapsed()), Ordering::Relaxed);
+        match stored {
+            None => Ok((Record::default(), 0)),
+            Some((text, version)) => Ok((parse(&text)?, version)),
+        }
+    }
+
+    /// Removes `node` from the candidates, so that the others stop reading its lock.
+    pub(super) async fn withdraw(&self, node: &NodeId, lease: Duration) -> Result<(), Unanswered> {
+        let removal = async {
+            loop {
+                let (mut record, version) = self.read_record().await?;
+                if record.candidates.remove(node).is_none() || self.write(version, &record).await? {
+                    return Ok(());
+                }
+            }
+        };
+        within(WITHDRAW_MAX.min(lease / 2), removal).await
     }
 
     /// Stores `failure` in the record, unless a later primary has already failed too.
@@ -182,3 +210,9 @@ fn unreadable(error: &serde_json::Error) -> Unanswered {
 fn wall_clock_ms() -> u64 {
     millis(since_1970())
 }
+
+/// An acquisition on Kubernetes takes five requests, and may wait for two of another one.
+const ROUND_TRIPS_MAX: u32 = 8;
+
+/// A candidate that stays costs only reads, so its removal must not hold up a shutdown.
+const WITHDRAW_MAX: Duration = Duration::from_secs(2);

@@ -76,6 +76,8 @@ pub(super) struct Task<S> {
     releases: JoinSet<Answer>,
     /// Why the service does not respond.
     trouble: Option<Unanswered>,
+    /// Why the latest renewal of the role has failed.
+    renewal_error: Option<String>,
     is_stopping: bool,
     has_service_stopped: bool,
     /// Set if a call of the lock service has panicked, which stops the agent.
@@ -98,6 +100,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
             calls: JoinSet::new(),
             releases: JoinSet::new(),
             trouble: None,
+            renewal_error: None,
             is_stopping: false,
             has_service_stopped: false,
             panic: None,
@@ -156,8 +159,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
             }
         }
         drop(service_stopping);
-        // Others can take over as soon as the locks are released.
-        while self.releases.join_next().await.is_some() {}
+        self.leave(lease).await;
         drop(delay);
         if let Some(panic) = self.panic {
             failure.get_or_init(|| panic);
@@ -168,6 +170,15 @@ impl<S: LockService + Clone + 'static> Task<S> {
         }
     }
 
+    /// Waits until the locks are released, so that others can take over, and withdraws this node as a candidate.
+    async fn leave(&mut self, lease: Duration) {
+        self.calls.abort_all();
+        let group = self.group.clone();
+        let node = self.agent.me().clone();
+        self.releases.spawn(async move { (None, group.withdraw(&node, lease).await.err()) });
+        while self.releases.join_next().await.is_some() {}
+    }
+
     fn answered(&mut self, answer: Result<Answer, JoinError>) {
         if let Err(error) = &answer
             && error.is_panic()
@@ -176,6 +187,12 @@ impl<S: LockService + Clone + 'static> Task<S> {
         }
         // Without a response the agent would wait forever, so it stops.
         let (input, error) = answer.unwrap_or((None, Some(Unanswered::Stopped)));
+        if let Some(Input::Extended { lock: Lock::Primary, reply, .. }) = &input {
+            self.renewal_error = match reply {
+                Some(false) => Some("its lock has expired or was released".to_owned()),
+                Some(true) | None => error.as_ref().map(Unanswered::to_string),
+            };
+        }
         // The locks may work while the record is refused, so only reading it ends a refusal.
         let is_refused = matches!(self.trouble, Some(Unanswered::Refused(_)));
         if error.is_some() || !is_refused || matches!(input, Some(Input::Seen(_))) {
@@ -320,7 +337,9 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 }
             }
             Output::Lost => {
-                tracing::warn!("this node has lost the primary role");
+                let error = self.renewal_error.take();
+                let cause = error.as_deref().unwrap_or("no renewal was acknowledged in time");
+                tracing::warn!(cause, "this node has lost the primary role");
                 if let Some(program) = &mut self.program {
                     program.keeper.lost();
                     if let Some(role) = program.role.take() {

@@ -19,6 +19,15 @@ struct FaultyStore {
     error: Option<Unanswered>,
     waits: Arc<AtomicU32>,
     write_error: Option<Unanswered>,
+    /// How long a read of the record takes. An acquisition takes three times as long.
+    latency: Duration,
+}
+
+fn delayed<'a, T: Send + 'a>(call: Asked<'a, T>, delay: Duration) -> Asked<'a, T> {
+    Box::pin(async move {
+        sleep(delay).await;
+        call.await
+    })
 }
 
 impl LockService for FaultyStore {
@@ -28,7 +37,7 @@ impl LockService for FaultyStore {
         owner: &'a str,
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>> {
-        self.locks.try_lock(name, owner, ttl)
+        delayed(self.locks.try_lock(name, owner, ttl), self.latency * 3)
     }
 
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
@@ -44,7 +53,7 @@ impl LockService for FaultyStore {
     }
 
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        self.locks.get(key)
+        delayed(self.locks.get(key), self.latency)
     }
 
     fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
@@ -79,7 +88,13 @@ fn a_secondary_takes_over_although_every_wait_fails_or_hangs() {
             let a =
                 Failover::start(locks.clone(), id("a"), options(FailoverRole::Primary)).unwrap();
             let primary = a.primary().await.unwrap();
-            let store = FaultyStore { locks, error, waits: Arc::default(), write_error: None };
+            let store = FaultyStore {
+                locks,
+                error,
+                waits: Arc::default(),
+                write_error: None,
+                latency: Duration::ZERO,
+            };
             let b =
                 Failover::start(store.clone(), id("b"), options(FailoverRole::Secondary)).unwrap();
             assert!(timeout(PATIENCE, b.primary()).await.is_err());
@@ -101,6 +116,7 @@ fn a_command_reports_why_it_could_not_be_written() {
                 error: Some(Unanswered::Unknown("throttled".to_owned())),
                 waits: Arc::default(),
                 write_error: Some(error("read-only".to_owned())),
+                latency: Duration::ZERO,
             };
             let node = NodeId::new("a").unwrap();
             let failover = Failover::start(store, node, FailoverOptions::default()).unwrap();
@@ -108,4 +124,41 @@ fn a_command_reports_why_it_could_not_be_written() {
             assert!(error.contains("read-only"), "{error}");
         });
     }
+}
+
+#[test]
+fn a_node_becomes_primary_although_an_acquisition_takes_more_than_half_a_lease() {
+    in_simulated_time(async {
+        let store = FaultyStore {
+            locks: MemoryLocks::new(),
+            error: Some(Unanswered::Unknown("throttled".to_owned())),
+            waits: Arc::default(),
+            write_error: None,
+            latency: Duration::from_millis(300),
+        };
+        let failover =
+            Failover::start(store, NodeId::new("a").unwrap(), FailoverOptions::default()).unwrap();
+        let _primary = timeout(Duration::from_secs(10), failover.primary()).await.unwrap().unwrap();
+    });
+}
+
+#[test]
+fn a_node_that_stops_is_no_longer_a_candidate() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let options = FailoverOptions::default();
+        let start = |name| {
+            Failover::start(locks.clone(), NodeId::new(name).unwrap(), options.clone()).unwrap()
+        };
+        let candidates = async || {
+            sleep(Duration::from_secs(2)).await;
+            let (text, _) = locks.get(&options.record_key()).await.unwrap().unwrap();
+            let record: quorate_failover::Record = serde_json::from_slice(&text).unwrap();
+            record.candidates.keys().map(NodeId::as_str).collect::<String>()
+        };
+        let [_a, b, c] = ["a", "b", "c"].map(start);
+        assert_eq!(candidates().await, "abc");
+        tokio::join!(b.stop(), c.stop());
+        assert_eq!(candidates().await, "a");
+    });
 }
