@@ -16,6 +16,7 @@ use quorate_dist_state::{
 };
 
 use crate::builder::ClientBuilder;
+use crate::connection::hang_detection::SWITCH_MAX;
 use crate::error::{ReadError, Unreachable, WriteError};
 use crate::polls::PollSlots;
 use crate::reconnect::Reconnector;
@@ -127,6 +128,10 @@ impl Link for Remote {
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
         Changes::new(self.watch(prefix, since), since)
+    }
+
+    fn election_max(&self) -> Duration {
+        SWITCH_MAX
     }
 
     fn has_stopped(&self) -> bool {

@@ -65,11 +65,29 @@ impl Current {
         self.connection.clone().filter(|connection| connection.is_open())
     }
 
+    fn is_responsive(&self) -> bool {
+        self.open().is_some_and(|connection| !connection.is_silent())
+    }
+
+    /// Uses a new connection, unless the node of the current one has responded after all.
+    fn switch_to(&mut self, connection: Arc<Connection>) {
+        if self.is_responsive() {
+            return connection.close();
+        }
+        if let Some(silent) = self.open() {
+            silent.close();
+        }
+        self.connection = Some(connection);
+    }
+
     /// Counts the attempt that has just failed, and returns whether another cluster has replaced this client's own.
     ///
     /// One foreign node proves nothing, because its address may only have been reused while a node restarts. And some
     /// addresses may never respond again, as after the loss of a quorum.
     fn finds_replacement(&mut self, addresses: usize) -> bool {
+        if self.open().is_some() {
+            return false;
+        }
         if let Some(foreign) = &mut self.foreign {
             foreign.attempts += 1;
         }
@@ -187,7 +205,7 @@ impl Reconnector {
         let mut begins = false;
         let mut is_dialing = false;
         self.current.send_if_modified(|current| {
-            begins = !current.dialing && current.open().is_none() && self.replaced().is_none();
+            begins = !current.dialing && !current.is_responsive() && self.replaced().is_none();
             if begins {
                 current.dialing = true;
                 current.refused = false;
@@ -199,6 +217,16 @@ impl Reconnector {
             tokio::spawn(DialTask(Arc::clone(self)).run());
         }
         is_dialing
+    }
+
+    /// Looks for another node. A connection holds this function, which therefore must not keep the client alive.
+    fn on_silence(self: &Arc<Self>) -> impl Fn() + Send + use<> {
+        let reconnector = Arc::downgrade(self);
+        move || {
+            if let Some(reconnector) = reconnector.upgrade() {
+                reconnector.start_dialing();
+            }
+        }
     }
 
     /// The pause before the next attempt.
@@ -233,12 +261,13 @@ impl DialTask {
                 current.next = (current.next + 1) % reconnector.addresses.len();
                 false
             });
-            let opening = Connection::open(&address, &hello, reconnector.tls_ca.as_deref());
+            let tls_ca = reconnector.tls_ca.as_deref();
+            let opening = Connection::open(&address, &hello, tls_ca, reconnector.on_silence());
             let why = match timeout(DIAL_MAX, opening).await {
                 Ok(Ok((connection, cluster))) => {
                     reconnector.current.send_modify(|current| {
                         current.cluster = cluster;
-                        current.connection = Some(connection);
+                        current.switch_to(connection);
                         current.foreign = None;
                     });
                     return;
@@ -260,8 +289,9 @@ impl DialTask {
                 current.refused = refused;
                 false
             });
-            // No call is waiting, or every node has refused this client.
-            if refused || reconnector.current.receiver_count() == 0 {
+            let is_silent = reconnector.current.borrow().open().is_some_and(|it| it.is_silent());
+            let is_needed = is_silent || reconnector.current.receiver_count() > 0;
+            if refused || !is_needed {
                 return;
             }
         }

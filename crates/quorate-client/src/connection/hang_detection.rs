@@ -1,6 +1,7 @@
-//! Detects a hanging node: pings it while a response is overdue, and closes the connection if it stays silent.
+//! Detects a hanging node: pings it while a response is overdue, and reports when it stays silent.
 //!
-//! Once the connection is closed, `reconnect.rs` moves the client to the next node.
+//! `reconnect.rs` then dials the next node. The silent one may only be slow, so its connection stays in use until
+//! another node has responded.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::connection::{CHECK_EVERY, Connection, ConnectionState};
 
 impl Connection {
     /// Checks the node while a response is overdue, even if its caller has gone: later calls would wait in vain, too.
-    pub(super) async fn monitor_liveness(&self) {
+    pub(super) async fn monitor_liveness(&self, on_silence: impl Fn()) {
         loop {
             let last = self.calls().next;
             sleep(CHECK_EVERY).await;
@@ -24,6 +25,9 @@ impl Connection {
             if oldest.is_some_and(|oldest| oldest <= last) {
                 self.check_liveness(Instant::now());
             }
+            if self.calls().is_silent {
+                on_silence();
+            }
         }
     }
 
@@ -31,11 +35,13 @@ impl Connection {
     pub(super) fn check_liveness(&self, now: Instant) -> ConnectionState {
         let mut calls = self.calls();
         let last_heard = calls.last_heard;
-        let is_silent =
-            calls.last_ping.is_some_and(|ping| last_heard <= ping && now - ping >= SILENT_MAX);
+        let open_ping = calls.last_ping.filter(|ping| last_heard <= *ping);
+        let silence = open_ping.map_or(Duration::ZERO, |ping| now - ping);
+        calls.is_silent = silence >= SILENT_MAX;
+        let is_retired = calls.state != ConnectionState::Open;
         let is_ping_due =
             calls.last_ping.is_none_or(|ping| last_heard > ping && now - ping >= CHECK_EVERY);
-        if is_silent {
+        if silence >= DEAD_AFTER || (calls.is_silent && is_retired) {
             calls.state = ConnectionState::Closed;
             self.state_changed.notify_one();
         } else if is_ping_due && calls.state != ConnectionState::Closed {
@@ -55,5 +61,11 @@ impl Connection {
     }
 }
 
-/// How long a node may stay silent after a ping.
+/// How long a node may stay silent after a ping before the client looks for another one.
 pub(super) const SILENT_MAX: Duration = Duration::from_millis(1_500);
+
+/// How long a client takes to leave a node that hangs.
+pub(crate) const SWITCH_MAX: Duration = CHECK_EVERY.saturating_add(SILENT_MAX);
+
+/// How long a silent connection stays in use if no other node responds either.
+const DEAD_AFTER: Duration = Duration::from_secs(10);

@@ -1,7 +1,7 @@
 //! One connection to a node. It multiplexes many calls, whose responses may arrive in any order, and detects a hanging
 //! node with pings.
 
-mod hang_detection;
+pub(crate) mod hang_detection;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -54,6 +54,8 @@ struct Calls {
     /// When the last ping was queued, or when the socket last took bytes up to its end: the node cannot respond
     /// earlier.
     last_ping: Option<Instant>,
+    /// Whether the response to that ping is overdue.
+    is_silent: bool,
 }
 
 /// The state of a connection. It only advances, in this order.
@@ -116,11 +118,13 @@ pub(crate) enum CallResult {
 }
 
 impl Connection {
-    /// Connects to a node. Returns the connection and the node's cluster.
+    /// Connects to a node. Returns the connection and the node's cluster. `on_silence` is called repeatedly while the
+    /// node doesn't respond.
     pub(crate) async fn open(
         address: &str,
         hello: &ClientHello,
         tls_ca: Option<&Path>,
+        on_silence: impl Fn() + Send + 'static,
     ) -> Result<(Arc<Self>, ClusterId), DialError> {
         let mut stream = connect(address, tls_ca).await?;
         let mut frame = Vec::new();
@@ -143,7 +147,7 @@ impl Connection {
         decoder.open(version);
         let head = FrameHeader { version, ..FrameHeader::new(FrameKind::Client, cluster) };
         let connection = Arc::new(Self::new(node, head, Instant::now()));
-        tokio::spawn(ConnectionTask(Arc::clone(&connection)).run(stream, decoder));
+        tokio::spawn(ConnectionTask(Arc::clone(&connection)).run(stream, decoder, on_silence));
         Ok((connection, cluster))
     }
 
@@ -158,6 +162,7 @@ impl Connection {
                 queued_bytes: 0,
                 last_heard: now,
                 last_ping: None,
+                is_silent: false,
             }),
             head,
             slots: Arc::new(Semaphore::new(SLOTS as usize)),
@@ -176,6 +181,11 @@ impl Connection {
     /// Whether the connection accepts new calls.
     pub(crate) fn is_open(&self) -> bool {
         self.calls().state == ConnectionState::Open
+    }
+
+    /// Whether the node has left a ping unanswered, so that it may hang.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.calls().is_silent
     }
 
     /// Accepts no more calls, and lets the pending ones end.
@@ -402,7 +412,11 @@ impl Connection {
             }
             match stream.read_buf(&mut decoder.space()).await {
                 Ok(0) | Err(_) => return,
-                Ok(_) => self.calls().last_heard = Instant::now(),
+                Ok(_) => {
+                    let mut calls = self.calls();
+                    calls.last_heard = Instant::now();
+                    calls.is_silent = false;
+                }
             }
         }
     }
@@ -469,14 +483,14 @@ impl Connection {
 struct ConnectionTask(Arc<Connection>);
 
 impl ConnectionTask {
-    async fn run(self, stream: Stream, decoder: FrameDecoder) {
+    async fn run(self, stream: Stream, decoder: FrameDecoder, on_silence: impl Fn()) {
         let is_encrypted = stream.is_encrypted();
         let (read, write) = tokio::io::split(stream);
         tokio::select! {
             biased;
             () = self.0.read(read, decoder) => {}
             () = self.0.write(write, is_encrypted) => {}
-            () = self.0.monitor_liveness() => {}
+            () = self.0.monitor_liveness(on_silence) => {}
             () = self.0.wait_until_closed() => {}
         }
     }
@@ -553,9 +567,13 @@ mod tests {
         for _ in 0..16 {
             now += SILENT_MAX - Duration::from_millis(1);
             assert_eq!(connection.check_liveness(now), ConnectionState::Open);
+            assert!(!connection.is_silent());
             connection.note_sent(usize::try_from(size / 16 + 1).unwrap(), || now);
         }
         now += SILENT_MAX;
+        assert_eq!(connection.check_liveness(now), ConnectionState::Open);
+        assert!(connection.is_silent());
+        now += Duration::from_millis(8_500);
         assert_eq!(connection.check_liveness(now), ConnectionState::Closed);
     }
 }

@@ -156,3 +156,34 @@ fn a8_many_calls_dial_no_more_often_than_one() {
         refusing.abort();
     });
 }
+
+#[test]
+fn a_slow_node_keeps_its_calls_while_no_other_one_responds() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, mut slow) = connected_pair(&node).await;
+        let respond_late = async {
+            let (number, _) = slow.next_call().await.expect("a write");
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            slow.answer(number, set()).await;
+        };
+        let client = client.within(Duration::from_secs(50));
+        let (written, ()) = tokio::join!(client.set("k", "v"), respond_late);
+        assert!(written.is_ok(), "{written:?}");
+    });
+}
+
+#[test]
+fn the_default_lease_of_a_primary_outlasts_the_switch_from_a_hanging_node() {
+    without_stalls(async {
+        let node = Node::listen().await;
+        let (client, _hanging) = connected_pair(&node).await;
+        let election_max = quorate_core::LockService::election_max(&client);
+        let policy = quorate::config::FailoverPolicy::default().for_elections(election_max);
+        // A renewal is sent half an interval after the last one.
+        let left = policy.acting_time() - policy.health_check_interval / 2;
+        tokio::spawn(async move { client.get("k").await });
+        let switch = async { node.welcome(CLUSTER).await.next_call().await };
+        assert!(matches!(timeout(left, switch).await, Ok(Some(_))));
+    });
+}
