@@ -38,7 +38,8 @@ pub use external::postgres::{
     start_postgres_with, start_standby, wait_for_postgres,
 };
 pub use external::server::Server;
-pub use external::stores::{apply_rbac, etcd, kubernetes, kubernetes_call};
+pub use external::slow_proxy::SlowProxy;
+pub use external::stores::{apply_rbac, etcd, etcd_with_tls, kubernetes, kubernetes_call};
 pub use load::{Load, LoadReport};
 pub use namespace::Namespace;
 pub use network::{DatagramFaults, Network, Traffic};

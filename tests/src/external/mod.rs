@@ -3,4 +3,5 @@
 pub(crate) mod browser;
 pub(crate) mod postgres;
 pub(crate) mod server;
+pub(crate) mod slow_proxy;
 pub(crate) mod stores;

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::certificates::Authority;
 use crate::clock::{PATIENCE, wait_until};
 use crate::external::server::Server;
 use crate::ports::free_port;
@@ -14,17 +15,27 @@ const ETCD: &str = "/usr/bin/etcd";
 pub fn etcd() -> Option<Server> {
     let mut server = Server::of(Path::new(ETCD))?;
     let port = server.port;
-    start_etcd(&mut server, port);
+    start_etcd(&mut server, &format!("http://127.0.0.1:{port}"), "");
     Some(server)
 }
 
-fn start_etcd(server: &mut Server, port: u16) {
-    let [client, peer] = [port, free_port()].map(|port| format!("http://127.0.0.1:{port}"));
+/// A running etcd that requires TLS, and client certificates of `authority`; `None` if it is not installed.
+#[must_use]
+pub fn etcd_with_tls(authority: &Authority) -> Option<Server> {
+    let mut server = Server::of(Path::new(ETCD))?;
+    authority.issue(&server.path(""));
+    let flags = " --cert-file DIR/node.pem --key-file DIR/node.key --trusted-ca-file DIR/ca.pem --client-cert-auth";
+    start_etcd(&mut server, "https://127.0.0.1:PORT", flags);
+    Some(server)
+}
+
+fn start_etcd(server: &mut Server, client: &str, flags: &str) {
+    let peer = format!("http://127.0.0.1:{}", free_port());
     let urls = format!(
         "--listen-client-urls {client} --advertise-client-urls {client} --listen-peer-urls {peer} \
          --initial-advertise-peer-urls {peer} --initial-cluster default={peer}"
     );
-    server.start(&format!("{ETCD} --data-dir DIR/data {urls}"), &[]);
+    server.start(&format!("{ETCD} --data-dir DIR/data {urls}{flags}"), &[]);
 }
 
 /// A `kube-apiserver` over its own etcd, ready for requests; `None` unless the variable `KUBE_APISERVER` names the program.
@@ -42,7 +53,7 @@ pub fn kubernetes() -> Option<Server> {
     Server::of(Path::new(ETCD))?;
     let mut server = Server::of(&program)?;
     let etcd = free_port();
-    start_etcd(&mut server, etcd);
+    start_etcd(&mut server, &format!("http://127.0.0.1:{etcd}"), "");
     write_credentials(&server).expect("the directory is writable");
     let options = format!(
         "--etcd-servers=http://127.0.0.1:{etcd} --bind-address=127.0.0.1 --advertise-address=127.0.0.1 \
