@@ -1,10 +1,11 @@
 //! Requests to the API server: deadlines, throttling, conflicts and errors.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::Stream;
-use http::header::RETRY_AFTER;
+use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, StatusCode};
 use kube::api::{
     DeleteParams, GetParams, ListParams, ObjectList, PostParams, Preconditions, WatchParams,
@@ -12,10 +13,11 @@ use kube::api::{
 use kube::client::Body;
 use kube::core::{Request, Status, WatchEvent};
 use kube::{Client, Config, Resource, ResourceExt as _};
-use parking_lot::Mutex;
-use quorate_core::{BootClock, Clock as _, Instant, Unanswered};
+use quorate_core::{BootClock, Clock as _, Unanswered};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
 
 use crate::connections::Connections;
 use crate::objects::SELECTOR;
@@ -30,27 +32,44 @@ impl<K: Resource<DynamicType = ()> + Clone + Serialize + DeserializeOwned> Objec
 
 /// One namespace of an API server.
 pub(crate) struct Api {
-    connections: Connections,
-    /// The server has asked us to send nothing before this time.
-    not_before: Mutex<Instant>,
-    /// The same for lists. A server that is filling its cache throttles only those, which must not stop renewals.
-    lists_not_before: Mutex<Instant>,
+    connections: Arc<Connections>,
+    /// Bounds the concurrent requests, each of which needs a connection of its own.
+    turns: Semaphore,
+    /// How long a request may take from its turn on.
+    wait: Duration,
+}
+
+/// The outcome of a JSON patch.
+pub(crate) enum Patched {
+    Yes,
+    /// The object is gone, a `test` of the patch has failed, or the server has found the result invalid.
+    No,
+    /// The role lacks the verb `patch`.
+    Forbidden,
 }
 
 /// The body of a successful response, or the status of a failed one.
-type Response = Result<Vec<u8>, Status>;
+type Response = Result<Vec<u8>, Box<Status>>;
 
 impl Api {
     pub(crate) fn new(mut config: Config) -> Result<Self, Unanswered> {
         // A write that is repeated after a timeout conflicts with itself, and would be reported as refused.
         config.default_retry = false;
+        // `kube` uses the default provider, and rustls panics if it has to choose between two, as it does beside
+        // `reqwest`. An error means that the program has chosen one.
+        let _ = Arc::unwrap_or_clone(quorate_tls::provider()).install_default();
         let client = Client::try_from(config.clone())
             .map_err(|error| Unanswered::Refused(describe(&error)))?;
         Ok(Self {
-            connections: Connections::new(config, client),
-            not_before: Mutex::default(),
-            lists_not_before: Mutex::default(),
+            connections: Arc::new(Connections::new(config, client)),
+            turns: Semaphore::new(REQUESTS_MAX),
+            wait: RESPONSE_WITHIN,
         })
+    }
+
+    /// The same server for one renewal, whose requests wait behind no others, and may take `wait`.
+    pub(crate) fn for_renewal(&self, wait: Duration) -> Self {
+        Self { connections: Arc::clone(&self.connections), turns: Semaphore::new(1), wait }
     }
 
     pub(crate) fn namespace(&self) -> &str {
@@ -87,6 +106,23 @@ impl Api {
         }
     }
 
+    /// Applies a JSON patch (RFC 6902) to the current version of an object.
+    pub(crate) async fn patch<K: Object>(
+        &self,
+        name: &str,
+        patch: &serde_json::Value,
+    ) -> Result<Patched, Unanswered> {
+        let request = http::Request::patch(format!("{}/{name}", self.of::<K>().url_path))
+            .header(CONTENT_TYPE, "application/json-patch+json")
+            .body(patch.to_string().into_bytes());
+        match self.send(request).await? {
+            Ok(_) => Ok(Patched::Yes),
+            Err(status) if status.code == 403 => Ok(Patched::Forbidden),
+            Err(status) if status.code == 422 || status.reason == "NotFound" => Ok(Patched::No),
+            Err(status) => Err(failure(&status)),
+        }
+    }
+
     /// Deletes the version of the object that was read. Returns `false` after a conflict.
     pub(crate) async fn delete<K: Object>(&self, object: &K) -> Result<bool, Unanswered> {
         let preconditions =
@@ -101,7 +137,7 @@ impl Api {
 
     pub(crate) async fn list<K: Object>(&self) -> Result<ObjectList<K>, Unanswered> {
         let request = self.of::<K>().list(&ListParams::default().labels(SELECTOR));
-        let response = self.send_after(&self.lists_not_before, request).await?;
+        let response = self.send(request).await?;
         parse(&response.map_err(|status| failure(&status))?)
     }
 
@@ -121,50 +157,34 @@ impl Api {
         Ok(events)
     }
 
+    /// Sends a request, and repeats it for as long as the server throttles it, because then it has had no effect.
     async fn send(
         &self,
         request: Result<http::Request<Vec<u8>>, impl Error>,
     ) -> Result<Response, Unanswered> {
-        self.send_after(&self.not_before, request).await
-    }
-
-    /// Sends a request, and repeats it for as long as the server throttles it, because then it has had no effect.
-    async fn send_after(
-        &self,
-        throttle: &Mutex<Instant>,
-        request: Result<http::Request<Vec<u8>>, impl Error>,
-    ) -> Result<Response, Unanswered> {
         let request = request.map_err(|error| Unanswered::Refused(describe(&error)))?;
-        let deadline = BootClock.now() + RESPONSE_WITHIN;
+        let _turn = self.turns.acquire().await;
+        let deadline = BootClock.now() + self.wait;
+        let left = || deadline.since(BootClock.now());
         loop {
-            let not_before = *throttle.lock();
-            let now = BootClock.now();
-            if not_before > now {
-                if not_before >= deadline {
-                    let why = "the Kubernetes API server is throttling requests (429)";
-                    return Err(Unanswered::Unknown(why.to_owned()));
-                }
-                tokio::time::sleep(not_before.since(now)).await;
+            let response = timeout(left(), self.exchange(request.clone())).await;
+            let (head, body) = response.map_err(|_| late())?.map_err(|error| unanswered(&error))?;
+            if head.status != StatusCode::TOO_MANY_REQUESTS {
+                return Ok(response_of(head.status, body));
             }
-            let exchange = tokio::time::timeout(
-                deadline.since(BootClock.now()),
-                self.exchange(throttle, request.clone()),
-            );
-            let late = |_| {
-                Unanswered::Unknown("the Kubernetes API server did not respond in time".to_owned())
-            };
-            match exchange.await.map_err(late)?.map_err(|error| unanswered(&error))? {
-                Err(status) if status.code == 429 => {}
-                response => return Ok(response),
+            // Also a request that will fail keeps its turn, so that its caller's retries don't add to the overload.
+            sleep(throttle_pause(&head.headers, &body).min(left())).await;
+            if left().is_zero() {
+                let why = "the Kubernetes API server is throttling requests (429)";
+                return Err(Unanswered::Unknown(why.to_owned()));
             }
         }
     }
 
     async fn exchange(
         &self,
-        throttle: &Mutex<Instant>,
         request: http::Request<Vec<u8>>,
-    ) -> kube::Result<Response> {
+    ) -> kube::Result<(http::response::Parts, Vec<u8>)> {
         let in_flight = self.connections.begin();
         let response = in_flight.client().send(request.map(Body::from)).await;
         // An expired certificate gets a 401 from the API server, but fails the TLS handshake with a proxy. A client
@@ -175,20 +195,25 @@ impl Api {
         }
         let body = body.collect_bytes().await?;
         in_flight.answered();
-        if head.status.is_success() {
-            return Ok(Ok(body.into()));
-        }
-        if head.status == StatusCode::TOO_MANY_REQUESTS {
-            *throttle.lock() = BootClock.now() + throttle_pause(&head.headers, &body);
-        }
-        // A proxy in between may respond with anything.
-        let text = || Status::failure(&String::from_utf8_lossy(&body[..body.len().min(200)]), "");
-        let status: Status = serde_json::from_slice(&body).unwrap_or_else(|_| text());
-        Ok(Err(status.with_code(head.status.as_u16())))
+        Ok((head, body.into()))
     }
 }
 
-/// How long to send nothing after a 429.
+fn response_of(code: StatusCode, body: Vec<u8>) -> Response {
+    if code.is_success() {
+        return Ok(body);
+    }
+    // A proxy in between may respond with anything.
+    let text = || Status::failure(&String::from_utf8_lossy(&body[..body.len().min(200)]), "");
+    let status: Status = serde_json::from_slice(&body).unwrap_or_else(|_| text());
+    Err(Box::new(status.with_code(code.as_u16())))
+}
+
+pub(crate) fn late() -> Unanswered {
+    Unanswered::Unknown("the Kubernetes API server did not respond in time".to_owned())
+}
+
+/// How long a request pauses after a 429.
 fn throttle_pause(headers: &HeaderMap, body: &[u8]) -> Duration {
     // A server that is shutting down asks for 5 s, but it also closes the connection, and the next one may reach
     // another server.
@@ -196,7 +221,7 @@ fn throttle_pause(headers: &HeaderMap, body: &[u8]) -> Duration {
         return RECONNECT_PAUSE;
     }
     let seconds = headers.get(RETRY_AFTER).and_then(|it| it.to_str().ok()?.parse().ok());
-    Duration::from_secs(seconds.unwrap_or(1).clamp(1, THROTTLE_SECONDS_MAX))
+    Duration::from_secs(seconds.unwrap_or(1).max(1))
 }
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(200);
@@ -242,7 +267,7 @@ fn describe(error: &dyn Error) -> String {
     }
 }
 
-const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
+pub(crate) const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
 
-/// A wrong `Retry-After` must not silence this process for longer.
-const THROTTLE_SECONDS_MAX: u64 = 60;
+/// The concurrent requests of a process, beside its renewals and two watches.
+const REQUESTS_MAX: usize = 16;

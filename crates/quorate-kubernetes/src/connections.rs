@@ -1,4 +1,4 @@
-//! [`Connections`]: the connection pool, which is replaced after a request has gone unanswered or was rejected.
+//! [`Connections`]: the connection pool, which is replaced when it has gone silent or its credentials are rejected.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
@@ -21,8 +21,25 @@ pub(crate) struct Connections {
 struct Pool {
     client: Client,
     built_at: Instant,
-    is_suspect: AtomicBool,
+    is_rejected: AtomicBool,
+    responses: Mutex<Responses>,
     replaced: Once,
+}
+
+#[derive(Default)]
+struct Responses {
+    /// How long the last one took. Before the first, the pool has no connection that could have died.
+    latency: Option<Duration>,
+    /// When the first request after it was sent.
+    awaited_since: Option<Instant>,
+}
+
+impl Responses {
+    /// Whether nothing at all has been answered for much longer than the server has been taking.
+    fn have_stopped(&self) -> bool {
+        let (Some(latency), Some(since)) = (self.latency, self.awaited_since) else { return false };
+        BootClock.now().since(since) >= SILENCE_MIN + latency * 2
+    }
 }
 
 impl Connections {
@@ -37,10 +54,13 @@ impl Connections {
     /// Begins a request.
     pub(crate) fn begin(&self) -> InFlight {
         let last = self.current.lock().clone();
-        if last.is_suspect.load(Ordering::Relaxed) {
+        if last.is_rejected.load(Ordering::Relaxed) || last.responses.lock().have_stopped() {
             last.replaced.call_once(|| self.replace(last.client.clone()));
         }
-        InFlight { pool: self.current.lock().clone(), waiting_since: Some(BootClock.now()) }
+        let pool = self.current.lock().clone();
+        let sent = BootClock.now();
+        pool.responses.lock().awaited_since.get_or_insert(sent);
+        InFlight { pool, sent }
     }
 
     /// If no client can be built, `old` stays in use until the next unanswered or rejected request.
@@ -66,16 +86,17 @@ impl Pool {
         Arc::new(Self {
             client,
             built_at: BootClock.now(),
-            is_suspect: AtomicBool::new(false),
+            is_rejected: AtomicBool::new(false),
+            responses: Mutex::default(),
             replaced: Once::new(),
         })
     }
 }
 
-/// A request that waits for its response. Callers have deadlines of their own, so a timeout shows only as a drop.
+/// A request that waits for its response. It keeps its connection even if the pool is replaced.
 pub(crate) struct InFlight {
     pool: Arc<Pool>,
-    waiting_since: Option<Instant>,
+    sent: Instant,
 }
 
 impl InFlight {
@@ -86,24 +107,27 @@ impl InFlight {
     /// Reports a failure that new credentials may fix.
     pub(crate) fn rejected(&self) {
         if BootClock.now().since(self.pool.built_at) >= RELOAD_EVERY {
-            self.pool.is_suspect.store(true, Ordering::Relaxed);
+            self.pool.is_rejected.store(true, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn answered(mut self) {
-        self.waiting_since = None;
+    pub(crate) fn answered(self) {
+        let latency = Some(BootClock.now().since(self.sent));
+        *self.pool.responses.lock() = Responses { latency, awaited_since: None };
     }
 }
 
 impl Drop for InFlight {
+    /// A request that was cancelled early says nothing about the connections.
     fn drop(&mut self) {
-        if self.waiting_since.is_some_and(|since| BootClock.now().since(since) >= SILENCE_MIN) {
-            self.pool.is_suspect.store(true, Ordering::Relaxed);
+        let mut responses = self.pool.responses.lock();
+        if responses.awaited_since == Some(self.sent) && !responses.have_stopped() {
+            responses.awaited_since = None;
         }
     }
 }
 
-/// A request that is dropped sooner was merely cancelled. The renewal of a lock with a TTL of 1 s waits for 333 ms.
+/// The renewal of a lock with a TTL of 1 s is repeated after 333 ms.
 const SILENCE_MIN: Duration = Duration::from_millis(250);
 
 /// Credentials that stay invalid must not run the credential plugin for every request.

@@ -42,15 +42,20 @@
 //!
 //! A lock is a Lease, and a record is a `ConfigMap`. Both carry the label `app.kubernetes.io/managed-by=quorate`. Their
 //! names begin with `quorate-`, and every byte other than `a-z` and `0-9` takes three of the 253 characters that a name
-//! may have. Each write names the `resourceVersion` that it replaces, so of two racing writers only one succeeds.
+//! may have. Each write names the `resourceVersion` that it replaces, so of two racing writers only one succeeds. A renewal
+//! instead is a patch that tests the holder's token.
 //!
 //! The API server doesn't expire Leases. A process takes over a lock once it has seen the Lease unchanged for a whole TTL
 //! on its own clock, so wall clocks don't matter. A process that has just started therefore always waits for one TTL.
 //! So does its first query for a job whose Lease is overdue. If the TTL is above a minute, that query names the last
 //! holder instead.
 //!
-//! After a request has timed out, the process opens new connections, because the pooled ones may be dead too. With a
-//! credential plugin, it uses the old ones until the plugin has run again.
+//! A process sends up to 16 requests at a time, each of which may take 5 s. Renewals wait behind none of them, and a
+//! `429` delays only its own request. If nothing at all is answered, the process opens new connections, because the
+//! pooled ones may be dead. With a credential plugin, it uses the old ones until the plugin has run again.
+//!
+//! With a kubeconfig, `HTTPS_PROXY` and `NO_PROXY` apply. Connecting makes `ring` the default crypto provider of rustls,
+//! unless your program has installed one before.
 //!
 //! When a client certificate expires, a request fails, and the process then reads the certificate's file or runs the
 //! plugin again, at most every 5 s. The kubeconfig itself is read only once, so renewing a certificate that is embedded
@@ -63,11 +68,8 @@
 //! # Out of scope
 //!
 //! Kubernetes can't fence your writes, so pass the token to the system that you write to, and have it reject lower ones.
-//! Each acquisition costs five requests and each renewal two, which suits dozens of locks rather than thousands. All
-//! acquisitions share the token counter, so jobs that start together take turns. The Lease of a process that crashed
-//! stays until its lock is used again.
-//!
-//! An acquisition must finish within 6 s, so exempt these objects from admission webhooks, which can delay each write.
+//! Each acquisition costs five requests and each renewal one, which suits dozens of locks rather than thousands. The Lease
+//! of a process that crashed stays until its lock is used again.
 //!
 //! # Sources
 //!
@@ -78,6 +80,8 @@ mod api;
 mod connections;
 mod locks;
 mod objects;
+mod renewal;
+mod tokens;
 mod watch_cache;
 
 pub use locks::KubernetesLocks;

@@ -11,10 +11,10 @@ use quorate_core::reserved_names::job_lock;
 use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered};
 use tokio::task::JoinSet;
 
-use crate::api::Api;
-use crate::objects::{
-    self, COUNTER, TOKEN, VERSION, blank, holder, number, object_name, set_number,
-};
+use crate::api::{Api, RESPONSE_WITHIN, late};
+use crate::objects::{self, VERSION, blank, holder, number, object_name};
+use crate::renewal::{Renewer, own_lease};
+use crate::tokens::Tokens;
 use crate::watch_cache::Observed;
 
 /// Locks and records in one Kubernetes namespace. Clones share their connections and watches.
@@ -29,8 +29,8 @@ struct Shared {
     api: Api,
     leases: Observed,
     records: Observed,
-    /// Keeps the callers in this process from racing for the counter.
-    counting: tokio::sync::Mutex<()>,
+    tokens: Tokens,
+    renewer: Renewer,
 }
 
 impl fmt::Debug for KubernetesLocks {
@@ -79,7 +79,8 @@ impl KubernetesLocks {
             api: Api::new(config)?,
             leases: Observed::default(),
             records: Observed::default(),
-            counting: tokio::sync::Mutex::default(),
+            tokens: Tokens::default(),
+            renewer: Renewer::default(),
         };
         Ok(Self { shared: Arc::new(shared), watches: Arc::default() })
     }
@@ -120,7 +121,7 @@ impl KubernetesLocks {
 impl Shared {
     /// Reads a Lease, and whether it has a holder that has not expired.
     async fn lease(&self, name: &str) -> Result<Option<(Lease, bool)>, Unanswered> {
-        let Some(lease) = self.api.get::<Lease>(name).await? else {
+        let Some(lease) = within(self.api.get::<Lease>(name)).await? else {
             self.leases.saw_none(name);
             return Ok(None);
         };
@@ -147,16 +148,6 @@ impl Shared {
         Ok(())
     }
 
-    /// The Lease of `name`, if `token` is its holder.
-    async fn own_lease(
-        &self,
-        name: &str,
-        token: FencingToken,
-    ) -> Result<Option<Lease>, Unanswered> {
-        let lease = self.api.get::<Lease>(&object_name(name)?).await?;
-        Ok(lease.filter(|lease| holder(lease).is_some_and(|(_, held)| held == token)))
-    }
-
     /// Draws the token between reading and replacing the Lease, so it is higher than that of every earlier holder. A
     /// missing Lease is first created without a holder, because creating cannot detect a holder that came and went.
     async fn acquire(
@@ -177,24 +168,10 @@ impl Shared {
                 None => self.api.put(&blank(&name)).await?,
             };
             let Some(mut lease) = free else { continue };
-            let token = self.next_token().await?;
+            let token = self.tokens.next(&self.api).await?;
             objects::grant(&mut lease, owner, token, ttl);
             if self.api.put(&lease).await?.is_some() {
                 return Ok(Some(token));
-            }
-        }
-    }
-
-    async fn next_token(&self) -> Result<FencingToken, Unanswered> {
-        let _alone = self.counting.lock().await;
-        loop {
-            let mut counter: Lease = self.api.get(COUNTER).await?.unwrap_or_else(|| blank(COUNTER));
-            // The clock keeps the tokens rising if the counter is lost with its namespace or cluster.
-            let now = u64::try_from(quorate_core::since_1970().as_micros()).unwrap_or(0);
-            let token = now.max(number(&counter, TOKEN) + 1);
-            set_number(&mut counter, TOKEN, token);
-            if self.api.put(&counter).await?.is_some() {
-                return Ok(FencingToken(token));
             }
         }
     }
@@ -211,22 +188,32 @@ impl LockService for KubernetesLocks {
     }
 
     fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        within(async move {
-            while let Some(mut lease) = self.shared.own_lease(name, ticket).await? {
-                objects::renew(&mut lease);
-                if self.shared.api.put(&lease).await?.is_some() {
-                    return Ok(true);
-                }
-            }
-            Ok(false)
+        self.extend_within(name, ticket, RESPONSE_WITHIN)
+    }
+
+    fn extend_within<'a>(
+        &'a self,
+        name: &'a str,
+        ticket: FencingToken,
+        wait: Duration,
+    ) -> Asked<'a, bool> {
+        Box::pin(async move {
+            let api = self.shared.api.for_renewal(wait);
+            self.shared.renewer.renew(&api, &object_name(name)?, ticket).await
         })
+    }
+
+    /// Tokens count microseconds, so two stores don't issue the same one for a lock.
+    fn extends_only_own_locks(&self) -> bool {
+        true
     }
 
     fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
         within(async move {
-            while let Some(lease) = self.shared.own_lease(name, ticket).await? {
+            let name = object_name(name)?;
+            while let Some(lease) = own_lease(&self.shared.api, &name, ticket).await? {
                 if self.shared.api.delete(&lease).await? {
-                    self.shared.leases.saw_none(&object_name(name)?);
+                    self.shared.leases.saw_none(&name);
                     break;
                 }
             }
@@ -246,7 +233,7 @@ impl LockService for KubernetesLocks {
     }
 
     fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        Box::pin(async move {
+        within(async move {
             let record = self.shared.api.get::<ConfigMap>(&object_name(key)?).await?;
             Ok(record.map(|record| {
                 let version = number(&record, VERSION);
@@ -294,18 +281,13 @@ async fn infer() -> Result<Config, Unanswered> {
     Config::infer().await.map_err(|_| Unanswered::Refused(why.to_owned()))
 }
 
-/// Limits a call that repeats its requests after conflicts.
+/// Limits a call, which waits for its turns and repeats its requests after conflicts.
 fn within<'a, T>(call: impl Future<Output = Result<T, Unanswered>> + Send + 'a) -> Asked<'a, T> {
-    let late = |_| {
-        Err(Unanswered::Unknown(
-            "the Kubernetes API server did not finish a call in time".to_owned(),
-        ))
-    };
-    Box::pin(async move { tokio::time::timeout(CALL_WITHIN, call).await.unwrap_or_else(late) })
+    Box::pin(async move { tokio::time::timeout(CALL_WITHIN, call).await.map_err(|_| late())? })
 }
 
-/// A little longer than one request may take, so that the cause of its failure is reported.
-const CALL_WITHIN: Duration = Duration::from_secs(6);
+/// Longer than the five requests of an acquisition may take.
+const CALL_WITHIN: Duration = Duration::from_secs(30);
 
 /// The longest TTL for which a query waits to learn whether the holder of a job is alive.
 const OBSERVED_TTL_MAX: Duration = Duration::from_secs(60);

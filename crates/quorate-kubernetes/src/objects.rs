@@ -9,7 +9,8 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt as _};
-use quorate_core::{FencingToken, Unanswered, millis, since_1970};
+use quorate_core::{FencingToken, Unanswered, entropy, millis, since_1970};
+use serde_json::json;
 
 /// Selects the objects of this crate.
 pub(crate) const SELECTOR: &str = "app.kubernetes.io/managed-by=quorate";
@@ -17,7 +18,8 @@ pub(crate) const SELECTOR: &str = "app.kubernetes.io/managed-by=quorate";
 /// The Lease that counts fencing tokens. No encoded name contains a dot.
 pub(crate) const COUNTER: &str = "quorate.tokens";
 
-/// The annotations: a holder's token or the last token issued, the TTL, the number of renewals, a record's version.
+/// The annotations: a holder's token or the last token issued, the TTL, a number that each renewal changes,
+/// a record's version.
 pub(crate) const TOKEN: &str = "quorate-token";
 const TTL_MS: &str = "quorate-ttl-ms";
 const RENEWALS: &str = "quorate-renewals";
@@ -104,6 +106,16 @@ pub(crate) fn grant(lease: &mut Lease, owner: &str, token: FencingToken, ttl: Du
 pub(crate) fn renew(lease: &mut Lease) {
     set_number(lease, RENEWALS, number(lease, RENEWALS).wrapping_add(1));
     lease.spec.get_or_insert_default().renew_time = now();
+}
+
+/// The same as a JSON patch, which applies only while `token` holds the Lease.
+pub(crate) fn renewal_patch(token: FencingToken) -> serde_json::Value {
+    let annotation = |key| format!("/metadata/annotations/{key}");
+    json!([
+        { "op": "test", "path": annotation(TOKEN), "value": token.to_string() },
+        { "op": "add", "path": annotation(RENEWALS), "value": entropy().to_string() },
+        { "op": "add", "path": "/spec/renewTime", "value": now() },
+    ])
 }
 
 /// Whether the last renewal is older than the TTL. This compares the clocks of two machines, so it is only a hint.

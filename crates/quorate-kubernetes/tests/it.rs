@@ -8,12 +8,13 @@ mod clocks;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use parking_lot::Mutex;
-use quorate_core::{LockService as _, Unanswered};
+use quorate_core::{FencingToken, LockService as _, Unanswered};
 use quorate_kubernetes::{KubernetesLocks, RBAC};
 use quorate_lock::{check_lock_service_pair, repeat};
-use quorate_tests::{PATIENCE, Server, apply_rbac, kubernetes, kubernetes_call};
+use quorate_tests::{PATIENCE, Server, SlowProxy, apply_rbac, kubernetes, kubernetes_call};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Barrier;
 use tokio::time::{Instant, sleep, timeout};
@@ -72,6 +73,7 @@ async fn the_suite_passes_with_the_shipped_permissions_and_errors_name_their_cau
     };
     let second = timeout(PATIENCE, taken).await.expect("the waiter is woken");
     assert!(second > first);
+    assert_eq!(repeat(PATIENCE, || one.extend("left", first)).await, Ok(false));
 
     let lease = "/apis/coordination.k8s.io/v1/namespaces/default/leases/quorate-left";
     assert_eq!(kubernetes_call(&server, "DELETE", lease, ""), Some(200));
@@ -86,6 +88,101 @@ async fn the_suite_passes_with_the_shipped_permissions_and_errors_name_their_cau
 
     server.kill();
     assert!(matches!(one.extend("left", first).await, Err(Unanswered::Unknown(_))));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_calls_get_distinct_tokens_and_renew_without_the_permission_to_patch() {
+    let Some(server) = kubernetes() else { return };
+    apply_rbac(&server, &RBAC.replace("patch, ", ""));
+    let admin = connect(&server, "admin", "default").await;
+    let acquire = async |number: u32| {
+        let name = number.to_string();
+        repeat(PATIENCE, || admin.try_lock(&name, "a", PATIENCE)).await.unwrap().unwrap()
+    };
+    let tokens = join_all((0..40).map(acquire)).await;
+    assert_eq!(std::collections::BTreeSet::from_iter(&tokens).len(), 40);
+
+    let locks = connect(&server, "quorate", "default").await;
+    let renewals = join_all((0..8).map(|_| locks.extend_within("0", tokens[0], PATIENCE))).await;
+    assert_eq!(renewals, vec![Ok(true); 8]);
+    assert_eq!(locks.extend_within("0", tokens[1], PATIENCE).await, Ok(false));
+}
+
+#[test]
+fn requests_are_bounded_and_a_renewal_waits_behind_none_of_them() {
+    without_stalls(async {
+        let (locks, requests) = mock(|line, _| match line.starts_with("PATCH") {
+            true => ("200 OK", "{}"),
+            false => ("429 Too Many Requests\r\nRetry-After: 60", ""),
+        })
+        .await;
+        let renewal = async {
+            while requests.lock().len() < 16 {
+                sleep(Duration::from_millis(5)).await;
+            }
+            locks.extend("lock", FencingToken(7)).await
+        };
+        tokio::select! {
+            biased;
+            _ = join_all((0..100).map(|_| locks.get("key"))) => panic!("the renewal has waited"),
+            renewed = renewal => assert_eq!(renewed, Ok(true)),
+        }
+        assert_eq!(requests.lock().len(), 17);
+    });
+}
+
+#[test]
+fn a_slow_server_keeps_its_connections() {
+    without_stalls(async {
+        let proxy = SlowProxy::start(server_with_keep_alive().await).await;
+        proxy.delay(Duration::from_millis(800));
+        let config = kube::Config::new(format!("http://{}", proxy.address).parse().unwrap());
+        let locks = KubernetesLocks::with_config(config).unwrap();
+        join_all((0..8).map(|_| locks.get("key"))).await;
+        for _ in 0..3 {
+            assert!(timeout(Duration::from_millis(400), locks.get("key")).await.is_err());
+            assert_eq!(locks.get("key").await, Ok(None));
+        }
+        assert_eq!(proxy.connections(), 8);
+    });
+}
+
+async fn server_with_keep_alive() -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(async move {
+        while let Ok((mut socket, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                let (head, body) = NOT_FOUND;
+                let response =
+                    format!("HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+                while let Ok(1..) = socket.read(&mut [0; 4096]).await {
+                    let _ = socket.write_all(response.as_bytes()).await;
+                }
+            });
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn requests_go_through_the_configured_proxy() {
+    let proxy = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut config =
+        kube::Config::new(format!("http://{}", server_with_keep_alive().await).parse().unwrap());
+    config.proxy_url = Some(format!("http://{}", proxy.local_addr().unwrap()).parse().unwrap());
+    let locks = KubernetesLocks::with_config(config).unwrap();
+    tokio::spawn(async move { locks.get("key").await });
+    let mut method = [0; 7];
+    timeout(PATIENCE, proxy.accept())
+        .await
+        .unwrap()
+        .unwrap()
+        .0
+        .read_exact(&mut method)
+        .await
+        .unwrap();
+    assert_eq!(&method, b"CONNECT");
 }
 
 type Requests = Arc<Mutex<Vec<(Instant, String)>>>;
@@ -128,16 +225,15 @@ fn a_throttled_request_is_repeated_after_the_time_that_the_server_names() {
     without_stalls(async {
         let (locks, requests) = mock(|_, number| match number {
             0 => ("429 Too Many Requests\r\nRetry-After: 2", "try again later"),
-            1 => NOT_FOUND,
-            _ => ("429 Too Many Requests\r\nRetry-After: 60", ""),
+            2 => ("429 Too Many Requests\r\nRetry-After: 60", ""),
+            _ => NOT_FOUND,
         })
         .await;
         assert_eq!(locks.get("key").await, Ok(None));
-        for _ in 0..2 {
-            assert!(locks.get("key").await.unwrap_err().to_string().contains("throttling"));
-        }
+        assert!(locks.get("key").await.unwrap_err().to_string().contains("throttling"));
+        assert_eq!(locks.get("other").await, Ok(None), "a 429 delays only its own request");
         let requests = requests.lock();
-        assert_eq!(requests.len(), 3, "nothing is sent while the server throttles");
+        assert_eq!(requests.len(), 4);
         assert!(requests[1].0 - requests[0].0 >= Duration::from_secs(2));
     });
 }
