@@ -1,6 +1,7 @@
 //! The part of etcd's API that this crate and the benchmarks use. The field numbers are those of the
 //! protocol. Missing fields have their defaults.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use prost::{Message, Oneof};
@@ -9,13 +10,18 @@ use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, ConnectError, Status};
-use tonic_prost::ProstCodec;
 
+use crate::cluster_check::{CheckedCodec, ClusterCheck};
+use crate::cluster_choice::address_of;
 use crate::request_stream::one_request;
+use crate::tls::{Connector, EtcdTls};
 
 /// A connection to etcd. Its clones share it.
 #[derive(Debug, Clone)]
-pub struct Connection(Grpc<Channel>);
+pub struct Connection {
+    grpc: Grpc<Channel>,
+    check: Option<Arc<ClusterCheck>>,
+}
 
 /// Why a call failed.
 #[derive(Debug)]
@@ -56,7 +62,11 @@ impl CallError {
     pub(crate) fn new(error: &(dyn std::error::Error + 'static)) -> Self {
         let mut causes = std::iter::successors(Some(error), |error| error.source());
         let is_unsent = causes.any(|cause| cause.is::<ConnectError>());
-        Self { text: format!("etcd: {error}"), is_unsent, is_refused: false }
+        let text = match quorate_tls::fix(error) {
+            Some(fix) => format!("etcd: {error}. {fix}"),
+            None => format!("etcd: {error}"),
+        };
+        Self { text, is_unsent, is_refused: false }
     }
 }
 
@@ -65,16 +75,34 @@ impl Connection {
     pub async fn open(address: &str) -> Result<Self, String> {
         let wrong = |error: tonic::transport::Error| format!("etcd at {address}: {error}");
         let endpoint = endpoint(format!("http://{address}")).map_err(wrong)?;
-        Ok(Self(Grpc::new(endpoint.connect().await.map_err(wrong)?)))
+        Ok(Self { grpc: Grpc::new(endpoint.connect().await.map_err(wrong)?), check: None })
     }
 
     /// Uses the node at `url`, and connects when a call needs it.
     ///
     /// # Errors
     ///
-    /// `url` does not begin with `http://`, or is no URL.
-    pub(crate) fn lazy(url: &str) -> Result<Self, String> {
-        Ok(Self(Grpc::new(plain_endpoint(url)?.connect_lazy())))
+    /// `url` is no URL, or its scheme doesn't agree with `tls`.
+    pub(crate) fn lazy(
+        url: &str,
+        tls: Option<&EtcdTls>,
+        check: ClusterCheck,
+    ) -> Result<Self, String> {
+        let channel = match tls {
+            None => endpoint_for("http", url)?.connect_lazy(),
+            Some(tls) => {
+                // If another crate has enabled tonic's own TLS, the scheme `https` would ask for that as well.
+                let origin = endpoint_for("https", url)?.uri().clone();
+                let endpoint = endpoint_for("http", &format!("http://{}", address_of(url)))?;
+                endpoint.origin(origin).connect_with_connector_lazy(Connector(tls.clone()))
+            }
+        };
+        Ok(Self { grpc: Grpc::new(channel), check: Some(Arc::new(check)) })
+    }
+
+    /// The same connection, for responses of any cluster.
+    pub(crate) fn unchecked(&self) -> Self {
+        Self { grpc: self.grpc.clone(), check: None }
     }
 
     /// Spreads calls over the nodes at `urls`, and connects when the first call needs it.
@@ -84,9 +112,9 @@ impl Connection {
     /// The first address that is not an `http://` URL.
     #[deprecated(note = "calls that meet a node that is down fail: use `open` for one node")]
     pub fn balanced(urls: impl IntoIterator<Item = String>) -> Result<Self, String> {
-        let endpoints = urls.into_iter().map(|url| plain_endpoint(&url));
+        let endpoints = urls.into_iter().map(|url| endpoint_for("http", &url));
         let endpoints: Vec<Endpoint> = endpoints.collect::<Result<_, _>>()?;
-        Ok(Self(Grpc::new(Channel::balance_list(endpoints.into_iter()))))
+        Ok(Self { grpc: Grpc::new(Channel::balance_list(endpoints.into_iter())), check: None })
     }
 
     /// Sends a request and waits for its answer.
@@ -116,9 +144,9 @@ impl Connection {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        self.0.ready().await.map_err(|error| CallError::new(&error))?;
-        let codec = ProstCodec::<Q, A>::default();
-        let answer = self.0.unary(tonic::Request::new(request), path, codec).await;
+        self.grpc.ready().await.map_err(|error| CallError::new(&error))?;
+        let codec = CheckedCodec::<Q, A>::new(self.check.clone());
+        let answer = self.grpc.unary(tonic::Request::new(request), path, codec).await;
         answer.map(tonic::Response::into_inner).map_err(|status| CallError::of_status(&status))
     }
 
@@ -145,25 +173,25 @@ impl Connection {
         Q: Message + Unpin + 'static,
         A: Message + Default + 'static,
     {
-        self.0.ready().await.map_err(|error| CallError::new(&error))?;
-        let (requests, codec) = one_request(request);
-        let answer = self.0.streaming(tonic::Request::new(requests), path, codec).await;
+        self.grpc.ready().await.map_err(|error| CallError::new(&error))?;
+        let (requests, codec) = one_request(request, CheckedCodec::new(self.check.clone()));
+        let answer = self.grpc.streaming(tonic::Request::new(requests), path, codec).await;
         answer.map(tonic::Response::into_inner).map_err(|status| CallError::of_status(&status))
     }
 }
 
-/// The endpoint at `url`, which must ask for plain HTTP: without TLS, tonic speaks plain text to any scheme.
-fn plain_endpoint(url: &str) -> Result<Endpoint, String> {
+/// The endpoint at `url`, which must have this `scheme`: tonic itself speaks plain text to any scheme.
+fn endpoint_for(scheme: &str, url: &str) -> Result<Endpoint, String> {
     // A password would end up in the log.
     let shown =
         url.rsplit_once('@').map_or_else(|| url.to_owned(), |(_, host)| format!("..@{host}"));
     let wrong =
-        |why: &str| format!("`{shown}` is not an address such as http://10.0.0.1:2379: {why}");
+        |why: &str| format!("`{shown}` is not an address such as {scheme}://10.0.0.1:2379: {why}");
     let endpoint = endpoint(url.to_owned()).map_err(|error| wrong(&error.to_string()))?;
     match endpoint.uri().scheme_str() {
-        Some("http") => Ok(endpoint),
-        Some("https") => Err(wrong("TLS is not supported, so nothing was sent")),
-        _ => Err(wrong("it must begin with http://")),
+        Some(found) if found == scheme => Ok(endpoint),
+        Some("https") => Err(wrong("TLS needs a CA file, so call `EtcdLocks::connect_tls`")),
+        _ => Err(wrong(&format!("it must begin with {scheme}://"))),
     }
 }
 
@@ -182,7 +210,7 @@ const PING_EVERY: Duration = Duration::from_secs(6);
 
 /// How long etcd may take to answer a ping. Then the connection is closed: without this, calls would go to
 /// a failed machine until the kernel gives up, which takes about 15 minutes.
-const PONG_WITHIN: Duration = Duration::from_secs(3);
+const PONG_WITHIN: Duration = Duration::from_secs(10);
 
 /// Begins each answer.
 #[derive(Clone, PartialEq, Message)]

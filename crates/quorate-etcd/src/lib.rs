@@ -38,24 +38,31 @@
 //! election, which can take 2 s with etcd's default settings, so a failed primary is replaced after about 10 s instead
 //! of 1.5 s.
 //!
+//! # One cluster
+//!
+//! A lock could have a holder in each of two clusters, and a member that loses its disk may start one of its own. A process
+//! therefore uses the cluster to which more than half of its addresses belong, and ignores any other until it restarts.
+//! List the client URLs that the members advertise, because then an address counts even while its member is down.
+//!
 //! # Out of scope
 //!
 //! This backend has no fenced writes, so it can't stop a holder that was paused from writing after its lock has
 //! expired. Pass the lock's fencing token to the system that you write to, and have that system reject lower tokens.
 //!
-//! All addresses must belong to one etcd cluster, and this crate doesn't check that. If one of them leads to another
-//! cluster, for example to a member that lost its disk and bootstrapped alone, a lock can have a holder in each.
-//!
-//! TLS and password authentication for etcd are not supported.
+//! Passwords are not supported. Authenticate with a [client certificate](EtcdLocks::connect_tls) instead.
 //!
 //! # Sources
 //!
 //! The etcd API reference: the `etcdserverpb` messages of version 3.
 
 pub mod api;
+mod cluster_check;
+mod cluster_choice;
 mod locks;
 mod own_locks;
 mod request_stream;
 mod retries_and_hedging;
+mod tls;
 
 pub use locks::EtcdLocks;
+pub use tls::EtcdTls;

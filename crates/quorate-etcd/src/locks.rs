@@ -13,7 +13,8 @@ use crate::api::{
     LeaseRevoke, Put, Range, RangeAnswer, Request, Txn, TxnAnswer, Watch, WatchCreate, Watched,
 };
 use crate::own_locks::OwnLocks;
-use crate::retries_and_hedging::Servers;
+use crate::retries_and_hedging::{ANSWER_WITHIN, Servers, within};
+use crate::tls::EtcdTls;
 
 /// Locks in an etcd cluster. Clones share their connections.
 ///
@@ -26,6 +27,8 @@ use crate::retries_and_hedging::Servers;
 pub struct EtcdLocks {
     servers: Servers,
     own: Arc<OwnLocks>,
+    /// How long each request may take.
+    wait: Duration,
 }
 
 impl EtcdLocks {
@@ -34,15 +37,53 @@ impl EtcdLocks {
     ///
     /// # Errors
     ///
-    /// [`Unanswered::Refused`] if there is no address, or one that is not an `http://` URL. That includes
-    /// `https://`, because this crate does not support TLS.
+    /// [`Unanswered::Refused`] if there is no address, or one that is not an `http://` URL. For `https://`, call
+    /// [`connect_tls`](Self::connect_tls).
     ///
     /// # Panics
     ///
     /// Outside of a tokio runtime.
     pub fn connect<A: Into<String>>(urls: impl IntoIterator<Item = A>) -> Result<Self, Unanswered> {
-        let servers = Servers::new(urls.into_iter().map(Into::into));
-        servers.map(|servers| Self { servers, own: Arc::default() }).map_err(Unanswered::Refused)
+        Self::new(urls.into_iter().map(Into::into), None)
+    }
+
+    /// Like [`connect`](Self::connect), for `https://` URLs. Each server's certificate must name the host of its URL.
+    ///
+    /// ```no_run
+    /// use quorate_etcd::{EtcdLocks, EtcdTls};
+    ///
+    /// let tls = EtcdTls::new("ca.pem").with_client_certificate("shop.pem", "shop.key");
+    /// let etcd = EtcdLocks::connect_tls(["https://10.0.0.1:2379"], &tls)?;
+    /// # Ok::<_, quorate_core::Unanswered>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`Unanswered::Refused`] if there is no address, one that is not an `https://` URL, or a file that can't be used.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a tokio runtime.
+    pub fn connect_tls<A: Into<String>>(
+        urls: impl IntoIterator<Item = A>,
+        tls: &EtcdTls,
+    ) -> Result<Self, Unanswered> {
+        tls.load().map_err(Unanswered::Refused)?;
+        Self::new(urls.into_iter().map(Into::into), Some(tls))
+    }
+
+    fn new(urls: impl Iterator<Item = String>, tls: Option<&EtcdTls>) -> Result<Self, Unanswered> {
+        let servers = Servers::new(urls, tls).map_err(Unanswered::Refused)?;
+        Ok(Self { servers, own: Arc::default(), wait: ANSWER_WITHIN })
+    }
+
+    /// Every request goes through this.
+    async fn send<T>(
+        &self,
+        request: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, Unanswered> {
+        self.servers.choose_cluster().await?;
+        Ok(within(self.wait, request).await?)
     }
 
     /// Sends a request that etcd may carry out several times, even after this call has returned.
@@ -58,7 +99,7 @@ impl EtcdLocks {
             let request = request.clone();
             async move { server.try_call(PathAndQuery::from_static(path), request).await }
         });
-        within(call).await
+        self.send(call).await
     }
 
     /// As [`call`](Self::call), for a stream of answers. Waits for the first one.
@@ -79,7 +120,7 @@ impl EtcdLocks {
                 Ok((received(answers.message().await)?, answers))
             }
         });
-        within(call).await
+        self.send(call).await
     }
 
     /// Sends a transaction once: if a second server repeated it, the answer would be wrong. Make a
@@ -89,7 +130,7 @@ impl EtcdLocks {
             let txn = txn.clone();
             async move { server.try_call(PathAndQuery::from_static(TXN), txn).await }
         });
-        within(call).await
+        self.send(call).await
     }
 
     async fn item(&self, key: &str) -> Result<Option<Item>, Unanswered> {
@@ -105,12 +146,13 @@ impl EtcdLocks {
         }
     }
 
+    /// Returns the token and the lease with which `owner` holds the lock.
     async fn acquire(
         &self,
         name: &str,
         owner: &str,
         ttl: Duration,
-    ) -> Result<Option<FencingToken>, Unanswered> {
+    ) -> Result<Option<(FencingToken, i64)>, Unanswered> {
         // etcd counts whole seconds, and a lock must not expire early.
         let ttl = i64::try_from(ttl.as_millis().div_ceil(1_000)).unwrap_or(i64::MAX);
         let lease: LeaseAnswer =
@@ -121,7 +163,7 @@ impl EtcdLocks {
         let answer =
             self.txn_once(txn(Compare::created(name.as_bytes(), 0), put, Some(range))).await?;
         if answer.succeeded {
-            return Ok(Some(FencingToken(revision(answer.header.as_ref()))));
+            return Ok(Some((FencingToken(revision(answer.header.as_ref())), lease.id)));
         }
         // If this fails, the unused lease expires.
         let _: Result<Done, _> =
@@ -131,18 +173,29 @@ impl EtcdLocks {
         if held.as_ref().is_some_and(|item| item.lease == 0) {
             return Err(in_use(name, "record"));
         }
-        Ok(held.filter(|item| item.value == owner.as_bytes()).map(|item| ticket(&item)))
+        Ok(held
+            .filter(|item| item.value == owner.as_bytes())
+            .map(|item| (ticket(&item), item.lease)))
     }
 
     async fn renew(&self, name: &str, held: FencingToken) -> Result<bool, Unanswered> {
-        let owner = self.own.owner(name, held);
-        let is_held = |item: &Item| {
-            ticket(item) == held && owner.is_none_or(|owner| item.value == owner.as_bytes())
+        let Some(own) = self.own.get(name, held) else {
+            return match self.item(name).await? {
+                Some(item) if ticket(&item) == held => self.keep_alive(item.lease).await,
+                _ => Ok(false),
+            };
         };
-        let Some(item) = self.item(name).await?.filter(is_held) else {
-            return Ok(false);
+        // A lease outlives the deletion of its key, so the key is checked too.
+        let (item, is_alive) =
+            tokio::try_join!(biased; self.item(name), self.keep_alive(own.lease))?;
+        let is_own = |item: Item| {
+            ticket(&item) == held && item.lease == own.lease && item.value == own.owner.as_bytes()
         };
-        let request = LeaseKeepAlive { id: item.lease };
+        Ok(is_alive && item.is_some_and(is_own))
+    }
+
+    async fn keep_alive(&self, lease: i64) -> Result<bool, Unanswered> {
+        let request = LeaseKeepAlive { id: lease };
         let (renewed, _): (LeaseAnswer, _) =
             self.stream("/etcdserverpb.Lease/LeaseKeepAlive", request).await?;
         // The lease and its key expire together.
@@ -217,8 +270,11 @@ impl LockService for EtcdLocks {
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>> {
         Box::pin(async move {
-            let token = self.acquire(name, owner, ttl).await?;
-            Ok(token.inspect(|token| self.own.acquired(name, *token, owner, ttl)))
+            let Some((token, lease)) = self.acquire(name, owner, ttl).await? else {
+                return Ok(None);
+            };
+            self.own.acquired(name, token, owner, lease, ttl);
+            Ok(Some(token))
         })
     }
 
@@ -226,13 +282,27 @@ impl LockService for EtcdLocks {
         Box::pin(self.renew(name, ticket))
     }
 
+    fn extend_within<'a>(
+        &'a self,
+        name: &'a str,
+        ticket: FencingToken,
+        wait: Duration,
+    ) -> Asked<'a, bool> {
+        let patient = Self { wait, ..self.clone() };
+        Box::pin(async move { patient.renew(name, ticket).await })
+    }
+
+    fn extends_only_own_locks(&self) -> bool {
+        true
+    }
+
     fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
         Box::pin(async move {
             let held = Compare::created(name.as_bytes(), number(ticket.0));
             let delete = Request::Delete(Delete { key: name.into() });
             let mut release = txn(held, delete, None);
-            if let Some(owner) = self.own.owner(name, ticket) {
-                release.compare.push(Compare::holds(name.as_bytes(), owner.as_bytes()));
+            if let Some(own) = self.own.get(name, ticket) {
+                release.compare.push(Compare::holds(name.as_bytes(), own.owner.as_bytes()));
             }
             let _: TxnAnswer = self.call(TXN, release).await?;
             self.own.released(name, ticket);
@@ -298,13 +368,6 @@ fn in_use(name: &str, by: &str) -> Unanswered {
     ))
 }
 
-async fn within<T>(call: impl Future<Output = Result<T, CallError>>) -> Result<T, Unanswered> {
-    match tokio::time::timeout(ANSWER_WITHIN, call).await {
-        Ok(answer) => Ok(answer?),
-        Err(_) => Err(Unanswered::Unknown("etcd did not respond in time".to_owned())),
-    }
-}
-
 const fn ticket(item: &Item) -> FencingToken {
     FencingToken(item.create_revision.unsigned_abs())
 }
@@ -334,6 +397,3 @@ const WATCH_MAX: Duration = Duration::from_secs(2);
 
 /// etcd waits for one to two times its option `--election-timeout`, which is 1 s by default.
 const ELECTION_MAX: Duration = Duration::from_secs(2);
-
-/// How long a call waits for etcd.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);

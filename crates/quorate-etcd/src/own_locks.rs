@@ -1,4 +1,4 @@
-//! [`OwnLocks`]: the owners under which this process holds its locks.
+//! [`OwnLocks`]: the owners and leases with which this process holds its locks.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,30 +17,41 @@ struct Remembered {
     prune_at: Option<Instant>,
 }
 
-#[derive(Debug)]
-struct Own {
-    owner: String,
+#[derive(Debug, Clone)]
+pub(crate) struct Own {
+    pub(crate) owner: String,
+    pub(crate) lease: i64,
     ttl: Duration,
     used_at: Instant,
 }
 
 impl OwnLocks {
-    pub(crate) fn acquired(&self, name: &str, token: FencingToken, owner: &str, ttl: Duration) {
+    pub(crate) fn acquired(
+        &self,
+        name: &str,
+        token: FencingToken,
+        owner: &str,
+        lease: i64,
+        ttl: Duration,
+    ) {
         let now = Instant::now();
         let Remembered { locks, prune_at } = &mut *self.remembered();
         if prune_at.is_none_or(|at| at <= now) {
             locks.retain(|_, own| now - own.used_at < own.ttl.saturating_add(FORGET_AFTER));
             *prune_at = Some(now + FORGET_AFTER);
         }
-        locks.insert((name.to_owned(), token), Own { owner: owner.to_owned(), ttl, used_at: now });
+        locks.insert(
+            (name.to_owned(), token),
+            Own { owner: owner.to_owned(), lease, ttl, used_at: now },
+        );
     }
 
     /// `None` if another process has acquired the lock, and has passed its token on.
-    pub(crate) fn owner(&self, name: &str, token: FencingToken) -> Option<String> {
+    pub(crate) fn get(&self, name: &str, token: FencingToken) -> Option<Own> {
         let mut remembered = self.remembered();
         let own = remembered.locks.get_mut(&(name.to_owned(), token))?;
         own.used_at = Instant::now();
-        Some(own.owner.clone())
+        Some(own.clone())
     }
 
     pub(crate) fn released(&self, name: &str, token: FencingToken) {

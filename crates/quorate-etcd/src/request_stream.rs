@@ -6,24 +6,21 @@
 use std::future::ready;
 
 use futures_util::{Stream, StreamExt as _, stream};
-use prost::Message;
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder};
-use tonic_prost::ProstCodec;
 
 /// A stream of one `request`, and the codec for its call. The stream ends once the responses are dropped, which own
 /// the codec's decoder.
-pub(crate) fn one_request<Q, A>(request: Q) -> (impl Stream<Item = Q>, KeepsOpen<ProstCodec<Q, A>>)
-where
-    Q: Message + 'static,
-    A: Message + Default + 'static,
-{
+pub(crate) fn one_request<C: Codec>(
+    request: C::Encode,
+    codec: C,
+) -> (impl Stream<Item = C::Encode>, KeepsOpen<C>) {
     let (readers, reader) = watch::channel(());
     let unread = async move { readers.closed().await };
     let requests =
         stream::once(ready(request)).chain(stream::once(unread).filter_map(|()| ready(None)));
-    (requests, KeepsOpen { inner: ProstCodec::default(), reader })
+    (requests, KeepsOpen { inner: codec, reader })
 }
 
 /// A codec or its decoder, which keeps the requests open until it is dropped.

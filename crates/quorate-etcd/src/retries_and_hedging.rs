@@ -9,6 +9,9 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep_until};
 
 use crate::api::{CallError, Connection};
+use crate::cluster_check::{ClusterCheck, OwnCluster};
+use crate::cluster_choice::{address_of, choose};
+use crate::tls::EtcdTls;
 
 /// The servers of one etcd cluster. Clones share them.
 #[derive(Debug, Clone)]
@@ -18,19 +21,53 @@ pub(crate) struct Servers(Arc<Shared>);
 struct Shared {
     /// One connection for each server. Invariant: not empty.
     connections: Vec<Connection>,
+    /// The `host:port` of each.
+    addresses: Vec<String>,
+    cluster: OwnCluster,
     /// The server that answered last.
     current: AtomicUsize,
 }
 
 impl Servers {
     /// Connects to each server when a call needs it. Fails if `urls` is empty or has a malformed URL.
-    pub(crate) fn new(urls: impl Iterator<Item = String>) -> Result<Self, String> {
-        let connections: Vec<Connection> =
-            urls.map(|url| Connection::lazy(&url)).collect::<Result<_, _>>()?;
+    pub(crate) fn new(
+        urls: impl Iterator<Item = String>,
+        tls: Option<&EtcdTls>,
+    ) -> Result<Self, String> {
+        let cluster = OwnCluster::default();
+        let mut connections = Vec::new();
+        let mut addresses = Vec::new();
+        for url in urls {
+            let address = address_of(&url);
+            let check = ClusterCheck::new(Arc::clone(&cluster), address.clone());
+            connections.push(Connection::lazy(&url, tls, check)?);
+            addresses.push(address);
+        }
         if connections.is_empty() {
             return Err("name at least one etcd server".to_owned());
         }
-        Ok(Self(Arc::new(Shared { connections, current: AtomicUsize::new(0) })))
+        Ok(Self(Arc::new(Shared { connections, addresses, cluster, current: AtomicUsize::new(0) })))
+    }
+
+    /// Decides whose responses count. It must have succeeded before any other call.
+    pub(crate) async fn choose_cluster(&self) -> Result<(), CallError> {
+        let Shared { connections, addresses, cluster, .. } = &*self.0;
+        if cluster.get().is_some() || connections.len() == 1 {
+            return Ok(());
+        }
+        match choose(addresses, connections).await {
+            // These are gRPC proxies, which don't tell, so the first response from behind them decides.
+            Ok(0) => Ok(()),
+            Ok(id) => {
+                cluster.get_or_init(|| id);
+                Ok(())
+            }
+            Err(error) => {
+                // As in `ask_in_turn`, so that a caller's retries don't spin.
+                tokio::time::sleep(NEXT_AFTER).await;
+                Err(error)
+            }
+        }
     }
 
     /// Makes a call that must not take effect more than once. The server that answered last gets it. If
@@ -46,7 +83,7 @@ impl Servers {
     where
         F: Future<Output = Result<T, CallError>>,
     {
-        let Shared { connections, current } = &*self.0;
+        let Shared { connections, current, .. } = &*self.0;
         let first = current.load(Ordering::Relaxed);
         let mut answer = call(connections[first].clone()).await;
         for server in (first + 1..connections.len()).chain(0..first) {
@@ -91,7 +128,7 @@ impl Servers {
                         return answer;
                     }
                 }
-                () = sleep_until(next) => {
+                () = sleep_until(next), if attempts.len() < REPEATS_MAX => {
                     attempts.push(self.ask_in_turn(call));
                     next = Instant::now() + REPEAT_AFTER;
                 }
@@ -105,7 +142,7 @@ impl Servers {
     where
         F: Future<Output = Result<T, E>>,
     {
-        let Shared { connections, current } = &*self.0;
+        let Shared { connections, current, .. } = &*self.0;
         let first = current.load(Ordering::Relaxed);
         let order = (first..connections.len()).chain(0..first);
         let calls = order.zip(0..).map(|(server, turn)| {
@@ -126,12 +163,27 @@ impl Servers {
     }
 }
 
+pub(crate) async fn within<T>(
+    wait: Duration,
+    call: impl Future<Output = Result<T, CallError>>,
+) -> Result<T, CallError> {
+    tokio::time::timeout(wait, call).await.unwrap_or_else(|_| {
+        let text = "etcd did not respond in time".to_owned();
+        Err(CallError { text, is_unsent: false, is_refused: false })
+    })
+}
+
+/// How long a call waits for etcd, unless it is a renewal.
+pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+
+/// The pending repeats of one call.
+const REPEATS_MAX: usize = 9;
+
 /// How long a server may take before the next one is asked, too. With the default policy, failover keeps the
 /// role if its lock is extended within 400 ms.
 const NEXT_AFTER: Duration = Duration::from_millis(100);
 
-/// How long a call may be pending before it is sent again: half of etcd's default election timeout. A call thus makes
-/// at most ten attempts within its timeout of 5 s.
+/// How long a call may be pending before it is sent again: half of etcd's default election timeout.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
@@ -175,7 +227,7 @@ mod tests {
     fn three_servers() -> Servers {
         // Nothing connects to these addresses.
         let urls = (1..4).map(|port| format!("http://127.0.0.1:{port}"));
-        Servers::new(urls).expect("three addresses")
+        Servers::new(urls, None).expect("three addresses")
     }
 
     #[tokio::test(start_paused = true)]
@@ -232,19 +284,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_addresses_for_plain_http_are_accepted() {
+    async fn without_certificates_only_plain_http_is_accepted() {
         for (url, expected) in [
-            ("https://127.0.0.1:1", "TLS is not supported"),
-            ("HTTPS://127.0.0.1:1", "TLS is not supported"),
+            ("https://127.0.0.1:1", "connect_tls"),
+            ("HTTPS://127.0.0.1:1", "connect_tls"),
             ("grpcs://127.0.0.1:1", "must begin with http://"),
             ("127.0.0.1:1", "must begin with http://"),
         ] {
             let urls = ["http://127.0.0.1:2", url].map(str::to_owned);
-            let error = Servers::new(urls.into_iter()).expect_err(url);
+            let error = Servers::new(urls.into_iter(), None).expect_err(url);
             assert!(error.contains(url) && error.contains(expected), "{error}");
         }
         let with_password = "https://user:secret@127.0.0.1:1".to_owned();
-        let error = Servers::new(std::iter::once(with_password)).unwrap_err();
+        let error = Servers::new(std::iter::once(with_password), None).unwrap_err();
         assert!(error.contains("127.0.0.1:1") && !error.contains("secret"), "{error}");
     }
 

@@ -62,12 +62,7 @@ async fn connect(url: &str, purpose: Purpose) -> Result<Arc<dyn LockService>, St
             Err(format!("a URL of {feature} takes no user or password"))
         }
         #[cfg(feature = "etcd")]
-        "etcd" => {
-            let servers = rest.trim_end_matches('/').split(',');
-            shared(quorate_etcd::EtcdLocks::connect(
-                servers.map(|server| format!("http://{}", server.trim())),
-            ))
-        }
+        "etcd" => etcd(rest),
         // Its client needs the credentials of a pod, and a check never calls the store.
         "kubernetes" if cfg!(feature = "kubernetes") && purpose == Purpose::Check => {
             Ok(Arc::new(MemoryLocks::new()))
@@ -81,6 +76,36 @@ async fn connect(url: &str, purpose: Purpose) -> Result<Arc<dyn LockService>, St
             "this quorated was built without that store: build it with `--features {feature}`"
         )),
     }
+}
+
+/// Connects to `HOST:PORT,..[?cacert=FILE[&cert=FILE&key=FILE]]`. The options have the names of `etcdctl`'s flags.
+#[cfg(feature = "etcd")]
+fn etcd(url: &str) -> Result<Arc<dyn LockService>, String> {
+    use std::collections::BTreeMap;
+
+    use quorate_etcd::{EtcdLocks, EtcdTls};
+
+    let (servers, query) = url.split_once('?').unwrap_or((url, ""));
+    let urls = |scheme: &'static str| {
+        let servers = servers.trim_end_matches('/').split(',');
+        servers.map(move |server| format!("{scheme}://{}", server.trim()))
+    };
+    let options =
+        query.split_terminator('&').map(|option| option.split_once('=').unwrap_or_default());
+    let sorted = Vec::from_iter(BTreeMap::from_iter(options));
+    let tls = match sorted[..] {
+        [] => return shared(EtcdLocks::connect(urls("http"))),
+        [("cacert", ca)] => EtcdTls::new(ca),
+        [("cacert", ca), ("cert", certificate), ("key", key)] => {
+            EtcdTls::new(ca).with_client_certificate(certificate, key)
+        }
+        _ => {
+            return Err(
+                "for TLS, append `?cacert=FILE` or `?cacert=FILE&cert=FILE&key=FILE`".to_owned()
+            );
+        }
+    };
+    shared(EtcdLocks::connect_tls(urls("https"), &tls))
 }
 
 #[cfg(any(feature = "etcd", feature = "kubernetes", feature = "postgres"))]

@@ -1,0 +1,88 @@
+//! Which servers a client accepts: their cluster, and their certificates.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
+
+use std::time::Duration;
+
+use quorate_core::LockService as _;
+use quorate_etcd::{EtcdLocks, EtcdTls};
+use quorate_lock::repeat;
+use quorate_tests::{Authority, PATIENCE, Server, SlowProxy, etcd, etcd_with_tls, free_port};
+
+const TTL: Duration = Duration::from_secs(600);
+
+fn address(server: &Server) -> String {
+    format!("127.0.0.1:{}", server.port)
+}
+
+fn connect(addresses: &[&String]) -> EtcdLocks {
+    EtcdLocks::connect(addresses.iter().map(|address| format!("http://{address}"))).unwrap()
+}
+
+async fn acquires(locks: &EtcdLocks, name: &str, owner: &str) -> bool {
+    repeat(PATIENCE, || locks.try_lock(name, owner, TTL)).await.unwrap().is_some()
+}
+
+#[tokio::test]
+async fn an_address_of_another_cluster_never_gives_a_lock_a_second_holder() {
+    let (Some(mut ours), Some(foreign)) = (etcd(), etcd()) else { return };
+    let foreign = address(&foreign);
+    assert!(acquires(&connect(&[&foreign]), "other", "a").await);
+    assert!(acquires(&connect(&[&address(&ours)]), "job", "a").await);
+    let one = SlowProxy::start(address(&ours)).await;
+    let two = SlowProxy::start(address(&ours)).await;
+    one.delay(Duration::from_millis(300));
+    two.delay(Duration::from_millis(300));
+
+    let all = [&foreign, &one.address, &two.address];
+    let running = connect(&all);
+    assert!(!acquires(&running, "job", "b").await);
+    let tie = connect(&all[..2]).try_lock("job", "b", TTL).await.unwrap_err();
+    assert!(tie.to_string().contains("more than half"), "{tie}");
+
+    ours.kill();
+    for locks in [running, connect(&all)] {
+        locks.try_lock("job", "b", TTL).await.unwrap_err();
+        locks.holder("job").await.unwrap_err();
+    }
+}
+
+#[tokio::test]
+async fn an_address_that_the_cluster_advertises_counts_while_it_is_down() {
+    let Some(mut server) = Server::of("/usr/bin/etcd".as_ref()) else { return };
+    let [down, peer] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
+    let command = format!(
+        "/usr/bin/etcd --data-dir DIR/data --listen-client-urls http://127.0.0.1:PORT --advertise-client-urls http://{down} \
+         --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} --initial-cluster default=http://{peer}"
+    );
+    server.start(&command, &[]);
+    assert!(acquires(&connect(&[&down, &address(&server)]), "job", "a").await);
+}
+
+#[tokio::test]
+async fn both_sides_check_certificates_and_a_rotated_one_is_picked_up() {
+    let authority = Authority::create();
+    let Some(server) = etcd_with_tls(&authority) else { return };
+    let connect =
+        |tls: &EtcdTls| EtcdLocks::connect_tls([format!("https://{}", address(&server))], tls);
+    let trusting = EtcdTls::new(server.path("ca.pem"));
+    let valid = |tls: EtcdTls| {
+        tls.with_client_certificate(server.path("node.pem"), server.path("node.key"))
+    };
+    assert!(acquires(&connect(&valid(trusting.clone())).unwrap(), "job", "a").await);
+
+    let directory = tempfile::tempdir().unwrap();
+    let stranger = Authority::create().issue(directory.path());
+    let distrusting =
+        connect(&valid(EtcdTls::new(&stranger.ca))).unwrap().holder("job").await.unwrap_err();
+    assert!(distrusting.to_string().contains("certificate"), "{distrusting}");
+    connect(&trusting).unwrap().holder("job").await.unwrap_err();
+    let missing = connect(&EtcdTls::new("missing.pem")).unwrap_err();
+    assert!(missing.to_string().contains("missing.pem"), "{missing}");
+    EtcdLocks::connect_tls([format!("http://{}", address(&server))], &trusting).unwrap_err();
+
+    let rotating = connect(&trusting.with_client_certificate(stranger.cert, stranger.key)).unwrap();
+    rotating.holder("job").await.unwrap_err();
+    authority.issue(directory.path());
+    assert!(!acquires(&rotating, "job", "b").await);
+}
