@@ -16,6 +16,7 @@ use tokio_postgres::{Config, Socket};
 use super::current_server::{CurrentServer, ServerId};
 use super::fault::{Fault, Kind};
 use super::session::Session;
+use super::sql_parameters::Encoded;
 use super::{connection_string, schema};
 
 #[derive(Clone)]
@@ -25,6 +26,14 @@ pub(crate) struct Database {
     /// The schema with the tables, once the first connection has created or migrated them.
     schema: Arc<OnceCell<String>>,
     server: Arc<CurrentServer>,
+}
+
+/// A connection that is ready for statements.
+pub(super) struct Opened {
+    pub(super) session: Session,
+    pub(super) server: ServerId,
+    /// The schema of the tables.
+    pub(super) schema: Encoded,
 }
 
 impl Database {
@@ -83,13 +92,13 @@ impl Database {
         self.server.is(server)
     }
 
-    /// Opens a connection, and returns it with its server and the schema of the tables. A fault has no effect on the state.
-    pub(super) async fn open(&self) -> Result<(Session, ServerId, &str), Fault> {
+    /// Opens a connection. A fault has no effect on the state.
+    pub(super) async fn open(&self) -> Result<Opened, Fault> {
         let opening = async {
             let session = (self.connect)().await?;
             let server = self.server.follow(&session).await?;
             let schema = self.schema.get_or_try_init(|| schema::prepare(&session)).await?;
-            Ok((session, server, schema.as_str()))
+            Ok(Opened { session, server, schema: Encoded::text(schema) })
         };
         opening.await.map_err(|fault: Fault| {
             // Settings that have worked before may work again, for example once a rotated password has arrived.

@@ -48,6 +48,11 @@ impl Fault {
         self.code == Some(SqlState::LOCK_NOT_AVAILABLE)
     }
 
+    pub(crate) fn row_locked() -> Self {
+        let text = format!("PostgreSQL could not lock a row{BLOCKED}");
+        Self { kind: Kind::Unavailable, text, code: Some(SqlState::LOCK_NOT_AVAILABLE) }
+    }
+
     pub(super) fn backlog() -> Self {
         let text =
             "PostgreSQL has not responded to the statements that were waiting before this one";

@@ -2,13 +2,14 @@
 //!
 //! A task owns each connection. Callers only hand it statements, so one that gives up cannot affect the others.
 
+mod batch_queue;
 mod connection_string;
 mod current_server;
 mod database;
+mod exchange;
 mod fault;
 mod multiple_hosts;
 mod password_file;
-mod read_queue;
 mod reconnect;
 mod schema;
 mod search_path;
@@ -30,10 +31,10 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_postgres::Row;
 
+pub(crate) use self::batch_queue::BatchQueue;
 pub(crate) use self::connection_string::malformed;
 pub(crate) use self::database::Database;
 pub(crate) use self::fault::{Fault, Kind};
-pub(crate) use self::read_queue::ReadQueue;
 pub use self::schema::SETUP;
 use self::sql_parameters::Encoded;
 pub(crate) use self::sql_parameters::{Param, param};
@@ -96,7 +97,7 @@ impl Lane {
         only_row(self.send(routine, params, Access::Write).await?)
     }
 
-    /// Like [`call`](Self::call), but replaces the connection if it is silent for `patience`.
+    /// Like [`call`](Self::call), for an idempotent procedure whose response may take `patience`.
     pub(crate) async fn heartbeat(
         &self,
         routine: &'static str,
@@ -152,3 +153,6 @@ fn only_row(mut rows: Vec<Row>) -> Result<Row, Fault> {
 
 /// Shorter than a call's default deadline, so that a statement that was never sent ends as failed and not as unknown.
 const SLOT_WITHIN: Duration = Duration::from_secs(4);
+
+/// How long the database may be silent after a statement, unless that is a heartbeat.
+pub(crate) const RESPONSE_WITHIN: Duration = Duration::from_secs(5);

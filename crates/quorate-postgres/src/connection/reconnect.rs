@@ -15,11 +15,11 @@ pub(super) async fn run(database: Database, queue: mpsc::UnboundedReceiver<State
     let mut outage: Option<Outage> = None;
     while statements.has_work().await {
         match database.open().await {
-            Ok((session, server, schema)) => {
+            Ok(opened) => {
                 if outage.take().is_some_and(|outage| outage.warned_at.is_some()) {
                     tracing::info!("connected to PostgreSQL");
                 }
-                statements.serve(&session, schema, || database.is_at(server)).await;
+                statements.serve(&database, opened).await;
             }
             Err(fault) => {
                 let outage = outage.get_or_insert_default();

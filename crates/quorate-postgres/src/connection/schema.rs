@@ -6,6 +6,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Error;
 use tokio_postgres::error::SqlState;
 
+use super::RESPONSE_WITHIN;
 use super::fault::{Fault, Kind};
 use super::search_path::{first_schema, requested_search_path};
 use super::session::Session;
@@ -19,7 +20,10 @@ pub const SETUP: &str = concat!(
     include_str!("../sql/locks.sql"),
     include_str!("../sql/reads.sql"),
     include_str!("../sql/state.sql"),
+    include_str!("../sql/expiry.sql"),
     include_str!("../sql/sweep.sql"),
+    include_str!("../sql/released.sql"),
+    include_str!("../sql/settings.sql"),
 );
 
 /// Brings the tables up to date, and returns their schema.
@@ -105,10 +109,12 @@ async fn run_setup(session: &Session) -> Result<(), Fault> {
     let deadline = Instant::now() + PATIENCE;
     let script = format!("{BEGIN}{SETUP}");
     loop {
-        let mut fault = match respond(session.client().batch_execute(&script)).await {
-            Err(fault) if is_blocked(&fault) => fault,
-            result => return result,
-        };
+        // Building an index takes longer than other statements may.
+        let mut fault =
+            match respond_within(PATIENCE, session.client().batch_execute(&script)).await {
+                Err(fault) if is_blocked(&fault) => fault,
+                result => return result,
+            };
         fault.text = format!("open transactions keep quorate from migrating its tables ({fault})");
         if Instant::now() >= deadline {
             return Err(fault);
@@ -125,7 +131,14 @@ async fn run_setup(session: &Session) -> Result<(), Fault> {
 pub(super) async fn respond<T>(
     statement: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Fault> {
-    let response = timeout(RESPONSE_WITHIN, statement).await;
+    respond_within(RESPONSE_WITHIN, statement).await
+}
+
+async fn respond_within<T>(
+    wait: Duration,
+    statement: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Fault> {
+    let response = timeout(wait, statement).await;
     response.map_err(|_| Fault::late(Kind::Unavailable))?.map_err(|error| Fault::of("", &error))
 }
 
@@ -134,8 +147,8 @@ fn is_blocked(fault: &Fault) -> bool {
     fault.is_blocked() || fault.code == Some(SqlState::T_R_DEADLOCK_DETECTED)
 }
 
-/// The version that `sql/fence.sql` names.
-const VERSION: i32 = 7;
+/// The version that `sql/fence.sql` names. It rises at most once per release.
+const VERSION: i32 = 8;
 
 /// Functions that still pin the former name of a renamed schema count as version 1, so that they are replaced.
 const LOCATE: &str = "
@@ -163,4 +176,3 @@ const BEGIN: &str = "\
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
-const RESPONSE_WITHIN: Duration = Duration::from_secs(5);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio_postgres::Row;
 
+use super::RESPONSE_WITHIN;
 use super::fault::Fault;
 use super::sql_parameters::Encoded;
 
@@ -25,7 +26,7 @@ pub(super) enum Access {
     Read,
     /// A procedure.
     Write,
-    /// A procedure that needs a new connection after a silence of `patience`.
+    /// A procedure that is repeated like a read, and whose response may take `patience`.
     Heartbeat { patience: Duration },
 }
 
@@ -66,6 +67,14 @@ impl Statement {
         (format!("{verb} {}({})", self.routine, arguments.join(", ")), params)
     }
 
+    /// How long the connection may be silent after this statement.
+    pub(super) fn patience(&self) -> Duration {
+        match self.access {
+            Access::Read | Access::Write => RESPONSE_WITHIN + self.upload_time(),
+            Access::Heartbeat { patience } => patience,
+        }
+    }
+
     /// How long a slow network may take to carry the parameters.
     pub(super) fn upload_time(&self) -> Duration {
         let bytes: usize = self.params.iter().map(Encoded::len).sum();
@@ -74,7 +83,7 @@ impl Statement {
 
     /// The connection has ended under this statement. Returns it if it may be sent again.
     pub(super) fn lost(self, fault: Fault) -> Option<Self> {
-        if self.access == Access::Read && !self.is_repeated {
+        if self.access != Access::Write && !self.is_repeated {
             return Some(Self { is_repeated: true, ..self });
         }
         self.answer(Err(fault));

@@ -6,6 +6,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{BootClock, Clock as _, Instant};
 
+use super::FORGET_AFTER;
+
 /// The last heartbeat that this process has seen of each lock.
 #[derive(Debug, Default)]
 pub(super) struct Heartbeats(Mutex<Observed>);
@@ -22,6 +24,12 @@ pub(super) struct Beat {
     pub(super) token: i64,
     pub(super) beat: i64,
     pub(super) ttl: Duration,
+}
+
+impl Beat {
+    pub(super) const fn new(token: i64, beat: i64, ttl_ms: i64) -> Self {
+        Self { token, beat, ttl: Duration::from_millis(ttl_ms.unsigned_abs()) }
+    }
 }
 
 #[derive(Debug)]
@@ -55,6 +63,3 @@ impl Heartbeats {
             .map(|seen| seen.beat)
     }
 }
-
-/// Forgetting a lock only delays its takeover.
-const FORGET_AFTER: Duration = Duration::from_secs(60);

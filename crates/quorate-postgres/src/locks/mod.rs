@@ -1,9 +1,11 @@
 //! [`PostgresLocks`]: a lock is a row with its holder's token and a heartbeat counter.
 
+mod change_polling;
 mod expiry;
-mod lanes;
+mod lock_service;
 mod read_batching;
-mod renewal_and_waiting;
+mod renewal;
+mod write_batching;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,24 +13,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{Asked, FencingToken, LockService, Unanswered, millis, reserved_names};
+use quorate_core::{FencingToken, Unanswered, millis, reserved_names};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::config::Host;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Row, Socket};
 
+use self::change_polling::{Request, Wait};
 use self::expiry::{Beat, Heartbeats};
-use self::lanes::Lanes;
-use self::renewal_and_waiting::{Extend, Request, TICK, Wait};
-use crate::connection::{Database, Fault, Kind, Lane, malformed, param};
+use self::read_batching::{BatchReader, start_reader};
+use self::renewal::{Renewal, Renewer};
+pub(crate) use self::write_batching::TurnRequest;
+use self::write_batching::{BatchWriter, Write, start_writer};
+use crate::connection::{Connection, Database, Fault, Kind, Lane, malformed, param};
 use crate::scan_pace::ScanPace;
 use crate::sql_values::{bigint, escape, unescape};
 
-/// Locks, and the records of jobs and failover, in a PostgreSQL database. Clones share up to three connections: for
-/// heartbeats and jobs, for other locks, and for cleanup.
+/// Locks, and the records of jobs and failover, in a PostgreSQL database. Clones share their connections: one for
+/// heartbeats, one for cleanup, one for all other calls, and two more for the heartbeats of a primary.
 #[derive(Debug, Clone)]
 pub struct PostgresLocks {
     table: Arc<Table>,
@@ -37,7 +42,16 @@ pub struct PostgresLocks {
 
 #[derive(Debug)]
 struct Table {
-    lanes: Lanes,
+    /// The writer, the two readers and the poller each have one statement in it at a time.
+    lane: Lane,
+    writer: BatchWriter,
+    lock_reader: BatchReader,
+    record_reader: BatchReader,
+    renewer: Renewer,
+    /// A primary relies on less than half of its lease, so it can't wait for one response before it renews again.
+    primary_renewer: Renewer,
+    /// Claims and cleanup, which may take seconds.
+    background: Lane,
     sweeps: ScanPace,
     runtime: Handle,
     heartbeats: Heartbeats,
@@ -62,6 +76,15 @@ pub(crate) struct Held {
     pub(crate) ttl: Duration,
     /// This process may take the lock over after this time, unless it is extended.
     pub(crate) left: Duration,
+}
+
+/// The outcome of an attempt to take a lock.
+pub(crate) struct Attempt {
+    /// A free lock counts as held while the next turn is another caller's.
+    pub(crate) held: Held,
+    /// Whether this attempt has acquired the lock.
+    pub(crate) is_new: bool,
+    pub(crate) has_turn: bool,
 }
 
 impl PostgresLocks {
@@ -128,66 +151,62 @@ impl PostgresLocks {
     }
 
     pub(crate) fn new(database: &Database) -> Self {
+        let runtime = database.runtime();
+        let lane = Connection::to(database).lane(SLOTS);
         let table = Arc::new(Table {
-            lanes: Lanes::to(database),
+            writer: start_writer(runtime, lane.clone()),
+            lock_reader: start_reader(runtime, lane.clone(), "quorate_read_locks"),
+            record_reader: start_reader(runtime, lane.clone(), "quorate_read_records"),
+            lane,
+            renewer: Renewer::start(database, 1),
+            primary_renewer: Renewer::start(database, 2),
+            background: Connection::to(database).lane(SLOTS),
             sweeps: ScanPace::new(SWEEP_EVERY),
-            runtime: database.runtime().clone(),
+            runtime: runtime.clone(),
             heartbeats: Heartbeats::default(),
             index_turn: Semaphore::new(1),
             own: Mutex::default(),
         });
         let (poller, requests) = mpsc::channel(REQUESTS_MAX);
-        database.runtime().spawn(renewal_and_waiting::run(Arc::clone(&table), requests));
+        runtime.spawn(change_polling::run(Arc::clone(&table), requests));
         Self { table, poller }
     }
 
     async fn ready(self) -> Result<Self, Unanswered> {
-        self.table.lanes.records().ready().await?;
+        self.table.lane.ready().await?;
         Ok(self)
     }
 
     pub(crate) fn background(&self) -> &Lane {
-        self.table.lanes.background()
+        &self.table.background
     }
 
-    /// Tries to take a lock. Returns its holder, and whether this call has acquired it.
+    /// Tries to take a lock.
     pub(crate) async fn acquire(
         &self,
         name: &str,
         owner: &str,
         ttl: Duration,
-    ) -> Result<(Held, bool), Fault> {
+        turn: TurnRequest,
+    ) -> Result<Attempt, Fault> {
         if owner.contains('\0') {
             return Err(Fault::new(
                 Kind::Refused,
                 "PostgreSQL cannot store an owner with a NUL byte in its name",
             ));
         }
-        let key = escape(name);
-        let ttl_ms = bigint(millis(ttl));
-        let (held, is_new) = loop {
-            let expired = self.table.heartbeats.expired(&key);
-            let token = expired.map(|expired| expired.token);
-            let beat = expired.map(|expired| expired.beat);
-            let params = [param(&key), param(&owner), param(&ttl_ms), param(&token), param(&beat)];
-            let row = self.table.lanes.acquiring(name).call("quorate_acquire", &params).await?;
-            // If the row shows no live holder, the lock has become free during the call, so try again.
-            if let Some(held) = self.table.held(&key, &row) {
-                let is_new: bool = row.get("is_new");
-                if is_new || !held.left.is_zero() {
-                    break (held, is_new);
-                }
-            }
-        };
+        let attempt = when_row_is_free(|| self.table.attempt(name, owner, ttl, turn)).await?;
+        let held = &attempt.held;
         if held.owner == owner {
-            self.table.remember(&held);
+            self.table.remember(held);
+            self.table.renewer(name).prepare();
             self.wake_waiters();
             if reserved_names::is_job_or_primary(name) {
-                Box::pin(self.claim(&key, &held)).await?;
+                Box::pin(self.claim(&escape(name), held)).await?;
             }
             self.sweep_if_due();
         }
-        Ok((held, is_new))
+        Ok(attempt)
     }
 
     /// Deletes the rows of old locks. A program without the shared state does this only when it adds a row.
@@ -195,7 +214,7 @@ impl PostgresLocks {
         let Some(began) = self.table.sweeps.try_begin() else { return };
         let table = Arc::clone(&self.table);
         self.table.runtime.spawn(async move {
-            let swept = table.lanes.background().run("quorate_sweep_locks", &[]).await;
+            let swept = table.background.run("quorate_sweep_locks", &[]).await;
             table.sweeps.end(began);
             if let Err(error) = swept {
                 tracing::warn!(%error, "could not delete the rows of old locks");
@@ -225,42 +244,47 @@ impl PostgresLocks {
         }
     }
 
-    pub(crate) async fn renew(&self, name: &str, token: FencingToken) -> Result<bool, Fault> {
+    pub(crate) async fn renew(
+        &self,
+        name: &str,
+        token: FencingToken,
+        wait: Duration,
+    ) -> Result<bool, Fault> {
         let own = self.table.own.lock().get_mut(&token).map(|own| {
             own.used = Instant::now();
             (own.owner.clone(), own.ttl)
         });
         let (owner, ttl) = own.unzip();
-        let gap = TICK.min(ttl.unwrap_or_default() / 40);
-        let extend = |reply| {
-            Request::Extend(Extend {
-                name: escape(name),
-                token: bigint(token.0),
-                owner,
-                gap,
-                asked: Instant::now(),
-                reply,
-            })
-        };
-        self.ask_poller(extend).await
+        let ttl = ttl.unwrap_or_default();
+        let wait = wait.min(renewal::WAIT_MAX);
+        let renewal = Renewal { name: escape(name), token: bigint(token.0), owner, ttl, wait };
+        let renewed = when_row_is_free(|| self.table.renewer(name).renew(renewal.clone()));
+        timeout(wait, renewed).await.unwrap_or_else(|_| Err(Fault::late(Kind::Unknown)))
     }
 
     /// Releases a lock. Returns whether `token` held it.
     pub(crate) async fn unlock(&self, name: &str, token: FencingToken) -> Result<bool, Fault> {
         let owner = self.table.own.lock().get(&token).map(|own| own.owner.clone());
-        let lane = self.table.lanes.releasing(name);
-        let name = escape(name);
-        let stored_token = bigint(token.0);
-        let params = [param(&name), param(&stored_token), param(&owner)];
-        let row = lane.call("quorate_release", &params).await?;
+        let was_held = self.write(Write::release(name, Some(token.0), owner)).await?;
         self.table.own.lock().remove(&token);
+        Ok(was_held)
+    }
+
+    /// Gives up the lock or its next turn, if `owner` has either.
+    pub(crate) async fn withdraw(&self, name: &str, owner: &str) -> Result<(), Fault> {
+        self.write(Write::release(name, None, Some(owner.to_owned()))).await.map(drop)
+    }
+
+    async fn write(&self, write: Write) -> Result<bool, Fault> {
+        let send = || async { Ok(self.table.writer.send(write.clone()).await??.is_written) };
+        let is_written = when_row_is_free(send).await?;
         self.wake_waiters();
-        Ok(row.get(0))
+        Ok(is_written)
     }
 
     pub(crate) async fn held(&self, name: &str) -> Result<Option<Held>, Fault> {
         let key = escape(name);
-        let rows = self.table.lanes.reading(name).read(only(&key)).await?;
+        let rows = self.table.lock_reader.read(only(&key)).await?;
         let held = rows.first().and_then(|row| self.table.held(&key, row));
         Ok(held.filter(|held| !held.left.is_zero()))
     }
@@ -271,13 +295,12 @@ impl PostgresLocks {
         prefix: &str,
         after: &str,
     ) -> Result<(Vec<(String, Held)>, bool), Fault> {
-        let reader = self.table.lanes.reading(prefix);
         let prefix = escape(prefix);
         let end = prefix_end(&prefix);
         let mut after = escape(after);
         loop {
             let start = only(&after).end.max(prefix.clone());
-            let rows = reader.read(start..end.clone()).await?;
+            let rows = self.table.lock_reader.read(start..end.clone()).await?;
             let held = rows.iter().filter_map(|row| {
                 Some((unescape(row.get("name")), self.table.held(row.get("name"), row)?))
             });
@@ -290,58 +313,35 @@ impl PostgresLocks {
     }
 
     pub(crate) async fn record(&self, key: &str) -> Result<Option<(Vec<u8>, u64)>, Fault> {
-        let rows = self.table.lanes.record_reader().read(only(&escape(key))).await?;
+        let rows = self.table.record_reader.read(only(&escape(key))).await?;
         Ok(rows.first().map(|row| (row.get("value"), row.get::<_, i64>("version").unsigned_abs())))
     }
 
     pub(crate) async fn swap(&self, key: &str, version: u64, value: &[u8]) -> Result<bool, Fault> {
         // New jobs add themselves to the index by the hundred, and retry after a conflict. Of their concurrent swaps only
-        // one can succeed, so the others would just fill the lane.
+        // one can succeed, so the others would just fill the batch.
         let index_turn =
             (key == reserved_names::JOB_INDEX).then(|| self.table.index_turn.try_acquire());
         if let Some(Err(_)) = index_turn {
             return Ok(false);
         }
-        let key = escape(key);
-        let version = bigint(version);
-        let params = [param(&key), param(&version), param(&value)];
-        let row = self.table.lanes.records().call("quorate_swap", &params).await?;
-        self.wake_waiters();
-        Ok(row.get(0))
+        self.write(Write::swap(key, version, value.to_vec())).await
     }
 
     pub(crate) async fn wait(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Fault> {
         let prefix = escape(prefix);
-        self.wait_in(prefix.clone()..prefix_end(&prefix), seen, wait).await
-    }
-
-    /// As [`wait`](Self::wait), but ignores longer names.
-    pub(crate) async fn wait_for(
-        &self,
-        name: &str,
-        seen: u64,
-        wait: Duration,
-    ) -> Result<u64, Fault> {
-        self.wait_in(only(&escape(name)), seen, wait).await
-    }
-
-    async fn wait_in(&self, names: Range<String>, seen: u64, wait: Duration) -> Result<u64, Fault> {
-        let changed = self.ask_poller(|reply| Request::Wait(Wait { names, seen, reply }));
+        let names = prefix.clone()..prefix_end(&prefix);
+        let changed = async {
+            let (reply, response) = oneshot::channel();
+            // If this fails, it drops `reply`.
+            let _ = self.poller.send(Request::Wait(Wait { names, seen, reply })).await;
+            response.await.unwrap_or_else(|_| Err(Fault::stopped()))
+        };
         if seen == 0 {
             // The caller has seen nothing yet, so the next tick answers it.
             return changed.await;
         }
         timeout(wait, changed).await.unwrap_or(Ok(seen))
-    }
-
-    async fn ask_poller<T>(
-        &self,
-        request: impl FnOnce(oneshot::Sender<Result<T, Fault>>) -> Request,
-    ) -> Result<T, Fault> {
-        let (reply, response) = oneshot::channel();
-        // If this fails, it drops `reply`.
-        let _ = self.poller.send(request(reply)).await;
-        response.await.unwrap_or_else(|_| Err(Fault::stopped()))
     }
 
     fn wake_waiters(&self) {
@@ -351,17 +351,49 @@ impl PostgresLocks {
 }
 
 impl Table {
+    fn renewer(&self, name: &str) -> &Renewer {
+        if reserved_names::is_primary(name) { &self.primary_renewer } else { &self.renewer }
+    }
+
+    /// Returns `None` if another transaction has locked the row.
+    async fn attempt(
+        &self,
+        name: &str,
+        owner: &str,
+        ttl: Duration,
+        turn: TurnRequest,
+    ) -> Result<Option<Attempt>, Fault> {
+        let key = escape(name);
+        loop {
+            let write = Write::acquire(name, owner, ttl, self.heartbeats.expired(&key), turn);
+            let written = self.writer.send(write).await??;
+            let Some(is_new) = written.is_written else { return Ok(None) };
+            let holder = written.holder.map(|(owner, beat)| self.observe(&key, owner, beat));
+            let held = match holder {
+                Some(held) if is_new || !held.left.is_zero() => held,
+                _ if written.has_turn == Some(false) => {
+                    Held { owner: NEXT_IN_LINE.to_owned(), token: FencingToken(0), ttl, left: TICK }
+                }
+                // The lock has become free during the call.
+                _ => continue,
+            };
+            return Ok(Some(Attempt { held, is_new, has_turn: written.has_turn == Some(true) }));
+        }
+    }
+
     /// Reads a row of `quorate_locks`. `None` if the lock is free.
     fn held(&self, name: &str, row: &Row) -> Option<Held> {
         let owner = row.get::<_, Option<String>>("owner")?;
-        let ttl = Duration::from_millis(row.get::<_, i64>("ttl_ms").unsigned_abs());
-        let beat = Beat { token: row.get("token"), beat: row.get("beat"), ttl };
-        Some(Held {
+        Some(self.observe(
+            name,
             owner,
-            token: FencingToken(beat.token.unsigned_abs()),
-            ttl,
-            left: self.heartbeats.observe(name, beat),
-        })
+            Beat::new(row.get("token"), row.get("beat"), row.get("ttl_ms")),
+        ))
+    }
+
+    fn observe(&self, name: &str, owner: String, beat: Beat) -> Held {
+        let token = FencingToken(beat.token.unsigned_abs());
+        Held { owner, token, ttl: beat.ttl, left: self.heartbeats.observe(name, beat) }
     }
 
     fn remember(&self, held: &Held) {
@@ -374,64 +406,22 @@ impl Table {
             Own { owner: held.owner.clone(), ttl: held.ttl, used: Instant::now() },
         );
     }
-
-    /// How long a heartbeat may go unanswered: a fifth of the shortest TTL.
-    fn patience(&self) -> Duration {
-        let shortest = self
-            .own
-            .lock()
-            .values()
-            .filter(|own| own.used.elapsed() < own.ttl)
-            .map(|own| own.ttl)
-            .min();
-        shortest.map_or(PATIENCE_MAX, |ttl| (ttl / 5).clamp(PATIENCE_MIN, PATIENCE_MAX))
-    }
 }
 
-impl LockService for PostgresLocks {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        Box::pin(async move {
-            let (held, _) = self.acquire(name, owner, ttl).await?;
-            Ok((held.owner == owner).then_some(held.token))
-        })
-    }
-
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        Box::pin(async move { Ok(self.renew(name, ticket).await?) })
-    }
-
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        Box::pin(async move { Ok(self.unlock(name, ticket).await.map(drop)?) })
-    }
-
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        Box::pin(async move { Ok(self.held(name).await?.map(|held| (held.owner, held.token))) })
-    }
-
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        Box::pin(async move { Ok(self.record(key).await?) })
-    }
-
-    fn compare_and_swap<'a>(
-        &'a self,
-        key: &'a str,
-        version: u64,
-        value: Vec<u8>,
-    ) -> Asked<'a, bool> {
-        Box::pin(async move { Ok(self.swap(key, version, &value).await?) })
-    }
-
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
-        Box::pin(async move { Ok(self.wait(prefix, seen, wait).await?) })
-    }
-
-    fn election_max(&self) -> Duration {
-        RESTART_MAX
+/// Repeats a write while it returns `None`, which means that another transaction has locked its row.
+async fn when_row_is_free<T, F>(write: impl Fn() -> F) -> Result<T, Fault>
+where
+    F: Future<Output = Result<Option<T>, Fault>>,
+{
+    let began = Instant::now();
+    loop {
+        if let Some(result) = write().await? {
+            return Ok(result);
+        }
+        if began.elapsed() >= LOCKED_MAX {
+            return Err(Fault::row_locked());
+        }
+        sleep(SOON.max(began.elapsed() / 8)).await;
     }
 }
 
@@ -456,11 +446,17 @@ const PAGE: usize = 1_000;
 const REQUESTS_MAX: usize = 4_096;
 const SWEEP_EVERY: Duration = Duration::from_secs(2);
 const CLAIM_MAX: Duration = Duration::from_secs(3);
-const PATIENCE_MIN: Duration = Duration::from_secs(1);
-const PATIENCE_MAX: Duration = Duration::from_secs(5);
+const SLOTS: usize = 4;
 
-/// How long after its TTL this process remembers a lock that it has neither extended nor released.
+/// How often a waiter polls, and the shortest pause between two statements that are repeated.
+pub(crate) const TICK: Duration = Duration::from_millis(250);
+pub(crate) const SOON: Duration = Duration::from_millis(10);
+
+/// As the lock timeout in `quorate_begin`.
+const LOCKED_MAX: Duration = Duration::from_secs(2);
+
+/// Stands for the owner of the next turn. Users see only its first part, and no real owner has a NUL byte.
+const NEXT_IN_LINE: &str = "a caller that has waited longer\u{1f}\0";
+
+/// How long after its TTL this process remembers a lock that it has neither seen, extended nor released.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
-
-/// How long PostgreSQL may take to restart.
-const RESTART_MAX: Duration = Duration::from_secs(2);

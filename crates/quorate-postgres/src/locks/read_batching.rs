@@ -5,19 +5,14 @@ use std::ops::Range;
 use tokio::runtime::Handle;
 use tokio_postgres::Row;
 
-use crate::connection::{Connection, Fault, Lane, ReadQueue, param};
+use crate::connection::{BatchQueue, Fault, Lane, param};
 
 /// Reads the rows in a range of names.
-pub(super) type BatchReader = ReadQueue<Range<String>, Vec<Row>>;
+pub(super) type BatchReader = BatchQueue<Range<String>, Vec<Row>>;
 
 /// `function` takes the starts and the ends of ranges of names. Its column `place` numbers the ranges from 1.
-pub(super) fn start_reader(
-    runtime: &Handle,
-    connection: &Connection,
-    function: &'static str,
-) -> BatchReader {
-    let lane = connection.lane(1);
-    ReadQueue::start(runtime, BATCH_MAX, move |ranges| read(lane.clone(), function, ranges))
+pub(super) fn start_reader(runtime: &Handle, lane: Lane, function: &'static str) -> BatchReader {
+    BatchQueue::start(runtime, BATCH_MAX, move |ranges| read(lane.clone(), function, ranges))
 }
 
 async fn read(
@@ -32,5 +27,5 @@ async fn read(
     Ok((1..).take(ranges.len()).map(rows_at).collect())
 }
 
-/// A record may have 1 MiB, and heartbeats share the connection.
+/// A record may have 1 MiB.
 const BATCH_MAX: usize = 32;

@@ -98,7 +98,7 @@ END $$;
 -- Fails unless `lock_token` is the newest token of the lock. No higher one counts until the transaction ends.
 CREATE OR REPLACE FUNCTION quorate_fence(lock_name text, lock_token bigint) RETURNS void
 LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
--- Clients read this line, because the script of every release replaces this function: schema version 7
+-- Clients read this line, because the script of every release replaces this function: schema version 8
 BEGIN
     -- A restore replaces the table, and with it the key of the advisory lock.
     LOCK TABLE quorate_fences IN ACCESS SHARE MODE;
@@ -115,13 +115,5 @@ BEGIN
         -- Raises a serialization failure if the token has changed since this transaction's snapshot.
         INSERT INTO quorate_fences (name, token) VALUES (lock_name, lock_token) ON CONFLICT DO NOTHING;
     END IF;
-END $$;
-
--- For calls of schema version 1's fence that are in flight during the migration.
-CREATE OR REPLACE FUNCTION quorate_begin_fence(lock_name text, lock_token bigint) RETURNS boolean
-LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
-BEGIN
-    PERFORM quorate_fence(lock_name, lock_token);
-    RETURN true;
 END $$;
 

@@ -17,69 +17,162 @@ CREATE OR REPLACE FUNCTION quorate_overdue(since timestamptz, ttl_ms bigint) RET
     SELECT coalesce(date_part('epoch', clock_timestamp() - since) - ttl_ms / 1000::float8, 'infinity')
 $$;
 
+-- The next three functions return whether they have written. They never wait for a row that another transaction has
+-- locked, because a whole batch would wait with them, and return null instead.
+
 -- Takes a lock if it is free, or if its holder has been silent for a TTL: either the caller has timed `silent_beat`, or
--- an earlier caller has recorded its doubt. Returns the holder.
-CREATE OR REPLACE PROCEDURE quorate_acquire(
-    lock_name text, new_owner text, new_ttl_ms bigint, silent_token bigint, silent_beat bigint,
-    INOUT owner text DEFAULT NULL, INOUT token bigint DEFAULT NULL, INOUT beat bigint DEFAULT NULL,
-    INOUT ttl_ms bigint DEFAULT NULL, INOUT is_new boolean DEFAULT false
-) LANGUAGE plpgsql AS $$
-#variable_conflict use_column
+-- an earlier caller has recorded its doubt.
+CREATE OR REPLACE FUNCTION quorate_try_acquire(
+    lock_name text, new_owner text, new_ttl_ms bigint, silent_token bigint, silent_beat bigint
+) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
     -- With the table's type, a new connection would wait for the table before it has a lock timeout.
     seen record;
+    has_row boolean;
     is_doubted boolean;
-    is_row_locked boolean;
     new_token bigint;
 BEGIN
-    CALL quorate_begin();
     SELECT * INTO seen FROM quorate_locks WHERE name = lock_name;
+    has_row := FOUND;
     is_doubted := (seen.token, seen.beat) IS NOT DISTINCT FROM (seen.doubted_token, seen.doubted_beat);
-    -- This process's other locks may be waiting behind this call.
-    PERFORM set_config('lock_timeout', '500ms', true);
     IF seen.owner IS NULL OR (seen.token, seen.beat) = (silent_token, silent_beat)
         OR is_doubted AND quorate_overdue(seen.doubted_at, seen.ttl_ms) > 0
     THEN
-        -- First, so that a locked row delays no other lock.
-        PERFORM FROM quorate_locks WHERE name = lock_name FOR NO KEY UPDATE;
-        is_row_locked := FOUND;
-        PERFORM set_config('lock_timeout', '2s', true);
+        IF has_row THEN
+            PERFORM FROM quorate_locks WHERE name = lock_name FOR NO KEY UPDATE SKIP LOCKED;
+            IF NOT FOUND THEN RETURN NULL; END IF;
+        END IF;
         -- Orders the tokens, and orders a takeover with the fenced writes of quorate_commit.
         PERFORM pg_advisory_xact_lock('quorate_locks'::regclass::oid::int, -2);
         new_token := quorate_next_token();
         INSERT INTO quorate_locks AS held (name, owner, ttl_ms, token, timed_token, beat, beat_at)
             SELECT lock_name, new_owner, new_ttl_ms, new_token, new_token, 0, clock_timestamp()
             -- Waiting for a row that has appeared meanwhile could deadlock, so the caller tries again instead.
-            WHERE is_row_locked OR NOT EXISTS (SELECT FROM quorate_locks WHERE name = lock_name)
+            WHERE has_row OR NOT EXISTS (SELECT FROM quorate_locks WHERE name = lock_name)
         ON CONFLICT (name) DO UPDATE
             -- Schema version 1 draws its tokens without the advisory lock, so draw again now that the row is locked.
             SET (token, timed_token) = (SELECT drawn, drawn FROM quorate_next_token() AS drawn),
                 owner = new_owner, ttl_ms = new_ttl_ms, beat = 0, beat_at = clock_timestamp()
             WHERE held.owner IS NULL OR (held.token, held.beat) = (seen.token, seen.beat);
-        is_new := FOUND;
-        SELECT * INTO seen FROM quorate_locks WHERE name = lock_name;
+        RETURN FOUND;
     ELSIF NOT is_doubted AND quorate_overdue(seen.beat_at, seen.ttl_ms) > 0 THEN
         UPDATE quorate_locks SET doubted_token = seen.token, doubted_beat = seen.beat, doubted_at = clock_timestamp()
-            WHERE name = lock_name;
+            WHERE name = (SELECT name FROM quorate_locks WHERE name = lock_name FOR NO KEY UPDATE SKIP LOCKED);
     END IF;
-    owner := seen.owner; token := seen.token; beat := seen.beat; ttl_ms := seen.ttl_ms;
-    CALL quorate_end();
+    RETURN false;
 END $$;
 
+-- Either the token or the owner may be null, and then matches any.
+--
 -- The beat -1 lets quorate_sweep_locks delete the row later. An older release needs the row while it uses the lock.
-CREATE OR REPLACE PROCEDURE quorate_release(
-    lock_name text, lock_token bigint, lock_owner text, INOUT is_released boolean DEFAULT false
+CREATE OR REPLACE FUNCTION quorate_try_release(lock_name text, lock_token bigint, lock_owner text)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE quorate_locks SET owner = NULL, beat = -1, beat_at = clock_timestamp() WHERE name = (
+        SELECT name FROM quorate_locks
+        WHERE name = lock_name AND token = coalesce(lock_token, token) AND owner = coalesce(lock_owner, owner)
+        FOR NO KEY UPDATE SKIP LOCKED
+    );
+    IF FOUND THEN RETURN true; END IF;
+    PERFORM FROM quorate_locks
+        WHERE name = lock_name AND token = coalesce(lock_token, token) AND owner = coalesce(lock_owner, owner);
+    RETURN CASE WHEN NOT FOUND THEN false END;
+END $$;
+
+CREATE OR REPLACE FUNCTION quorate_try_swap(record_name text, old_version bigint, new_value bytea)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+    IF old_version = 0 THEN
+        INSERT INTO quorate_records SELECT record_name, new_value, 1
+            WHERE NOT EXISTS (SELECT FROM quorate_records WHERE name = record_name) ON CONFLICT DO NOTHING;
+        RETURN FOUND;
+    END IF;
+    UPDATE quorate_records SET value = new_value, version = version + 1 WHERE name = (
+        SELECT name FROM quorate_records WHERE name = record_name AND version = old_version FOR NO KEY UPDATE SKIP LOCKED
+    );
+    IF FOUND THEN RETURN true; END IF;
+    PERFORM FROM quorate_records WHERE name = record_name AND version = old_version;
+    RETURN CASE WHEN NOT FOUND THEN false END;
+END $$;
+
+-- Identifies a lock in quorate_turns. Its own row can't name the next holder, or waiters would hold up its heartbeats.
+CREATE OR REPLACE FUNCTION quorate_turn_key(lock_name text) RETURNS bytea LANGUAGE sql STABLE AS $$
+    SELECT decode('00', 'hex') || convert_to('quorate/lock/' || lock_name, 'UTF8')
+$$;
+
+-- A turn that ends far ahead is from before a jump of the clock.
+CREATE OR REPLACE FUNCTION quorate_turn_lasts(until timestamptz) RETURNS boolean LANGUAGE sql AS $$
+    SELECT until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 min'
+$$;
+
+-- Commits the releases, acquisitions and record swaps of a process together. Each array has an element for each of them.
+-- `numbers` has the token to release, the token of a silent holder, or the version of a record.
+--
+-- An acquisition also returns the holder, and in `turns` whether the next turn is its own; null if it is nobody's.
+--
+-- A batch waits only for the advisory lock, then for new records, and then for turns, each in the order of their names. So
+-- two batches can't deadlock.
+CREATE OR REPLACE PROCEDURE quorate_write_locks(
+    kinds text[], names text[], owners text[], numbers bigint[], silent_beats bigint[], ttls bigint[],
+    waited_ms bigint[], turn_ms bigint[], new_values bytea[],
+    INOUT written boolean[] DEFAULT NULL, INOUT turns boolean[] DEFAULT NULL, INOUT holders text[] DEFAULT NULL,
+    INOUT held_tokens bigint[] DEFAULT NULL, INOUT held_beats bigint[] DEFAULT NULL, INOUT held_ttls bigint[] DEFAULT NULL
 ) LANGUAGE plpgsql AS $$
+DECLARE
+    n int;
+    held record;
 BEGIN
     CALL quorate_begin();
-    UPDATE quorate_locks SET owner = NULL, beat = -1, beat_at = clock_timestamp()
-        WHERE name = lock_name AND token = lock_token AND owner = coalesce(lock_owner, owner);
-    is_released := FOUND;
+    written := array_fill(NULL::boolean, ARRAY[cardinality(names)]);
+    turns := written;
+    holders := written::text[];
+    held_tokens := holders::bigint[];
+    held_beats := held_tokens;
+    held_ttls := held_tokens;
+    FOR n IN
+        SELECT place FROM generate_subscripts(names, 1) AS place
+        ORDER BY array_position('{release, acquire, swap}', kinds[place]), names[place] COLLATE "C", place
+    LOOP
+        IF kinds[n] = 'release' THEN
+            written[n] := quorate_try_release(names[n], numbers[n], owners[n]);
+        ELSIF kinds[n] = 'swap' THEN
+            written[n] := quorate_try_swap(names[n], numbers[n], new_values[n]);
+        ELSE
+            turns[n] := (
+                SELECT writer = hashtextextended(owners[n], 0) FROM quorate_turns
+                WHERE key = quorate_turn_key(names[n]) AND quorate_turn_lasts(until)
+            );
+            written[n] := CASE WHEN NOT turns[n] THEN false
+                ELSE quorate_try_acquire(names[n], owners[n], ttls[n], numbers[n], silent_beats[n]) END;
+            SELECT * INTO held FROM quorate_locks WHERE name = names[n];
+            holders[n] := held.owner;
+            held_tokens[n] := held.token;
+            held_beats[n] := held.beat;
+            held_ttls[n] := held.ttl_ms;
+        END IF;
+    END LOOP;
+    FOR n IN SELECT place FROM generate_subscripts(names, 1) AS place ORDER BY names[place] COLLATE "C", place LOOP
+        IF turn_ms[n] > 0 AND holders[n] IS DISTINCT FROM owners[n] THEN
+            -- The caller that has waited longest goes next.
+            INSERT INTO quorate_turns AS turn VALUES (
+                quorate_turn_key(names[n]), hashtextextended(owners[n], 0),
+                now() - waited_ms[n] * interval '1 ms', clock_timestamp() + turn_ms[n] * interval '1 ms'
+            )
+            ON CONFLICT (key) DO UPDATE
+                SET writer = EXCLUDED.writer, waiting_since = EXCLUDED.waiting_since, until = EXCLUDED.until
+                WHERE turn.writer = EXCLUDED.writer OR turn.waiting_since > EXCLUDED.waiting_since
+                    OR NOT quorate_turn_lasts(turn.until);
+            turns[n] := FOUND;
+        ELSIF turns[n] OR kinds[n] = 'release' AND numbers[n] IS NULL THEN
+            -- The caller has the lock, or has stopped waiting.
+            DELETE FROM quorate_turns WHERE key = quorate_turn_key(names[n]) AND writer = hashtextextended(owners[n], 0);
+        END IF;
+    END LOOP;
     CALL quorate_end();
 END $$;
 
--- Extends all due locks of a process, and reads the locks and records in the ranges that it waits for.
--- `extended` is null for a row that another transaction has locked. A free lock or a record has no beat.
+-- Extends all due locks of a process, and reads the versions in the ranges that an earlier release waits for.
+-- `extended` is null for a row that another transaction has locked.
 CREATE OR REPLACE PROCEDURE quorate_poll(
     lock_names text[], lock_tokens bigint[], lock_owners text[], range_starts text[], range_ends text[],
     INOUT extended boolean[] DEFAULT NULL, INOUT ranges bigint[] DEFAULT NULL, INOUT names text[] DEFAULT NULL,
@@ -106,30 +199,10 @@ BEGIN
     SELECT array_agg(CASE WHEN NOT is_held THEN false WHEN name IN (SELECT name FROM done) THEN true END ORDER BY place)
     INTO extended FROM asked;
 
-    SELECT array_agg(place), array_agg(name), array_agg(version), array_agg(beat), array_agg(ttl_ms)
-    INTO ranges, names, versions, beats, ttls
-    FROM unnest(range_starts, range_ends) WITH ORDINALITY AS r (low, high, place), LATERAL (
-        SELECT name, token AS version, CASE WHEN owner IS NOT NULL THEN beat END AS beat, ttl_ms FROM quorate_locks
-        WHERE name COLLATE "C" >= low AND name COLLATE "C" < high
-        UNION ALL
-        SELECT name, version, NULL, NULL FROM quorate_records WHERE name COLLATE "C" >= low AND name COLLATE "C" < high
-        OFFSET 0
-    ) AS matching;
-    CALL quorate_end();
-END $$;
-
-CREATE OR REPLACE PROCEDURE quorate_swap(
-    record_name text, old_version bigint, new_value bytea, INOUT is_swapped boolean DEFAULT false
-) LANGUAGE plpgsql AS $$
-BEGIN
-    CALL quorate_begin();
-    IF old_version = 0 THEN
-        INSERT INTO quorate_records VALUES (record_name, new_value, 1) ON CONFLICT DO NOTHING;
-    ELSE
-        UPDATE quorate_records SET value = new_value, version = version + 1
-            WHERE name = record_name AND version = old_version;
+    IF cardinality(range_starts) > 0 THEN
+        SELECT array_agg(place), array_agg(name), array_agg(version), array_agg(beat), array_agg(ttl_ms)
+        INTO ranges, names, versions, beats, ttls FROM quorate_read_versions(range_starts, range_ends);
     END IF;
-    is_swapped := FOUND;
     CALL quorate_end();
 END $$;
 

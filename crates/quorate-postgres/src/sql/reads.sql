@@ -127,43 +127,19 @@ BEGIN
     PERFORM quorate_end_read('quorate_records');
 END $$;
 
--- For clients of schema versions up to 5.
-CREATE OR REPLACE FUNCTION quorate_record(record_name text) RETURNS TABLE (value bytea, version bigint)
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN QUERY SELECT r.value, r.version FROM quorate_records r WHERE name = record_name;
-    PERFORM quorate_end_read('quorate_records');
-END $$;
-
--- The server's clock, with the sessions whose TTL has ended by it, or with NULL if there are none. Short TTLs come
--- first, so that abandoned sessions of retried writes cannot delay the end of a registration.
-CREATE OR REPLACE FUNCTION quorate_overdue_sessions(only_with_keys boolean)
-RETURNS TABLE (clock float8, id bigint, version bigint, ttl_ms bigint, overdue float8) LANGUAGE plpgsql STABLE AS $$
+-- The versions of the locks and records in each range of names. A free lock or a record has no beat.
+CREATE OR REPLACE FUNCTION quorate_read_versions(range_starts text[], range_ends text[])
+RETURNS TABLE (place bigint, name text, version bigint, beat bigint, ttl_ms bigint) LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_column
 BEGIN
     RETURN QUERY
-    SELECT date_part('epoch', now()), due.* FROM (SELECT) AS always LEFT JOIN (
-        SELECT s.id, s.version, s.ttl_ms, date_part('epoch', now() - used_at) - s.ttl_ms / 1000::float8 FROM (
-            SELECT * FROM quorate_sessions WHERE NOT only_with_keys
-            UNION ALL
-            SELECT * FROM quorate_sessions s
-            WHERE only_with_keys AND s.id = ANY (ARRAY(SELECT session FROM quorate_keys WHERE session IS NOT NULL))
-        ) AS s
-        WHERE used_at < now() - s.ttl_ms * interval '1 ms' ORDER BY s.ttl_ms, used_at LIMIT 4096
-    ) AS due ON true;
-    PERFORM quorate_end_read('quorate_sessions');
-END $$;
-
--- The settings of quorate_begin, for reads. The lock timeout frees the server process of a client that has given up.
--- It is below the default `deadlock_timeout`, so a read yields to a restore instead of aborting it.
-DO $$
-DECLARE
-    name text;
-BEGIN
-    FOREACH name IN ARRAY '{load, range, scan, held, record, read_locks, read_records, overdue_sessions}'::text[] LOOP
-        EXECUTE format(
-            'ALTER FUNCTION quorate_%s SET search_path FROM CURRENT SET plan_cache_mode = force_generic_plan SET jit = off '
-            'SET enable_seqscan = off SET enable_bitmapscan = off SET lock_timeout = 800', name
-        );
-    END LOOP;
+    SELECT place, matching.* FROM unnest(range_starts, range_ends) WITH ORDINALITY AS r (low, high, place), LATERAL (
+        SELECT name, token, CASE WHEN owner IS NOT NULL THEN beat END, ttl_ms FROM quorate_locks
+        WHERE name COLLATE "C" >= low AND name COLLATE "C" < high
+        UNION ALL
+        SELECT name, version, NULL, NULL FROM quorate_records WHERE name COLLATE "C" >= low AND name COLLATE "C" < high
+        OFFSET 0
+    ) AS matching;
+    PERFORM quorate_end_read('quorate_locks');
 END $$;
 

@@ -82,7 +82,8 @@ BEGIN
             DELETE FROM quorate_sessions WHERE id = ANY (ARRAY(SELECT id FROM used WHERE data IS NULL))
         )
         INSERT INTO quorate_sessions
-        SELECT id, version + 1, ttl_ms, clock_timestamp(), base_revision, data FROM used WHERE data IS NOT NULL
+        SELECT id, version + 1, ttl_ms, clock_timestamp(), base_revision, data, clock_timestamp() + ttl_ms * interval '1 ms'
+        FROM used WHERE data IS NOT NULL
         ON CONFLICT (id) DO UPDATE
             SET version = EXCLUDED.version, used_at = EXCLUDED.used_at, base = EXCLUDED.base, data = EXCLUDED.data;
     END IF;

@@ -2,7 +2,7 @@
 
 -- Deletes the rows of locks that were released or have expired more than 5 minutes ago.
 --
--- A jump of the server's clock must not free a live lock. As in quorate_acquire, one sweep therefore records its doubt,
+-- A jump of the server's clock must not free a live lock. As in quorate_try_acquire, one sweep therefore records its doubt,
 -- and a later one deletes the row if there was no heartbeat for another TTL. Only a day's silence needs no such proof.
 CREATE OR REPLACE PROCEDURE quorate_sweep_locks() LANGUAGE plpgsql AS $$
 BEGIN
@@ -68,11 +68,3 @@ BEGIN
     CALL quorate_end();
 END $$;
 
--- Both at once, as clients of schema version 2 call them.
-CREATE OR REPLACE PROCEDURE quorate_sweep() LANGUAGE plpgsql AS $$
-BEGIN
-    CALL quorate_trim();
-    CALL quorate_sweep_locks();
-END $$;
-
-SELECT set_config('search_path', coalesce(nullif(current_setting('quorate.search_path', true), ''), current_setting('search_path')), true);

@@ -90,7 +90,7 @@ BEGIN
         PRIMARY KEY (revision, part)
     );
 
-    -- A process that keeps losing the race for a key reserves the next turn.
+    -- A process that keeps losing the race for a key or a lock reserves the next turn.
     CREATE UNLOGGED TABLE IF NOT EXISTS quorate_turns (
         key bytea PRIMARY KEY,
         writer bigint NOT NULL,
@@ -109,6 +109,33 @@ BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'quorate_locks'::regclass AND attname = 'timed_token') THEN
         -- Equals `token` if the holder's heartbeats set `beat_at`. Those of schema version 1 don't.
         ALTER TABLE quorate_locks ADD COLUMN IF NOT EXISTS timed_token bigint;
+    END IF;
+END $$;
+
+-- Schema version 8.
+DO $$
+DECLARE
+    granted record;
+BEGIN
+    IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'quorate_sessions'::regclass AND attname = 'check_at') THEN
+        -- The session doesn't expire before then. Only sweeps advance it, so that a renewal changes no index.
+        ALTER TABLE quorate_sessions ADD COLUMN IF NOT EXISTS check_at timestamptz NOT NULL DEFAULT '-infinity';
+        CREATE INDEX IF NOT EXISTS quorate_sessions_due ON quorate_sessions (check_at);
+    END IF;
+    IF to_regclass('quorate_sweeps') IS NULL THEN
+        -- When the sessions were last swept, and since when the sweeps have had no gap.
+        CREATE TABLE quorate_sweeps (
+            only_row boolean PRIMARY KEY CHECK (only_row),
+            swept_at timestamptz NOT NULL,
+            steady_since timestamptz NOT NULL
+        );
+        -- Whoever uses the sessions needs this table too.
+        FOR granted IN
+            SELECT privilege_type, CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS role
+            FROM pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner))) WHERE oid = 'quorate_sessions'::regclass
+        LOOP
+            EXECUTE format('GRANT %s ON quorate_sweeps TO %s', granted.privilege_type, granted.role);
+        END LOOP;
     END IF;
 END $$;
 

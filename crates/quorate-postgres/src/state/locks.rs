@@ -13,12 +13,13 @@ use quorate_dist_state::{
     Revision, is_reserved,
 };
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
+use super::lock_queue::Polling;
 use super::rows::limits;
 use super::{RETRY, Shared, unsupported};
-use crate::connection::{Fault, Kind};
-use crate::locks::Held;
+use crate::connection::{Fault, Kind, RESPONSE_WITHIN};
+use crate::locks::{Attempt, Held, TurnRequest};
 
 /// The owner under which a call holds its lock in the database.
 enum RowOwner {
@@ -40,7 +41,11 @@ impl RowOwner {
 }
 
 impl Shared {
-    pub(super) async fn lock_op(&self, op: &LockOp) -> Result<Result<Reply, NotDone>, Fault> {
+    pub(super) async fn lock_op(
+        &self,
+        op: &LockOp,
+        deadline: Instant,
+    ) -> Result<Result<Reply, NotDone>, Fault> {
         let Some(Ok(name)) = op.name().map(|name| str::from_utf8(name)) else {
             return Ok(Err(unsupported("lock names that are not UTF-8")));
         };
@@ -49,11 +54,12 @@ impl Shared {
                 let Ok(owner) = str::from_utf8(owner) else {
                     return Ok(Err(unsupported("owners that are not UTF-8")));
                 };
-                match self.locks.acquire(name, owner, Duration::from_millis(*ttl_ms)).await? {
-                    (held, holds) if held.owner == owner => {
-                        LockReply::Acquired { ticket: held.token, holds }
+                let ttl = Duration::from_millis(*ttl_ms);
+                match self.locks.acquire(name, owner, ttl, TurnRequest::default()).await? {
+                    Attempt { held, is_new, .. } if held.owner == owner => {
+                        LockReply::Acquired { ticket: held.token, holds: is_new }
                     }
-                    (held, _) => LockReply::Held {
+                    Attempt { held, .. } => LockReply::Held {
                         owner: shown(&held),
                         ticket: held.token,
                         expires_in_ms: millis(held.left),
@@ -62,10 +68,13 @@ impl Shared {
             }
             // A lock has only one call.
             LockOp::Extend { ticket, .. } | LockOp::ExtendCall { ticket, .. } => {
-                LockReply::Extended { extended: self.locks.renew(name, *ticket).await? }
+                let wait = deadline.saturating_duration_since(Instant::now());
+                LockReply::Extended { extended: self.locks.renew(name, *ticket, wait).await? }
             }
             LockOp::Release { ticket, .. } | LockOp::ReleaseCall { ticket, .. } => {
-                LockReply::Released { released: self.locks.unlock(name, *ticket).await? }
+                let released = self.locks.unlock(name, *ticket).await?;
+                self.lock_queues.of(name).released.notify_one();
+                LockReply::Released { released }
             }
             _ => return Ok(Err(unsupported("queues for locks: call `lock` or `acquire_lock`"))),
         };
@@ -134,9 +143,11 @@ impl Shared {
             let _in_use = in_use;
             let taken = shared.wait_for_lock(&call, &owner, &mut caller).await;
             let may_hold = matches!(taken, Ok(_) | Err(LockError::Unknown { .. }));
-            let _ = caller.send(taken);
-            if was_delivered.await.is_err() && may_hold && is_unique {
-                shared.give_back(&name, &owner, call.ttl).await;
+            let is_cancelled = caller.send(taken).is_err();
+            if was_delivered.await.is_err() && (may_hold || is_cancelled) && is_unique {
+                // A turn soon ends by itself, so only a lock is worth retries.
+                let patience = if may_hold { call.ttl } else { Duration::ZERO };
+                shared.give_back(&name, &owner, patience).await;
             }
         });
         let taken = (&mut result).await.unwrap_or(Err(LockError::Unknown { waited }))?;
@@ -152,59 +163,73 @@ impl Shared {
     ) -> Result<TakenLock, LockError> {
         let began = Instant::now();
         let lifecycle = self.pools.lifecycle();
-        let mut interrupted = pin!(lifecycle.lock_wait_ends(BootClock.now(), lifecycle.stopping()));
-        let mut seen = 0;
+        let stopping = lifecycle.lock_wait_ends(BootClock.now(), lifecycle.stopping());
+        let mut interrupted = pin!(async {
+            tokio::select! {
+                biased;
+                () = caller.closed() => {}
+                () = stopping => {}
+            }
+        });
+        let left = || call.wait.saturating_sub(began.elapsed());
+        let queue = self.lock_queues.of(&call.name);
+        // A caller whose time ends in the queue still makes one attempt, which tells it the holder.
+        let _front = tokio::select! {
+            biased;
+            front = timeout(call.wait, queue.front.lock()) => front.ok(),
+            () = &mut interrupted => return Err(LockError::Failed(Failure::Stopping)),
+        };
+        let mut polling = Polling::new();
         let mut may_hold = false;
         loop {
-            let patience = call.wait.saturating_sub(began.elapsed()).max(ATTEMPT_MAX);
-            let attempt = timeout(patience, self.try_lock(call, owner))
+            let sent = Instant::now();
+            let attempt = self.try_lock(call, owner, polling.turn(left()));
+            let attempt = timeout(left().max(RESPONSE_WITHIN), attempt)
                 .await
                 .unwrap_or_else(|_| Err(Fault::late(Kind::Unknown)));
-            let left = call.wait.saturating_sub(began.elapsed());
             let error = match &attempt {
                 Ok(Ok(taken)) => return Ok(*taken),
-                Ok(Err(held)) => refusal(call, held),
+                Ok(Err(refused)) => refusal(call, &refused.held),
                 Err(fault) if may_hold || fault.kind == Kind::Unknown => {
                     LockError::Unknown { waited: began.elapsed() }
                 }
                 Err(fault) => LockError::Failed(Failure::Store(fault.to_string())),
             };
             may_hold = matches!(error, LockError::Unknown { .. });
-            if left.is_zero() || attempt.as_ref().is_err_and(|fault| fault.kind == Kind::Refused) {
+            if left().is_zero() || attempt.as_ref().is_err_and(|fault| fault.kind == Kind::Refused)
+            {
                 return Err(error);
             }
-            let changed = async {
-                match self.locks.wait_for(&call.name, seen, left).await {
-                    Ok(now) if attempt.is_ok() => seen = now,
-                    _ => sleep(RETRY).await,
-                }
+            let pause = match attempt {
+                Ok(Err(refused)) => polling.refused(sent.elapsed(), refused.has_turn),
+                _ => RETRY,
             };
-            let pause = if attempt.is_ok() { left } else { left.min(RETRY) };
             tokio::select! {
                 biased;
-                () = caller.closed() => return Err(error),
                 () = &mut interrupted => {
                     return Err(if may_hold { error } else { LockError::Failed(Failure::Stopping) });
                 }
-                _ = timeout(pause, changed) => {}
+                _ = timeout(pause.min(left()), queue.released.notified()) => {}
             }
         }
     }
 
-    /// Returns the lock with a fresh lease, or its holder.
+    /// Returns the lock with a fresh lease, or the attempt that was refused.
     async fn try_lock(
         &self,
         call: &TakeLock,
         owner: &str,
-    ) -> Result<Result<TakenLock, Held>, Fault> {
+        turn: TurnRequest,
+    ) -> Result<Result<TakenLock, Attempt>, Fault> {
         let began = Instant::now();
         // If no response is fast enough for the TTL, the wait must get a chance to notice that its caller has gone.
-        while began.elapsed() < ATTEMPT_MAX {
+        while began.elapsed() < RESPONSE_WITHIN {
             let sent = BootClock.now();
-            let (held, is_new) = self.locks.acquire(&call.name, owner, call.ttl).await?;
-            if held.owner != owner {
-                return Ok(Err(held));
+            let attempt = self.locks.acquire(&call.name, owner, call.ttl, turn).await?;
+            if attempt.held.owner != owner {
+                return Ok(Err(attempt));
             }
+            let Attempt { held, is_new, .. } = attempt;
             let taken = |since| {
                 Ok(Ok(TakenLock { ticket: held.token, call: call.call, since, ttl: held.ttl }))
             };
@@ -214,7 +239,7 @@ impl Shared {
             let sent = BootClock.now();
             let is_held = self
                 .locks
-                .renew(&call.name, held.token)
+                .renew(&call.name, held.token, RESPONSE_WITHIN)
                 .await
                 .map_err(|fault| Fault { kind: Kind::Unknown, ..fault })?;
             if is_held && Lease::new(held.ttl, sent).is_fresh(BootClock.now()) {
@@ -224,17 +249,14 @@ impl Shared {
         Err(Fault::late(Kind::Unknown))
     }
 
-    /// Releases the lock `name` if `owner` holds it.
-    async fn give_back(&self, name: &str, owner: &str, ttl: Duration) {
+    /// Gives up the lock `name` or its next turn, if `owner` has either.
+    async fn give_back(&self, name: &str, owner: &str, patience: Duration) {
         let release = || async {
-            if let Some(held) = self.locks.held(name).await?
-                && held.owner == owner
-            {
-                self.locks.unlock(name, held.token).await?;
-            }
+            self.locks.withdraw(name, owner).await?;
+            self.lock_queues.of(name).released.notify_one();
             Ok::<_, Unanswered>(())
         };
-        if let Err(error) = quorate_lock::repeat(ttl, release).await {
+        if let Err(error) = quorate_lock::repeat(patience, release).await {
             tracing::warn!(lock = name, %error, "could not release a lock; it expires instead");
         }
     }
@@ -258,6 +280,3 @@ fn shown(held: &Held) -> Bytes {
 
 /// Separates the name of an owner from the number of its call.
 const CALL: char = '\u{1f}';
-
-/// The time for an attempt, even if the caller does not want to wait for the lock.
-const ATTEMPT_MAX: Duration = Duration::from_secs(5);

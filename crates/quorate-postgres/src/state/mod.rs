@@ -3,6 +3,7 @@
 mod apply_commands;
 mod expiry_sweeper;
 mod get_batching;
+mod lock_queue;
 mod locks;
 mod reads;
 mod rows;
@@ -26,21 +27,23 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::get_batching::{Getter, start_getter};
+use self::lock_queue::LockQueues;
 use self::rows::{Commit, limits};
 use self::watches::{Watch, Watches};
 use self::write_batching::Writer;
 use crate::State;
 use crate::connection::{Connection, Database, Fault, Kind, Lane};
-use crate::locks::PostgresLocks;
+use crate::locks::{PostgresLocks, TICK};
 
-/// The link of a [`State`] to its database. Clones share up to five connections: for writes, reads, heartbeats,
-/// locks and cleanup.
+/// The link of a [`State`] to its database. Clones share their connections: one for writes, one for reads, and those of
+/// [`PostgresLocks`].
 #[derive(Clone)]
 pub struct Postgres(Arc<Shared>);
 
 struct Shared {
     runtime: Handle,
     locks: PostgresLocks,
+    lock_queues: LockQueues,
     getter: Getter,
     ranges: Lane,
     writer: Writer,
@@ -58,6 +61,7 @@ impl Postgres {
         let shared = Arc::new(Shared {
             runtime: runtime.clone(),
             locks: PostgresLocks::new(&database),
+            lock_queues: LockQueues::default(),
             getter: start_getter(runtime, &reads),
             ranges: reads.lane(RANGES_MAX),
             writer: Writer::start(&database),
@@ -100,9 +104,9 @@ impl Shared {
             (_, Some(tag)) if tag.rolled_back().is_some() => {
                 Ok(Err(unsupported("resubmitting a rolled-back write")))
             }
-            (Op::Lock(op), None) => {
-                timeout_at(deadline, Box::pin(self.lock_op(op))).await.unwrap_or_else(late)
-            }
+            (Op::Lock(op), None) => timeout_at(deadline, Box::pin(self.lock_op(op, deadline)))
+                .await
+                .unwrap_or_else(late),
             (op, None) if op.check_reserved().is_err() => {
                 timeout_at(deadline, Box::pin(self.record_op(op))).await.unwrap_or_else(late)
             }
@@ -203,7 +207,7 @@ impl Link for Postgres {
             if now != seen || Instant::now() >= deadline {
                 return Ok(now);
             }
-            let _ = timeout_at(deadline, sleep(POLL)).await;
+            let _ = timeout_at(deadline, sleep(TICK)).await;
         }
     }
 
@@ -276,7 +280,6 @@ fn unsupported(what: &str) -> NotDone {
 }
 
 const RETRY: Duration = Duration::from_millis(100);
-const POLL: Duration = Duration::from_millis(250);
 
 /// Beside a long snapshot, each lookup of a session visits all earlier versions of its row.
 const SESSION_WRITES_MAX: u64 = 250;

@@ -21,7 +21,7 @@ fn callers_that_give_up_neither_replace_the_connection_nor_fill_it() {
         database.state().await.set("a", "1").await.unwrap();
         let proxy = Proxy::start(database.0.port).await;
         let state = connect(&proxy.address).await.unwrap();
-        until("the sweeper connects", async || proxy.calls("quorate_overdue_sessions") > 0).await;
+        until("the sweeper connects", async || proxy.calls("quorate_sweep_sessions") > 0).await;
         proxy.traffic().delay = Duration::from_millis(400);
 
         let impatient = state.clone().within(Duration::from_millis(300));
@@ -91,7 +91,7 @@ const STALL_NEW_LOCKS: &str = "
     CREATE TRIGGER stall BEFORE INSERT ON quorate_locks EXECUTE FUNCTION stall()";
 
 #[test]
-fn a_burst_of_locks_delays_neither_a_heartbeat_nor_a_record() {
+fn a_burst_of_locks_shares_its_commits_and_delays_no_heartbeat() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
         let blocker = database.connect().await;
@@ -106,7 +106,11 @@ fn a_burst_of_locks_delays_neither_a_heartbeat_nor_a_record() {
         }
         until("the burst", async || database.count("pg_locks WHERE NOT granted").await > 0).await;
         assert_eq!(locks.extend("held", token).await, Ok(true));
-        assert_eq!(locks.compare_and_swap("record", 0, Vec::new()).await, Ok(true));
+        blocker.batch_execute("COMMIT").await.unwrap();
+        assert!(burst.join_all().await.iter().all(|it| matches!(it, Ok(Some(_)))));
+        let commits =
+            database.count("(SELECT DISTINCT xmin::text FROM quorate_locks) AS commits").await;
+        assert!(commits < 20, "{commits}");
     });
 }
 
@@ -146,24 +150,48 @@ fn writes_to_a_silent_database_name_it_as_the_cause() {
 }
 
 #[test]
-fn a_slow_database_is_given_time_instead_of_new_connections() {
+fn a_slow_connection_is_kept_and_a_dead_one_is_replaced() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
         database.connect().await;
         let proxy = Proxy::start(database.0.port).await;
         let locks = PostgresLocks::from_url(&proxy.address).unwrap();
         locks.get("record").await.unwrap();
-        for delay_ms in [1_050, 2_500] {
+        for delay_ms in [2_500, 1_050] {
             proxy.traffic().delay = Duration::from_millis(delay_ms);
             assert_eq!(timeout(PATIENCE, locks.get("record")).await, Ok(Ok(None)));
         }
-        assert_eq!(proxy.traffic().connections, 1);
+        assert_eq!(proxy.calls("FROM quorate_read_records"), 3, "no read had to be repeated");
+        assert_eq!(proxy.traffic().connections, 2, "the second one has lost the race");
 
         // After an idle time, a dead connection is noticed as quickly as ever.
         proxy.traffic().delay = Duration::ZERO;
         sleep(Duration::from_secs(2)).await;
         proxy.forget_connections();
         assert_eq!(timeout(Duration::from_secs(4), locks.get("record")).await, Ok(Ok(None)));
+    });
+}
+
+/// The later heartbeats find the row locked by the first one.
+#[test]
+fn a_heartbeat_counts_although_its_commit_takes_longer_than_other_statements_may() {
+    without_stalls(async {
+        let Some(database) = Database::start() else { return };
+        let blocker = database.connect().await;
+        let locks = PostgresLocks::from_url(&database.address("postgres")).unwrap();
+        let token = locks.try_lock("x", "owner", HOUR).await.unwrap().unwrap();
+        let stall = STALL_NEW_LOCKS.replace(
+            "BEFORE INSERT ON quorate_locks",
+            "AFTER UPDATE ON quorate_locks FOR EACH ROW",
+        );
+        blocker.batch_execute(&stall).await.unwrap();
+        block(&blocker, "quorate_turns").await;
+        let commit_late = async {
+            sleep(Duration::from_secs(7)).await;
+            blocker.batch_execute("COMMIT").await.unwrap();
+        };
+        let renewal = locks.extend_within("x", token, Duration::from_secs(18));
+        assert_eq!(tokio::join!(renewal, commit_late).0, Ok(true));
     });
 }
 

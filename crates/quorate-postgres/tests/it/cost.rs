@@ -66,7 +66,7 @@ async fn jobs_share_their_reads_and_send_one_swap_of_the_index_at_a_time() {
         let swaps = (0..20).map(|_| locks.compare_and_swap(JOB_INDEX, version, b"[]".to_vec()));
         assert_eq!(join_all(swaps).await.iter().filter(|it| **it == Ok(true)).count(), 1);
     }
-    assert_eq!(proxy.calls("quorate_swap"), 2);
+    assert_eq!(proxy.calls("quorate_write_locks"), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -153,18 +153,28 @@ async fn plans_that_were_made_for_empty_tables_read_few_rows_of_full_ones() {
     use_everything(&state).await;
     database.run("VACUUM ANALYZE").await;
     use_everything(&state).await;
-    // Negative revisions keep the uncommitted rows out of the sweeper's way.
+    // Negative revisions and this later session keep the uncommitted rows out of the sweeper's way.
+    let _latest = state.session(2 * HOUR).await.unwrap();
     let rows = format!("generate_series(1000, {ROWS}) n");
     let fill = format!(
         "INSERT INTO quorate_commits SELECT -n, now() FROM {rows};
          INSERT INTO quorate_changes SELECT -n, 0, 'other', '' FROM {rows};
          INSERT INTO quorate_keys SELECT ('z' || n)::bytea, '', n, n, 1 FROM {rows};
+         INSERT INTO quorate_sessions SELECT n, 1, 3600000, now(), 0, '', now() + '1 hour' FROM {rows};
          INSERT INTO quorate_records SELECT 'z' || n, '', 1 FROM {rows}"
     );
     database.run(&fill).await;
     use_everything(&state).await;
     state.range("z", None, 10).await.unwrap();
-    for table in ["quorate_commits", "quorate_changes", "quorate_keys", "quorate_records"] {
+    database.run("DELETE FROM quorate_sweeps").await;
+    until("a sweep", async || database.count("quorate_sweeps").await == 1).await;
+    for table in [
+        "quorate_commits",
+        "quorate_changes",
+        "quorate_keys",
+        "quorate_records",
+        "quorate_sessions",
+    ] {
         let read = entries_read(&database, table).await;
         assert!(read < ROWS / 2, "{read} entries of {table}");
     }

@@ -106,7 +106,7 @@ async fn every_statement_refuses_a_read_only_server() {
         "SELECT quorate_range('', 'z', 1, 1)",
         "SELECT quorate_scan(0, 0, 1, '{}', '{}', '{}', '{}', 1, 1)",
         "SELECT quorate_held('', 'z', NULL, 1)",
-        "SELECT quorate_record('')",
+        "SELECT quorate_read_versions('{a}', '{z}')",
         "SELECT quorate_read_records('{a}', '{z}')",
         "SELECT quorate_read_locks('{a}', '{z}')",
         "SELECT quorate_overdue_sessions(true)",

@@ -5,6 +5,7 @@ mod connections;
 mod cost;
 mod credentials;
 mod database;
+mod expiry;
 mod failover;
 mod faults;
 mod fence;
@@ -16,6 +17,7 @@ mod released;
 mod schemas;
 mod state;
 mod tls;
+mod waiters;
 
 #[path = "../../../quorate-core/tests/support/clocks.rs"]
 mod clocks;

@@ -1,15 +1,15 @@
-//! [`ReadQueue`]: combines concurrent reads into one statement, because a connection carries only one per round trip.
+//! [`BatchQueue`]: combines concurrent calls into one statement, because a connection carries only one per round trip.
 //!
-//! A read joins only a statement that has not been sent, so it sees every write that was acknowledged before it began.
+//! A call joins only a statement that has not been sent, so it sees every write that was acknowledged before it began.
 
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::{Fault, SLOT_WITHIN};
+use super::{Fault, SLOT_WITHIN, interrupted};
 
 #[derive(Debug)]
-pub(crate) struct ReadQueue<K, V>(mpsc::Sender<Request<K, V>>);
+pub(crate) struct BatchQueue<K, V>(mpsc::Sender<Request<K, V>>);
 
 struct Request<K, V> {
     key: K,
@@ -17,26 +17,30 @@ struct Request<K, V> {
     reply: oneshot::Sender<Result<V, Fault>>,
 }
 
-impl<K: Send + 'static, V: Send + 'static> ReadQueue<K, V> {
-    /// `read_batch` gets at most `batch_max` keys, and returns their values in the same order.
+impl<K: Send + 'static, V: Send + 'static> BatchQueue<K, V> {
+    /// `send_batch` gets at most `batch_max` keys, and returns their values in the same order.
     pub(crate) fn start<F>(
         runtime: &Handle,
         batch_max: usize,
-        read_batch: impl Fn(Vec<K>) -> F + Send + 'static,
+        send_batch: impl Fn(Vec<K>) -> F + Send + 'static,
     ) -> Self
     where
         F: Future<Output = Result<Vec<V>, Fault>> + Send + 'static,
     {
         let (sender, requests) = mpsc::channel(QUEUE_MAX);
-        runtime.spawn(run(requests, batch_max, read_batch));
+        runtime.spawn(run(requests, batch_max, send_batch));
         Self(sender)
     }
 
     pub(crate) async fn read(&self, key: K) -> Result<V, Fault> {
+        self.send(key).await.map_err(Fault::without_effect)
+    }
+
+    pub(crate) async fn send(&self, key: K) -> Result<V, Fault> {
         let (reply, response) = oneshot::channel();
         let request = Request { key, began: Instant::now(), reply };
         self.0.send(request).await.map_err(|_| Fault::stopped())?;
-        response.await.unwrap_or_else(|_| Err(Fault::stopped()))
+        response.await.unwrap_or_else(|_| Err(interrupted()))
     }
 }
 
@@ -44,7 +48,7 @@ impl<K: Send + 'static, V: Send + 'static> ReadQueue<K, V> {
 async fn run<K, V, F>(
     mut requests: mpsc::Receiver<Request<K, V>>,
     batch_max: usize,
-    read_batch: impl Fn(Vec<K>) -> F,
+    send_batch: impl Fn(Vec<K>) -> F,
 ) where
     F: Future<Output = Result<Vec<V>, Fault>>,
 {
@@ -64,7 +68,7 @@ async fn run<K, V, F>(
         if keys.is_empty() {
             continue;
         }
-        match read_batch(keys).await {
+        match send_batch(keys).await {
             Ok(values) => {
                 for (reply, value) in replies.into_iter().zip(values) {
                     let _ = reply.send(Ok(value));
@@ -75,7 +79,7 @@ async fn run<K, V, F>(
                 for reply in replies {
                     let _ = reply.send(Err(fault.clone()));
                 }
-                last_fault = Some(fault);
+                last_fault = Some(fault.without_effect());
             }
         }
     }
@@ -95,8 +99,8 @@ mod tests {
     const STATEMENT_TIME: Duration = Duration::from_secs(5);
 
     /// Doubles positive numbers. A batch with any other number fails.
-    fn slow_queue() -> ReadQueue<i32, i32> {
-        ReadQueue::start(&Handle::current(), 2, |keys: Vec<i32>| async move {
+    fn slow_queue() -> BatchQueue<i32, i32> {
+        BatchQueue::start(&Handle::current(), 2, |keys: Vec<i32>| async move {
             tokio::time::sleep(STATEMENT_TIME).await;
             if keys.iter().any(|key| *key <= 0) {
                 return Err(Fault::late(Kind::Unavailable));

@@ -1,0 +1,72 @@
+//! [`PostgresLocks`] as a [`LockService`].
+
+use std::time::Duration;
+
+use quorate_core::{Asked, FencingToken, LockService};
+
+use super::PostgresLocks;
+use super::write_batching::TurnRequest;
+use crate::connection::RESPONSE_WITHIN;
+
+impl LockService for PostgresLocks {
+    fn try_lock<'a>(
+        &'a self,
+        name: &'a str,
+        owner: &'a str,
+        ttl: Duration,
+    ) -> Asked<'a, Option<FencingToken>> {
+        Box::pin(async move {
+            let held = self.acquire(name, owner, ttl, TurnRequest::default()).await?.held;
+            Ok((held.owner == owner).then_some(held.token))
+        })
+    }
+
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+        self.extend_within(name, ticket, RESPONSE_WITHIN)
+    }
+
+    fn extend_within<'a>(
+        &'a self,
+        name: &'a str,
+        ticket: FencingToken,
+        wait: Duration,
+    ) -> Asked<'a, bool> {
+        Box::pin(async move { Ok(self.renew(name, ticket, wait).await?) })
+    }
+
+    fn extends_only_own_locks(&self) -> bool {
+        true
+    }
+
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+        Box::pin(async move { Ok(self.unlock(name, ticket).await.map(drop)?) })
+    }
+
+    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+        Box::pin(async move { Ok(self.held(name).await?.map(|held| (held.owner, held.token))) })
+    }
+
+    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+        Box::pin(async move { Ok(self.record(key).await?) })
+    }
+
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        version: u64,
+        value: Vec<u8>,
+    ) -> Asked<'a, bool> {
+        Box::pin(async move { Ok(self.swap(key, version, &value).await?) })
+    }
+
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+        Box::pin(async move { Ok(self.wait(prefix, seen, wait).await?) })
+    }
+
+    fn election_max(&self) -> Duration {
+        RESTART_MAX
+    }
+}
+
+/// How long PostgreSQL may take to restart.
+const RESTART_MAX: Duration = Duration::from_secs(2);
