@@ -158,7 +158,7 @@ groups:
         annotations:
           summary: "Job {{ $labels.exported_job }} keeps failing, or has given up"
           description: >-
-            Read its error in `quoratectl status`. Then fix it and `run` it, or `pause` or `forget` it:
+            Read its error in `quoratectl jobs`. Then fix it and `run` it, or `pause` or `forget` it:
             docs/guides/jobs.md#operating-jobs
 
       - alert: QuorateJobLate
@@ -168,7 +168,15 @@ groups:
         annotations:
           summary: "Job {{ $labels.exported_job }} is overdue"
           description: >-
-            `quoratectl status` says whether no process offers it or a run hangs: docs/guides/jobs.md#operating-jobs
+            `quoratectl jobs` says whether no process offers it or a run hangs: docs/guides/jobs.md#operating-jobs
+
+      - alert: QuorateJobStoreFailing
+        expr: min by (job) (quorate_job_store_failing) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: No instance can read the store of its jobs
+          description: "`quoratectl jobs` shows the error: docs/guides/etcd-and-kubernetes.md#operating-jobs-without-a-node"
 
       - alert: QuoratePrimaryFailing
         expr: max by (job) (quorate_failover_work_failing) == 1

@@ -3,9 +3,11 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use quorate::Node;
+use quorate::{ApiConfig, Node};
 use tokio::sync::Semaphore;
 
+use crate::http::meta::Meta;
+use crate::http::responder::Responder;
 use crate::metrics::Metrics;
 use crate::metrics::event_buffer::Events;
 use crate::metrics::load_history::History;
@@ -35,6 +37,20 @@ impl Deref for App {
 
     fn deref(&self) -> &Shared {
         &self.0
+    }
+}
+
+impl Responder for App {
+    fn config(&self) -> &ApiConfig {
+        &self.node.config().api
+    }
+
+    fn meta(&self) -> Meta {
+        Meta::of(self)
+    }
+
+    fn bodies(&self) -> &Semaphore {
+        &self.bodies
     }
 }
 

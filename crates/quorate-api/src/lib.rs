@@ -2,7 +2,8 @@
 //! `quoratectl` calls.
 //!
 //! The `quorate` crate contains no HTTP server. Add this crate next to it to give an embedded node the same API that
-//! `quorated` serves. [`start`] starts the node together with a server for the API.
+//! `quorated` serves. [`start`] starts the node together with a server for the API. A service without a node can
+//! [serve the routes and metrics of its jobs](serve_jobs).
 //!
 //! # Example
 //!
@@ -64,6 +65,7 @@ use axum::extract::Request;
 use quorate::Node;
 
 pub use self::server::error::{NoToken, StartError};
+pub use self::server::job_server::{JobServer, serve_jobs};
 pub use self::server::{Server, start};
 
 use self::app::App;

@@ -17,7 +17,7 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
 use super::problem::Problem;
-use crate::app::App;
+use super::responder::Responder;
 use crate::request_limits::{BODY_MAX, DEADLINE_MAX};
 
 /// The body of a request that takes none.
@@ -30,7 +30,7 @@ pub(crate) struct NoFields {}
 /// If a server answers before it has read the body, the connection closes, and a client that is
 /// still sending may never see the response. Bodies are small, so reading them first costs little.
 pub(crate) async fn read<B>(
-    app: &App,
+    app: &dyn Responder,
     request: hyper::Request<B>,
 ) -> Result<(Request, Option<SemaphorePermit<'_>>), Response>
 where
@@ -41,7 +41,7 @@ where
     if body.is_end_stream() {
         return Ok((Request::from_parts(parts, Body::empty()), None));
     }
-    match timeout(BODY_WAIT, collect_body(app, body, app.bodies.try_acquire().ok())).await {
+    match timeout(BODY_WAIT, collect_body(app, body, app.bodies().try_acquire().ok())).await {
         Ok(Ok((bytes, permit))) => {
             Ok((Request::from_parts(parts, Body::from(bytes)), Some(permit)))
         }
@@ -56,7 +56,7 @@ where
 /// Reads the whole body, and extends `permit` to its size. If the body is too large or no memory is free, up to
 /// [`READ_MAX`] bytes are read and dropped.
 async fn collect_body<'a, B>(
-    app: &'a App,
+    app: &'a dyn Responder,
     mut body: B,
     mut permit: Option<SemaphorePermit<'a>>,
 ) -> Result<(Bytes, SemaphorePermit<'a>), Problem>
@@ -92,7 +92,10 @@ where
 }
 
 /// The next piece of `body`; `None` at its end. Trailers are ignored.
-pub(crate) async fn next_data<B>(app: &App, body: &mut B) -> Result<Option<Bytes>, Problem>
+pub(crate) async fn next_data<B>(
+    app: &dyn Responder,
+    body: &mut B,
+) -> Result<Option<Bytes>, Problem>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
@@ -104,7 +107,7 @@ where
 }
 
 /// Receives and drops the body of a refused request, so that its sender sees the response.
-pub(crate) async fn discard<B>(app: &App, body: B)
+pub(crate) async fn discard<B>(app: &dyn Responder, body: B)
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
@@ -115,18 +118,18 @@ where
 
 /// Extends the permit to `size` bytes, if that much memory is free.
 fn reserve<'a>(
-    app: &'a App,
+    app: &'a dyn Responder,
     mut permit: SemaphorePermit<'a>,
     size: usize,
 ) -> Option<SemaphorePermit<'a>> {
     let missing = size.div_ceil(1 << 10).saturating_sub(permit.num_permits());
-    let more = app.bodies.try_acquire_many(u32::try_from(missing).ok()?).ok()?;
+    let more = app.bodies().try_acquire_many(u32::try_from(missing).ok()?).ok()?;
     permit.merge(more);
     Some(permit)
 }
 
 /// Parses the body as a JSON object. An empty body is an empty object.
-pub(crate) fn json<T: DeserializeOwned>(app: &App, body: &[u8]) -> Result<T, Problem> {
+pub(crate) fn json<T: DeserializeOwned>(app: &dyn Responder, body: &[u8]) -> Result<T, Problem> {
     let text: &[u8] = if body.is_empty() { b"{}" } else { body };
     // serde would also accept an array with the values of the fields.
     if text.iter().find(|byte| !byte.is_ascii_whitespace()) != Some(&b'{') {
@@ -136,7 +139,7 @@ pub(crate) fn json<T: DeserializeOwned>(app: &App, body: &[u8]) -> Result<T, Pro
 }
 
 /// Converts an error message from serde to a problem. An unknown field gets a code of its own and a hint.
-pub(crate) fn unreadable(app: &App, detail: String) -> Problem {
+pub(crate) fn unreadable(app: &dyn Responder, detail: String) -> Problem {
     match detail.split_once("unknown field `") {
         Some((_, rest)) => {
             let hint = closest_field(rest);

@@ -5,12 +5,13 @@ use axum::response::{IntoResponse, Response};
 use quorate::{LogId, NodeId};
 use serde::{Serialize, Serializer};
 
+use super::responder::Responder;
 use crate::app::App;
 
 /// The state of the responding node. Unknown values are `null`.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Meta {
-    /// Empty until the node has started.
+    /// Empty until the node has started, and without a node.
     #[serde(serialize_with = "name_or_empty")]
     node: Option<NodeId>,
     leader: Option<NodeId>,
@@ -63,8 +64,8 @@ pub(crate) struct WithMeta<T> {
 }
 
 /// Responds with `body` as JSON, and adds `meta`.
-pub(crate) fn ok<T: Serialize>(app: &App, body: T) -> Response {
-    Json(WithMeta { body, meta: Meta::of(app) }).into_response()
+pub(crate) fn ok<T: Serialize>(app: &dyn Responder, body: T) -> Response {
+    Json(WithMeta { body, meta: app.meta() }).into_response()
 }
 
 /// Like [`ok`], for a body that reflects all changes up to `revision`.

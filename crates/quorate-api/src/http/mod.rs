@@ -7,3 +7,4 @@ pub(crate) mod forwarding;
 pub(crate) mod meta;
 pub(crate) mod params;
 pub(crate) mod problem;
+pub(crate) mod responder;

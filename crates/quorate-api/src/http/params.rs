@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use super::body;
 use super::problem::Problem;
-use crate::app::App;
+use super::responder::Responder;
 use crate::request_limits::{DEADLINE, DEADLINE_MAX};
 
 static DEADLINE_MS: HeaderName = HeaderName::from_static("quorate-deadline-ms");
@@ -23,7 +23,7 @@ static ACKED: HeaderName = HeaderName::from_static("quorate-acked");
 
 /// Parses the header `name` as a number, if it is present.
 fn number<T: FromStr>(
-    app: &App,
+    app: &dyn Responder,
     headers: &HeaderMap,
     name: &HeaderName,
 ) -> Result<Option<T>, Problem>
@@ -37,12 +37,15 @@ where
 }
 
 /// The variable part of the path. Each route has one.
-pub(crate) fn path<T>(app: &App, path: Result<Path<T>, PathRejection>) -> Result<T, Problem> {
+pub(crate) fn path<T>(
+    app: &dyn Responder,
+    path: Result<Path<T>, PathRejection>,
+) -> Result<T, Problem> {
     path.map(|Path(part)| part).map_err(|error| not_utf8(app, error.body_text()))
 }
 
 /// The query parameters.
-pub(crate) fn query<T: DeserializeOwned>(app: &App, uri: &Uri) -> Result<T, Problem> {
+pub(crate) fn query<T: DeserializeOwned>(app: &dyn Responder, uri: &Uri) -> Result<T, Problem> {
     if uri.query().is_some_and(|query| !is_text(query)) {
         return Err(not_utf8(app, "the query is not UTF-8"));
     }
@@ -63,13 +66,13 @@ fn is_text(query: &str) -> bool {
     std::str::from_utf8(&bytes).is_ok()
 }
 
-fn not_utf8(app: &App, detail: impl Into<String>) -> Problem {
+fn not_utf8(app: &dyn Responder, detail: impl Into<String>) -> Problem {
     let hint = "send a binary key as base64url with `?key_encoding=base64url`";
     Problem::bad_request(app, detail).with_hint(Some(hint.to_owned()))
 }
 
 /// How long the client waits for the response: `Quorate-Deadline-Ms`.
-pub(crate) fn deadline(app: &App, headers: &HeaderMap) -> Result<Duration, Problem> {
+pub(crate) fn deadline(app: &dyn Responder, headers: &HeaderMap) -> Result<Duration, Problem> {
     // A number too large for `u64` is capped like any other large number.
     let is_digits = |value: &HeaderValue| value.as_bytes().iter().all(u8::is_ascii_digit);
     if headers.get(&DEADLINE_MS).is_some_and(|value| value.len() > 19 && is_digits(value)) {
@@ -80,7 +83,7 @@ pub(crate) fn deadline(app: &App, headers: &HeaderMap) -> Result<Duration, Probl
 }
 
 /// The session and sequence number that make a retried write idempotent: `Quorate-Session`, `-Seq`, `-Acked`.
-pub(crate) fn tag(app: &App, headers: &HeaderMap) -> Result<Option<Tag>, Problem> {
+pub(crate) fn tag(app: &dyn Responder, headers: &HeaderMap) -> Result<Option<Tag>, Problem> {
     let session = number::<u64>(app, headers, &SESSION)?;
     let seq = number::<u64>(app, headers, &SEQ)?;
     let acked = number::<u64>(app, headers, &ACKED)?.unwrap_or(0);

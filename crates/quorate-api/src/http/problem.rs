@@ -13,7 +13,7 @@ use quorate_dist_state::Rejection;
 use serde::Serialize;
 
 use super::meta::{LogIdBody, Meta};
-use crate::app::App;
+use super::responder::Responder;
 
 /// Whether an unsuccessful request may have had an effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -75,12 +75,12 @@ fn names(ids: &[NodeId]) -> Option<Vec<String>> {
 
 impl Problem {
     pub(crate) fn new(
-        app: &App,
+        app: &dyn Responder,
         what: (u16, &'static str, &'static str),
         outcome: RequestOutcome,
         detail: impl Into<String>,
     ) -> Self {
-        Self::with_meta(Meta::of(app), what, outcome, detail)
+        Self::with_meta(app.meta(), what, outcome, detail)
     }
 
     /// The node is still loading its state. Clients try again, or try another node.
@@ -112,77 +112,81 @@ impl Problem {
         }))
     }
 
-    fn failed(app: &App, what: (u16, &'static str, &'static str), detail: String) -> Self {
+    fn failed(
+        app: &dyn Responder,
+        what: (u16, &'static str, &'static str),
+        detail: String,
+    ) -> Self {
         Self::new(app, what, RequestOutcome::Failed, detail)
     }
 
-    pub(crate) fn bad_request(app: &App, detail: impl Into<String>) -> Self {
+    pub(crate) fn bad_request(app: &dyn Responder, detail: impl Into<String>) -> Self {
         Self::failed(app, (400, "bad_request", "the request cannot be read"), detail.into())
     }
 
-    pub(crate) fn unknown_field(app: &App, detail: String, hint: Option<String>) -> Self {
+    pub(crate) fn unknown_field(app: &dyn Responder, detail: String, hint: Option<String>) -> Self {
         Self::failed(app, (400, "unknown_field", "a field is unknown"), detail).with_hint(hint)
     }
 
-    pub(crate) fn not_found(app: &App, detail: String) -> Self {
+    pub(crate) fn not_found(app: &dyn Responder, detail: String) -> Self {
         Self::failed(app, (404, "key_not_found", "not found"), detail)
     }
 
-    pub(crate) fn too_large(app: &App, detail: String) -> Self {
+    pub(crate) fn too_large(app: &dyn Responder, detail: String) -> Self {
         Self::failed(app, (413, "too_large", "too large"), detail)
     }
 
     /// The request lacks the token that it needs. Nothing was changed.
-    pub(crate) fn unauthorised(app: &App, is_read: bool) -> Self {
+    pub(crate) fn unauthorised(app: &dyn Responder, is_read: bool) -> Self {
         let token = if is_read { "`api.token` or `api.read_token`" } else { "`api.token`" };
         let detail = format!("send {token} of this node: `Authorization: Bearer TOKEN`");
         Self::failed(app, (401, "unauthorised", "no valid token"), detail)
     }
 
     /// A browser sent the request for a web page. Nothing was changed.
-    pub(crate) fn from_web_page(app: &App) -> Self {
+    pub(crate) fn from_web_page(app: &dyn Responder) -> Self {
         let detail = "web pages may only read, unless the option `api.token` is set".to_owned();
         Self::failed(app, (403, "forbidden", "refused for web pages"), detail)
     }
 
     /// The client did not send the whole body in time. Nothing was changed.
-    pub(crate) fn body_late(app: &App, waited: Duration) -> Self {
+    pub(crate) fn body_late(app: &dyn Responder, waited: Duration) -> Self {
         let detail = format!("the body did not arrive within {waited:?}");
         Self::failed(app, (408, "deadline", "the body arrived too late"), detail)
     }
 
     /// This node has no rolled-back writes with this id, or they were resubmitted or discarded.
-    pub(crate) fn no_rolled_back_writes(app: &App, id: LogId) -> Self {
+    pub(crate) fn no_rolled_back_writes(app: &dyn Responder, id: LogId) -> Self {
         Self::not_found(app, format!("this node has no rolled-back writes with the id {id}"))
     }
 
     /// The path does not exist. The code differs from that of an absent key.
-    pub(crate) fn no_such_path(app: &App, path: &str) -> Self {
+    pub(crate) fn no_such_path(app: &dyn Responder, path: &str) -> Self {
         let detail = format!("there is no route {path}; the state is below /v1/kv");
         let hint = path.starts_with("/v1/kv/").then(|| "write each / of a key as %2F".to_owned());
         Self::failed(app, (404, "bad_request", "no such path"), detail).with_hint(hint)
     }
 
     /// A part of the API that is not implemented yet.
-    pub(crate) fn not_implemented(app: &App, what: &str) -> Self {
+    pub(crate) fn not_implemented(app: &dyn Responder, what: &str) -> Self {
         let detail = format!("{what}: not implemented in this version");
         Self::failed(app, (501, "feature_disabled", "not implemented"), detail)
     }
 
-    pub(crate) fn disabled(app: &App) -> Self {
+    pub(crate) fn disabled(app: &dyn Responder) -> Self {
         let detail = "the shared state is disabled: set `state.enabled`".to_owned();
         Self::failed(app, (503, "feature_disabled", "the feature is disabled"), detail)
     }
 
     /// The node has no multi-master data.
-    pub(crate) fn not_merged(app: &App) -> Self {
+    pub(crate) fn not_merged(app: &dyn Responder) -> Self {
         let detail = "this node has no multi-master data: set `replication.mode` to `multi_master`";
         let what = (503, "feature_disabled", "the feature is disabled");
         Self::failed(app, what, detail.to_owned())
     }
 
     /// A write of multi-master data that was not acknowledged.
-    pub(crate) fn of_merged(app: &App, error: &merged::WriteError) -> Self {
+    pub(crate) fn of_merged(app: &dyn Responder, error: &merged::WriteError) -> Self {
         use merged::WriteError as Error;
         let detail = error.to_string();
         match error {
@@ -208,13 +212,13 @@ impl Problem {
     }
 
     /// The node does not encrypt its gossip.
-    pub(crate) fn no_keyring(app: &App) -> Self {
+    pub(crate) fn no_keyring(app: &dyn Responder) -> Self {
         let detail = "this node has no keyring".to_owned();
         Self::failed(app, (503, "feature_disabled", "the feature is disabled"), detail)
     }
 
     /// A change of the keyring that was refused. The keyring is unchanged.
-    pub(crate) fn of_keyring(app: &App, error: &KeyringError) -> Self {
+    pub(crate) fn of_keyring(app: &dyn Responder, error: &KeyringError) -> Self {
         let what = match error {
             KeyringError::Key(_) => (400, "bad_request", "the request cannot be read"),
             KeyringError::Ring(RingError::Unknown { .. }) => (404, "key_not_found", "not found"),
@@ -228,12 +232,12 @@ impl Problem {
     }
 
     /// An internal error that occurred before the request had any effect.
-    pub(crate) fn internal(app: &App, detail: String) -> Self {
+    pub(crate) fn internal(app: &dyn Responder, detail: String) -> Self {
         Self::failed(app, (500, "internal", "internal error"), detail)
     }
 
     /// This node is not the leader, and the client forbids forwarding.
-    pub(crate) fn not_here(app: &App) -> Self {
+    pub(crate) fn not_here(app: &dyn Responder) -> Self {
         let detail = "this node is not the leader, and the request forbids forwarding".to_owned();
         let mut problem =
             Self::failed(app, (421, "not_here", "send the request to the leader"), detail);
@@ -274,7 +278,7 @@ impl Problem {
         self
     }
 
-    pub(crate) fn too_many_waits(app: &App) -> Self {
+    pub(crate) fn too_many_waits(app: &dyn Responder) -> Self {
         let detail = "watches, event streams and waits for locks may use at most three quarters of this node's \
                       connections: close some, use another node, or raise the open-file limit";
         Self::failed(app, (429, "overloaded", "overloaded"), detail.to_owned()).retry_after(1_000)
@@ -286,7 +290,7 @@ impl Problem {
     }
 
     /// A request that had no effect.
-    pub(crate) fn of_failure(app: &App, failure: &Failure) -> Self {
+    pub(crate) fn of_failure(app: &dyn Responder, failure: &Failure) -> Self {
         let detail = failure.to_string();
         match failure {
             Failure::NoLeader | Failure::NotLeading => {
@@ -330,13 +334,13 @@ impl Problem {
     }
 
     /// Another owner held the lock for the whole wait.
-    pub(crate) fn lock_held(app: &App, name: &str) -> Self {
+    pub(crate) fn lock_held(app: &dyn Responder, name: &str) -> Self {
         let detail = format!("another owner holds `{name}`: `GET /v1/locks/{name}` shows it");
         Self::failed(app, (409, "lock_held", "the lock is held"), detail).retry_after(500)
     }
 
     /// A lock that was not acquired.
-    pub(crate) fn of_lock(app: &App, error: &LockError) -> Self {
+    pub(crate) fn of_lock(app: &dyn Responder, error: &LockError) -> Self {
         let detail = error.to_string();
         match error {
             LockError::Failed(failure) => Self::of_failure(app, failure),
@@ -355,7 +359,7 @@ impl Problem {
     }
 
     /// A read that failed.
-    pub(crate) fn from_read_error(app: &App, error: &ReadError) -> Self {
+    pub(crate) fn from_read_error(app: &dyn Responder, error: &ReadError) -> Self {
         match error {
             ReadError::Failed(failure) => Self::of_failure(app, failure),
             ReadError::Disabled => Self::disabled(app),
@@ -364,7 +368,7 @@ impl Problem {
     }
 
     /// A write that did not succeed.
-    pub(crate) fn of_write_error(app: &App, error: &WriteError) -> Self {
+    pub(crate) fn of_write_error(app: &dyn Responder, error: &WriteError) -> Self {
         match error {
             WriteError::Failed(failure) => Self::of_failure(app, failure),
             WriteError::Unknown(outcome) => Self::of_unknown_outcome(app, outcome),
@@ -379,7 +383,7 @@ impl Problem {
     }
 
     /// A change of the members that was refused. The members are unchanged.
-    fn of_change(app: &App, refused: &ChangeRefused, detail: String) -> Self {
+    fn of_change(app: &dyn Responder, refused: &ChangeRefused, detail: String) -> Self {
         match refused {
             ChangeRefused::UnderWay | ChangeRefused::NotReady => {
                 let what = (409, "conflict", "not possible now");
@@ -420,7 +424,7 @@ impl Problem {
         }
     }
 
-    fn of_rejection(app: &App, rejection: &Rejection) -> Self {
+    fn of_rejection(app: &dyn Responder, rejection: &Rejection) -> Self {
         let detail = rejection.to_string();
         match rejection {
             Rejection::SeqReused => {
@@ -445,7 +449,7 @@ impl Problem {
     }
 
     /// A request that may have had an effect.
-    pub(crate) fn of_unknown_outcome(app: &App, unknown: &UnknownOutcome) -> Self {
+    pub(crate) fn of_unknown_outcome(app: &dyn Responder, unknown: &UnknownOutcome) -> Self {
         let what = match unknown {
             UnknownOutcome::Deadline => (504, "deadline", "no response in time"),
             UnknownOutcome::Deposed { .. } => (504, "deposed", "the leader changed"),

@@ -4,7 +4,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use quorate::jobs::JobStatus;
-use quorate::status::{FailingJob, JobProblem};
+use quorate_core::internal::{FailingJob, JobProblem};
 
 use super::labels::escaped;
 use super::metric_set::metric_set;
@@ -34,6 +34,19 @@ metric_set! {
         problem: Family<Problem, Gauge> = "quorate_job_problem",
         /// 1 if a job is paused
         paused: Family<Job, Gauge> = "quorate_job_paused",
+    }
+}
+
+metric_set! {
+    pub(super) struct JobStoreMetrics {
+        /// 1 if the last attempt to list the jobs of a service without a node has failed
+        failing: Gauge = "quorate_job_store_failing",
+    }
+}
+
+impl JobStoreMetrics {
+    pub(super) fn observe(&self, is_failing: bool) {
+        self.failing.set(is_failing.into());
     }
 }
 

@@ -7,6 +7,7 @@ mod certificates;
 pub(crate) mod event_buffer;
 mod failover;
 mod gossip;
+pub(crate) mod job_page;
 mod jobs;
 pub(crate) mod labels;
 mod latency;

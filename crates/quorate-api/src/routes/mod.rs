@@ -4,10 +4,10 @@
 //! `monitoring`.
 
 pub(crate) mod cluster;
-mod monitoring;
+pub(crate) mod monitoring;
 mod openapi;
 mod replication;
-mod state;
+pub(crate) mod state;
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -23,6 +23,7 @@ use self::replication::{lag, rolled_back, write_status};
 use self::state::{backup, jobs, kv, locks, multi_master, sessions, txn, watch};
 use crate::app::App;
 use crate::http::problem::Problem;
+use crate::http::responder::Responder;
 
 /// The routes of the API.
 pub(crate) fn routes(app: App) -> Router {
@@ -74,9 +75,7 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/kv/{key}", get(kv::read).put(kv::put).delete(kv::remove))
         .route("/v1/kv/{key}/cas", post(kv::compare_and_swap))
         .route("/v1/locks", get(locks::list))
-        .route("/v1/jobs", get(jobs::list))
-        .route("/v1/jobs/{name}", get(jobs::show).delete(jobs::forget))
-        .route("/v1/jobs/{name}/{command}", post(jobs::command))
+        .merge(job_routes())
         .route("/v1/locks/{name}", get(locks::read))
         .route("/v1/locks/{name}/acquire", post(locks::acquire))
         .route("/v1/locks/{name}/extend", post(locks::extend))
@@ -103,8 +102,16 @@ pub(crate) fn routes(app: App) -> Router {
         .route("/v1/sessions/{session}/keepalive", post(sessions::keep_alive))
         .route("/v1/sessions/{session}", delete(sessions::close))
         .fallback(unknown_path)
-        .method_not_allowed_fallback(wrong_method)
+        .method_not_allowed_fallback(wrong_method::<App>)
         .with_state(app)
+}
+
+/// The routes that a service without a node has too.
+pub(crate) fn job_routes<H: jobs::JobHost>() -> Router<H> {
+    Router::new()
+        .route("/v1/jobs", get(jobs::list::<H>))
+        .route("/v1/jobs/{name}", get(jobs::show::<H>).delete(jobs::forget::<H>))
+        .route("/v1/jobs/{name}/{command}", post(jobs::command::<H>))
 }
 
 /// The route of a probe. Some load balancers send OPTIONS, and expect the same status as for GET.
@@ -127,7 +134,7 @@ fn is_below(path: &str, route: &str) -> bool {
     path.strip_prefix(route).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-async fn wrong_method(State(app): State<App>, request: Request) -> Problem {
+pub(crate) async fn wrong_method<R: Responder>(State(app): State<R>, request: Request) -> Problem {
     let method = request.method();
     let path = request.uri().path();
     Problem::bad_request(&app, format!("{path} does not take {method}")).with_status(405)

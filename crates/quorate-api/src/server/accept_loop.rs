@@ -7,6 +7,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::response::Response;
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -18,9 +21,13 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::connection_limit::{Activity, Connections, Slot};
-use super::during_startup::{self, Started};
 use super::idle_tracking::{Responding, TrackedBody, TrackedStream};
 use super::write_timeout::WriteTimeout;
+
+/// What a server does with each request.
+pub(crate) trait Answer: Clone + Send + Sync + 'static {
+    fn answer(self, request: Request<Incoming>) -> impl Future<Output = Response> + Send;
+}
 
 /// Serves the API until `stop`. Then it closes the port, drops `bound`, and completes the open requests.
 ///
@@ -28,7 +35,7 @@ use super::write_timeout::WriteTimeout;
 /// its next segment. Further ones replace idle connections, or wait in the kernel's queue.
 pub(crate) async fn serve(
     (listener, bound): (TcpListener, oneshot::Sender<()>),
-    api: Started,
+    api: impl Answer,
     tls: Option<ServerTls>,
     connections_max: usize,
     stop: impl Future<Output = ()>,
@@ -78,7 +85,7 @@ async fn serve_connection(
     stream: WriteTimeout<TcpStream>,
     from: SocketAddr,
     slot: Slot,
-    api: Started,
+    api: impl Answer,
     tls: Option<ServerTls>,
     watcher: Watcher,
 ) {
@@ -100,7 +107,7 @@ async fn serve_connection(
 }
 
 /// Answers the requests of one connection.
-async fn serve_http<S>(stream: S, api: Started, activity: &Arc<Activity>, watcher: Watcher)
+async fn serve_http<S>(stream: S, api: impl Answer, activity: &Arc<Activity>, watcher: Watcher)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -111,7 +118,7 @@ where
         let api = api.clone();
         let activity = Arc::clone(activity);
         async {
-            let response = during_startup::answer(api, request).await;
+            let response = api.answer(request).await;
             Ok::<_, Infallible>(response.map(|body| TrackedBody::new(body, Responding(activity))))
         }
     });

@@ -5,8 +5,8 @@ use axum::response::{IntoResponse as _, Response};
 use quorate::{ApiConfig, Secret};
 use quorate_wire::ClientToken;
 
-use crate::app::App;
 use crate::http::problem::Problem;
+use crate::http::responder::Responder;
 
 /// The routes that need no token: the dashboard page, which prompts for one, and the probes of
 /// orchestrators and load balancers, which cannot send one.
@@ -25,8 +25,8 @@ const OPEN_ROUTES: [&str; 10] = [
 
 /// Returns a 401 response if the request lacks the token that it needs. If no token is configured, every request is
 /// allowed.
-pub(super) fn refuse<B>(app: &App, request: &Request<B>) -> Option<Response> {
-    if is_authorised(&app.node.config().api, request) {
+pub(super) fn refuse<B>(app: &dyn Responder, request: &Request<B>) -> Option<Response> {
+    if is_authorised(app.config(), request) {
         return None;
     }
     let mut refused = Problem::unauthorised(app, request.method().is_safe()).into_response();

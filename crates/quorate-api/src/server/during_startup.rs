@@ -8,6 +8,7 @@ use hyper::body::Incoming;
 use quorate::LoadProgress;
 use tokio::sync::watch;
 
+use super::accept_loop::Answer;
 use super::middleware::Api;
 use crate::http::problem::Problem;
 
@@ -18,8 +19,14 @@ pub(crate) struct Started {
     pub(super) progress: LoadProgress,
 }
 
+impl Answer for Started {
+    fn answer(self, request: Request<Incoming>) -> impl Future<Output = Response> + Send {
+        answer(self, request)
+    }
+}
+
 /// Answers a request to a node that may not have started yet.
-pub(super) async fn answer(started: Started, request: Request<Incoming>) -> Response {
+async fn answer(started: Started, request: Request<Incoming>) -> Response {
     let Started { api: mut started, progress } = started;
     let starting = || {
         progress.text().map_or_else(|| "starting".to_owned(), |text| format!("starting, {text}"))

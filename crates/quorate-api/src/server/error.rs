@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use quorate_tls::TlsError;
 
-/// Why a node with an API did not start. Nothing is left running.
+/// Why an API did not start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -20,7 +20,7 @@ pub enum StartError {
     /// The certificate cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The node did not start.
+    /// The options are invalid, or the node did not start.
     #[error(transparent)]
     Node(#[from] quorate::StartError),
 }

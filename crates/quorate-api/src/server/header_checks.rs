@@ -5,11 +5,11 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Version, header};
 use axum::response::{IntoResponse as _, Response};
 
-use crate::app::App;
 use crate::http::problem::Problem;
+use crate::http::responder::Responder;
 
 /// Returns an error response if the request's headers are not acceptable.
-pub(super) fn refuse(app: &App, request: &Request) -> Option<Response> {
+pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Option<Response> {
     let headers = request.headers();
     if !has_valid_host(headers, request.version()) {
         let detail = "send exactly one valid `Host` header";
@@ -19,7 +19,7 @@ pub(super) fn refuse(app: &App, request: &Request) -> Option<Response> {
         // Otherwise any page that an operator opens could change a node that only listens on
         // loopback. Browsers add `Origin` to such requests. With `api.token`, only a page that knows the
         // token passes the other checks.
-        let has_token = app.node.config().api.token.is_some();
+        let has_token = app.config().token.is_some();
         if headers.contains_key(header::ORIGIN) && !has_token {
             return Some(Problem::from_web_page(app).into_response());
         }

@@ -19,6 +19,7 @@ use crate::app::App;
 use crate::http::body;
 use crate::http::meta::Meta;
 use crate::http::problem::Problem;
+use crate::http::responder::Responder;
 use crate::routes::routes;
 
 /// The API of a started node.
@@ -97,13 +98,7 @@ where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    if let Some(refused) = auth::refuse(app, &request) {
-        // With `Expect: 100-continue` the client waits for this response, and sends no body after it.
-        if !request.headers().contains_key(header::EXPECT) {
-            body::discard(app, request.into_body()).await;
-        }
-        return Err(refused);
-    }
+    let request = authenticate(app, request).await?;
     let (mut request, permit) = if backup_upload::is_backup(&request) {
         let uploaded = backup_upload::read(app, request).await;
         let (request, permit) = uploaded.map_err(Problem::into_response)?;
@@ -118,6 +113,25 @@ where
     }
     unmet_demands::refuse(app, &request).map_err(Problem::into_response)?;
     Ok((request, permit))
+}
+
+/// Passes on a request that has the token that it needs.
+pub(super) async fn authenticate<B>(
+    app: &dyn Responder,
+    request: hyper::Request<B>,
+) -> Result<hyper::Request<B>, Response>
+where
+    B: HttpBody<Data = Bytes> + Unpin,
+    B::Error: Display,
+{
+    if let Some(refused) = auth::refuse(app, &request) {
+        // With `Expect: 100-continue` the client waits for this response, and sends no body after it.
+        if !request.headers().contains_key(header::EXPECT) {
+            body::discard(app, request.into_body()).await;
+        }
+        return Err(refused);
+    }
+    Ok(request)
 }
 
 /// How the client reaches the API: directly, or through a proxy that adds TLS.

@@ -11,6 +11,7 @@ mod during_startup;
 pub(crate) mod error;
 mod header_checks;
 mod idle_tracking;
+pub(crate) mod job_server;
 pub(crate) mod middleware;
 mod platform;
 mod unmet_demands;
@@ -80,15 +81,7 @@ impl Server {
     ///
     /// Panics if called outside a tokio runtime with time and I/O enabled.
     pub async fn bind(config: &Config) -> Result<Self, StartError> {
-        let tls = match (&config.api.tls_cert, &config.api.tls_key) {
-            (Some(certificate), Some(key)) => Some(ServerTls::load(certificate, key)?),
-            _ => None,
-        };
-        let address = config.api_bind();
-        let cannot_bind = |source| StartError::Bind { address, source };
-        let listener = listen(address).await.map_err(cannot_bind)?;
-        quorate_core::descriptors::note(&listener);
-        let address = listener.local_addr().map_err(cannot_bind)?;
+        let (listener, address, tls) = bind(config).await?;
         let (started, api) = watch::channel(None);
         let progress = LoadProgress::default();
         let is_started = Started { api, progress: progress.clone() };
@@ -174,11 +167,25 @@ impl Server {
     }
 }
 
+/// Loads the certificate and binds the port of `config`. Also returns the bound address.
+async fn bind(config: &Config) -> Result<(TcpListener, SocketAddr, Option<ServerTls>), StartError> {
+    let tls = match (&config.api.tls_cert, &config.api.tls_key) {
+        (Some(certificate), Some(key)) => Some(ServerTls::load(certificate, key)?),
+        _ => None,
+    };
+    let address = config.api_bind();
+    let cannot_bind = |source| StartError::Bind { address, source };
+    let listener = listen(address).await.map_err(cannot_bind)?;
+    quorate_core::descriptors::note(&listener);
+    let address = listener.local_addr().map_err(cannot_bind)?;
+    Ok((listener, address, tls))
+}
+
 /// Serves connections until `closed` becomes true, and reloads the certificate meanwhile.
 async fn run(
     listener: TcpListener,
     bound: oneshot::Sender<()>,
-    api: Started,
+    api: impl accept_loop::Answer,
     tls: Option<ServerTls>,
     mut closed: watch::Receiver<bool>,
 ) {

@@ -4,11 +4,11 @@ use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_RANGE, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 
-use crate::app::App;
 use crate::http::params::tag;
 use crate::http::problem::Problem;
+use crate::http::responder::Responder;
 
-pub(super) fn refuse(app: &App, request: &Request) -> Result<(), Problem> {
+pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Result<(), Problem> {
     if request.method().is_safe() {
         return Ok(());
     }
@@ -37,7 +37,7 @@ pub(super) fn refuse(app: &App, request: &Request) -> Result<(), Problem> {
 }
 
 /// Refuses conditional writes such as `If-Match`. Ignoring the condition would overwrite newer values.
-fn refuse_conditions(app: &App, headers: &HeaderMap) -> Result<(), Problem> {
+fn refuse_conditions(app: &dyn Responder, headers: &HeaderMap) -> Result<(), Problem> {
     if headers.contains_key(CONTENT_RANGE) {
         // `curl -C` sends only the rest of a file. It would replace the whole value.
         return Err(Problem::bad_request(app, "content-range: a value is written as a whole"));

@@ -8,6 +8,7 @@ mod failures;
 pub(crate) mod operators;
 mod past;
 mod steps;
+mod without_node;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -9,8 +9,12 @@ use crate::metrics::legacy_text_format::plain_text;
 
 /// `GET /metrics`
 pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Response {
-    let text = app.metrics.page(&app.node).await;
-    if !accepts_open_metrics(&headers) {
+    in_accepted_format(app.metrics.page(&app.node).await, &headers)
+}
+
+/// The response for a page in the `OpenMetrics` format.
+pub(crate) fn in_accepted_format(text: String, headers: &HeaderMap) -> Response {
+    if !accepts_open_metrics(headers) {
         let kind = "text/plain; version=0.0.4; charset=utf-8";
         return ([(header::CONTENT_TYPE, kind)], plain_text(&text)).into_response();
     }

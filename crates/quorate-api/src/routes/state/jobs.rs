@@ -1,14 +1,15 @@
-//! `/v1/jobs`: the jobs of the cluster, and the commands that control them.
+//! `/v1/jobs`: the jobs of a cluster or of another store, and the commands that control them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use quorate::Unanswered;
 use quorate::jobs::{JobError, JobStatus, Jobs};
+use quorate::{LockService, Unanswered};
 use quorate_core::reserved_names::JOB_PREFIX;
 use serde::Serialize;
 
@@ -19,6 +20,33 @@ use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
 use crate::http::params::{deadline, path};
 use crate::http::problem::{Problem, RequestOutcome};
+use crate::http::responder::Responder;
+
+/// A server that has these routes.
+pub(crate) trait JobHost: Responder + Clone + 'static {
+    /// The store for a request.
+    fn store(&self, headers: &HeaderMap) -> Result<Arc<dyn LockService>, Problem>;
+
+    /// The names of the jobs whose lock is held, if the store can list its locks.
+    fn locked_jobs(
+        &self,
+        headers: &HeaderMap,
+    ) -> impl Future<Output = Result<Vec<String>, Problem>> + Send;
+}
+
+impl JobHost for App {
+    fn store(&self, headers: &HeaderMap) -> Result<Arc<dyn LockService>, Problem> {
+        refuse_forwarding(self, headers)?;
+        if !self.node.config().state.enabled {
+            return Err(Problem::disabled(self));
+        }
+        Ok(Arc::new(self.node.state().within(deadline(self, headers)?)))
+    }
+
+    async fn locked_jobs(&self, headers: &HeaderMap) -> Result<Vec<String>, Problem> {
+        locked_job_names(self, headers).await
+    }
+}
 
 type Name = Result<Path<String>, PathRejection>;
 
@@ -33,10 +61,13 @@ struct NameBody<'a> {
 }
 
 /// `GET /v1/jobs`
-pub(crate) async fn list(State(app): State<App>, headers: HeaderMap) -> Result<Response, Problem> {
+pub(crate) async fn list<H: JobHost>(
+    State(app): State<H>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
     // An older release lists only its cron jobs in the index, so the others are found by their locks.
-    let mut locked = locked_job_names(&app, &headers).await?;
-    let jobs = jobs(&app, &headers)?;
+    let mut locked = app.locked_jobs(&headers).await?;
+    let jobs = Jobs::new(app.store(&headers)?);
     let all = async {
         let mut all: BTreeMap<_, _> =
             jobs.list().await?.into_iter().map(|job| (job.name.clone(), job)).collect();
@@ -79,37 +110,37 @@ async fn locked_job_names(app: &App, headers: &HeaderMap) -> Result<Vec<String>,
 }
 
 /// `GET /v1/jobs/{name}`
-pub(crate) async fn show(
-    State(app): State<App>,
+pub(crate) async fn show<H: JobHost>(
+    State(app): State<H>,
     name: Name,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let name = path(&app, name)?;
-    let jobs = jobs(&app, &headers)?;
+    let jobs = Jobs::new(app.store(&headers)?);
     Ok(ok(&app, within_deadline(&app, &headers, RequestOutcome::Failed, jobs.get(&name)).await?))
 }
 
 /// `DELETE /v1/jobs/{name}`
-pub(crate) async fn forget(
-    State(app): State<App>,
+pub(crate) async fn forget<H: JobHost>(
+    State(app): State<H>,
     name: Name,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let name = path(&app, name)?;
-    let jobs = jobs(&app, &headers)?;
+    let jobs = Jobs::new(app.store(&headers)?);
     within_deadline(&app, &headers, RequestOutcome::Unknown, jobs.forget(&name)).await?;
     Ok(ok(&app, NameBody { name: &name }))
 }
 
 /// `POST /v1/jobs/{name}/{command}`
-pub(crate) async fn command(
-    State(app): State<App>,
+pub(crate) async fn command<H: JobHost>(
+    State(app): State<H>,
     names: Result<Path<(String, String)>, PathRejection>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
     let (name, command) = path(&app, names)?;
-    let jobs = jobs(&app, &headers)?;
+    let jobs = Jobs::new(app.store(&headers)?);
     let NoFields {} = body::json(&app, &body)?;
     let stored: quorate_core::BoxFuture<'_, _> = match command.as_str() {
         "pause" => Box::pin(jobs.pause(&name)),
@@ -122,14 +153,9 @@ pub(crate) async fn command(
     Ok((StatusCode::ACCEPTED, ok(&app, NameBody { name: &name })).into_response())
 }
 
-fn jobs(app: &App, headers: &HeaderMap) -> Result<Jobs<quorate::State>, Problem> {
-    refuse_forwarding(app, headers)?;
-    Ok(app.node.state().within(deadline(app, headers)?).jobs())
-}
-
 /// Runs `call` within the deadline of the request. `in_doubt` is its outcome if there is no response.
 async fn within_deadline<T>(
-    app: &App,
+    app: &dyn Responder,
     headers: &HeaderMap,
     in_doubt: RequestOutcome,
     call: impl Future<Output = Result<T, JobError>>,
@@ -141,9 +167,6 @@ async fn within_deadline<T>(
     result.map_err(|error| {
         let (what, outcome) = match &error {
             JobError::NotFound(_) => return Problem::not_found(app, error.to_string()),
-            JobError::Unanswered(Unanswered::Refused(_)) if !app.node.config().state.enabled => {
-                return Problem::disabled(app);
-            }
             JobError::Unanswered(Unanswered::Unknown(_)) => {
                 ((504, "deadline", "no response in time"), in_doubt)
             }

@@ -1,0 +1,17 @@
+//! [`Responder`]: what the checks and error responses need to know about their server.
+
+use quorate::ApiConfig;
+use tokio::sync::Semaphore;
+
+use super::meta::Meta;
+
+/// The API of a node, or that of the jobs in another store.
+pub(crate) trait Responder: Send + Sync {
+    fn config(&self) -> &ApiConfig;
+
+    /// The `meta` of a response.
+    fn meta(&self) -> Meta;
+
+    /// The free memory for request bodies, in KiB.
+    fn bodies(&self) -> &Semaphore;
+}
