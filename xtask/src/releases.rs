@@ -19,15 +19,17 @@ pub(crate) struct Release {
     format: u32,
     /// The example with its shop on PostgreSQL.
     shop: Option<&'static str>,
+    /// Whether to test its `quorated` on PostgreSQL, etcd and Kubernetes.
+    stores: bool,
 }
 
 /// All releases, the newest last.
 pub(crate) const RELEASED: [Release; 5] = [
-    Release { commit: "5ac82e6", format: 2, shop: None },
-    Release { commit: "29345a6", format: 3, shop: None },
-    Release { commit: "fda78c76", format: 4, shop: None },
-    Release { commit: "5b78d025", format: 4, shop: Some("shop_postgres") },
-    Release { commit: "4ef273a5", format: 5, shop: Some("shop") },
+    Release { commit: "5ac82e6", format: 2, shop: None, stores: false },
+    Release { commit: "29345a6", format: 3, shop: None, stores: false },
+    Release { commit: "fda78c76", format: 4, shop: None, stores: false },
+    Release { commit: "5b78d025", format: 4, shop: Some("shop_postgres"), stores: false },
+    Release { commit: "4ef273a5", format: 5, shop: Some("shop"), stores: true },
 ];
 
 pub(crate) const PREVIOUS: Release = RELEASED[RELEASED.len() - 1];
@@ -45,11 +47,16 @@ impl Release {
         let mut tests = external::nextest("upgrade");
         tests.env("QUORATE_OLDER", programs.join("quorated"));
         tests.env("QUORATE_OLDER_FORMAT", self.format.to_string());
+        let mut filter = "--filterset=all()".to_owned();
         if let Some(shop) = self.shop {
             tests.env("QUORATE_OLDER_SHOP", programs.join("examples").join(shop));
         } else {
-            tests.arg("--filterset=not binary(shop)");
+            filter.push_str(" - binary(shop)");
         }
+        if !self.stores {
+            filter.push_str(" - test(two_releases_share_the_role)");
+        }
+        tests.arg(filter);
         succeeds(&mut tests)
     }
 
@@ -70,6 +77,9 @@ impl Release {
         let mut targets = vec!["--package=quorate-node", "--bin=quorated"];
         if let Some(shop) = self.shop {
             targets.extend(["--package=quorate-examples", "--example", shop]);
+        }
+        if self.stores {
+            targets.push("--features=quorate-node/stores");
         }
         let output = self.folder();
         build_as_shipped(&self.check_out()?, &targets, &output).then(|| output.join("debug"))

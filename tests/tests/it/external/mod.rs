@@ -10,8 +10,12 @@ mod health;
 mod jobs;
 mod older;
 mod promtool;
+mod slow_stores;
 mod store_options;
 mod stores;
 mod systemd;
 mod watch;
 mod work_contract;
+
+#[path = "../../../../crates/quorate-core/tests/support/clocks.rs"]
+mod clocks;

@@ -4,9 +4,14 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use quorate_tests::{Cluster, ClusterOptions, Load, PATIENCE, now, skip, wait_until};
+use quorate_tests::{
+    Cluster, ClusterOptions, Load, PATIENCE, etcd, kubernetes, now, postgres, skip, start_postgres,
+    wait_until,
+};
 
+use super::store_options::{failover, settled};
 use crate::common::{exit_of, finish, prepared, sigterm};
 
 /// The files of a stopped node, with their contents.
@@ -124,4 +129,62 @@ fn a_state_above_1_gib_opens_only_in_a_release_that_reads_format_5() {
     cluster.kill(0);
     cluster.install(None);
     assert_opens(&mut cluster);
+}
+
+#[test]
+fn two_releases_share_the_role_in_postgres() {
+    let Some(mut server) = postgres() else { return };
+    start_postgres(&mut server);
+    let url = format!("postgresql://postgres@127.0.0.1:{}/postgres", server.port);
+    roll_out_and_back(ClusterOptions::of(2), &url);
+}
+
+#[test]
+fn two_releases_share_the_role_in_etcd() {
+    let Some(server) = etcd() else { return };
+    roll_out_and_back(ClusterOptions::of(2), &format!("etcd://127.0.0.1:{}", server.port));
+}
+
+#[test]
+fn two_releases_share_the_role_in_kubernetes() {
+    let Some(server) = kubernetes() else { return };
+    let mut options = ClusterOptions::of(2);
+    options.variables.push(("KUBECONFIG".into(), server.path("admin").display().to_string()));
+    roll_out_and_back(options, "kubernetes://");
+}
+
+/// Replaces the primary again and again, so that each release takes over from the other after a stop and after a crash.
+fn roll_out_and_back(options: ClusterOptions, store: &str) {
+    let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
+        return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
+    };
+    let flags = ["--store-url", store, "--store-for", "peers,failover"];
+    let mut cluster = prepared(options.with_preset("lan").with_flags(&flags)).without_seeds();
+    cluster.install(Some(older.clone()));
+    for node in 0..2 {
+        cluster.start_node(node).expect("the process starts");
+    }
+    let mut last_epoch = 0;
+    for (is_crash, is_rollback) in
+        [(false, false), (false, true), (true, false), (true, false), (false, true), (false, true)]
+    {
+        let old = settled(&cluster);
+        let new = 1 - old;
+        if is_crash {
+            cluster.kill(old);
+        } else {
+            stop(&mut cluster, old);
+        }
+        cluster.until(|| cluster.client(new).probe("/primary").then_some(()));
+        let epoch = cluster.until(|| failover(&cluster, new)?["epoch"].as_u64());
+        assert!(epoch > std::mem::replace(&mut last_epoch, epoch));
+        cluster.install(is_rollback.then(|| older.clone()));
+        cluster.start_node(old).expect("the node restarts");
+        // For longer than a lease, so the secondary must recognize the renewals of the other release.
+        let are_both_primary =
+            || [new, old, new].iter().all(|node| cluster.client(*node).probe("/primary"));
+        let both = wait_until(Duration::from_secs(12), || are_both_primary().then_some(()));
+        assert!(both.is_none(), "two primaries\n{}", cluster.logs());
+    }
+    settled(&cluster);
 }

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_tests::{
-    Cluster, ClusterOptions, Server, postgres, run_to_end, skip, start_postgres, wait_until,
+    Authority, Cluster, ClusterOptions, Server, etcd_with_tls, postgres, run_to_end, skip,
+    start_postgres, wait_until,
 };
 
 /// Two nodes that use `server` for `uses`, not started yet; `None` if `quorated` has no PostgreSQL.
@@ -25,12 +26,12 @@ fn pair(server: &Server, uses: &str) -> Option<Cluster> {
     Some(Cluster::prepare(options).expect("a directory").without_seeds())
 }
 
-fn failover(cluster: &Cluster, node: usize) -> Option<serde_json::Value> {
+pub(super) fn failover(cluster: &Cluster, node: usize) -> Option<serde_json::Value> {
     cluster.client(node).call("GET", "/v1/failover", None).map(|(_, status)| status)
 }
 
 /// Waits until one node is primary and the other is ready, and returns the primary.
-fn settled(cluster: &Cluster) -> usize {
+pub(super) fn settled(cluster: &Cluster) -> usize {
     cluster.until(|| {
         let primary = (0..2).find(|node| cluster.client(*node).probe("/primary"))?;
         cluster.client(1 - primary).probe("/secondary").then_some(primary)
@@ -99,6 +100,7 @@ fn two_nodes_survive_kills_and_pauses_of_the_primary_and_never_have_two() {
 fn wrong_store_options_name_the_fix_and_hide_the_password() {
     for (flags, fix) in [
         (&["--store-url", "etcd://127.0.0.1:1"][..], "say what `store.url` is for"),
+        (&["--store-for", "peers", "--store-url", "etcd://127.0.0.1:1?cert=x"], "?cacert=FILE"),
         (&["--store-for", "peers"], "set store.url"),
         (
             &["--store-for", "peers", "--store-url", "kubernetes://me:hunter2@shop"],
@@ -126,4 +128,16 @@ fn a_configuration_for_kubernetes_can_be_checked_outside_a_pod() {
         ["--ephemeral", "--store-for=peers", "--store-url=kubernetes://", "--check-config"];
     let output = run_to_end(&arguments, &[]).expect("quorated runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+fn a_node_becomes_primary_over_an_etcd_that_requires_client_certificates() {
+    let Some(server) = etcd_with_tls(&Authority::create()) else { return };
+    let [ca, cert, key] =
+        ["ca.pem", "node.pem", "node.key"].map(|it| server.path(it).display().to_string());
+    let url = format!("etcd://127.0.0.1:{}?key={key}&cert={cert}&cacert={ca}", server.port);
+    let flags = ["--store-url", &url, "--store-for", "failover"];
+    let cluster = Cluster::start(ClusterOptions::of(1).with_preset("lan").with_flags(&flags))
+        .expect("it starts");
+    cluster.until(|| cluster.client(0).probe("/primary").then_some(()));
 }
