@@ -11,6 +11,8 @@ use quorate_core::{
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::renewal::extend_lock;
+
 /// Nominates the node that holds a lock in any [`LockService`], such as PostgreSQL or etcd.
 ///
 /// Every node competes for the lock, and the winner keeps it until its source is dropped or it stops renewing for 10 s.
@@ -106,7 +108,9 @@ impl<S: LockService> Candidate<S> {
     /// Renews or acquires the lock if possible, and returns its holder.
     async fn compete(&mut self, owner: &str) -> Result<Option<MasterNomination>, Unanswered> {
         self.held = match self.held {
-            Some(ticket) if self.store.extend(&self.name, ticket).await? => Some(ticket),
+            Some(ticket) if extend_lock(&self.store, &self.name, ticket, TTL).await? => {
+                Some(ticket)
+            }
             _ => self.store.try_lock(&self.name, owner, TTL).await?,
         };
         if let Some(ticket) = self.held {

@@ -105,6 +105,18 @@ impl LockService for Relay {
         )
     }
 
+    fn extend_within<'a>(
+        &'a self,
+        name: &'a str,
+        ticket: FencingToken,
+        wait: Duration,
+    ) -> Asked<'a, bool> {
+        let name = self.name(name);
+        self.timed(self.send(move |service| {
+            Box::pin(async move { service.extend_within(&name, ticket, wait).await })
+        }))
+    }
+
     fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
         let name = self.name(name);
         self.send(move |service| Box::pin(async move { service.release(&name, ticket).await }))
