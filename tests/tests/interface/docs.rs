@@ -82,6 +82,7 @@ fn routes_have_rows() {
     for route in router.split(".route(").skip(1) {
         let route = route.trim_start().strip_prefix('"').unwrap();
         let (path, handlers) = route.split_once('"').unwrap();
+        let handlers = handlers.split("\n}").next().unwrap();
         // A probe answers GET, and other methods in the same way.
         let handlers = handlers.split("\n        .").next().unwrap().replace("probe(", "get(");
         let methods = ["get", "post", "put", "delete"].into_iter();

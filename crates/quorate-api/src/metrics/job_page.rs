@@ -11,7 +11,7 @@ use quorate_lock::internal::JobJudge;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use super::jobs::{JobMetrics, JobStoreMetrics};
+use super::jobs::JobMetrics;
 
 /// Only a scrape makes it list the jobs, and one listing runs at a time.
 pub(crate) struct JobPage {
@@ -44,17 +44,15 @@ async fn refresh(
     pages: watch::Sender<String>,
 ) {
     let mut registry = Registry::default();
-    let of_jobs = JobMetrics::default();
-    let of_store = JobStoreMetrics::default();
-    of_jobs.register(&mut registry);
-    of_store.register(&mut registry);
+    let metrics = JobMetrics::default();
+    metrics.register(&mut registry);
     let mut judge = JobJudge::default();
     while scrapes.recv().await.is_some() {
-        let listed = jobs.list().await;
-        of_store.observe(listed.is_err());
-        // After an error the last values stay, so that it resolves no alert.
-        if let Ok(jobs) = listed {
-            of_jobs.observe(&jobs, &judge.judge(&jobs, BootClock.now(), millis(since_1970())));
+        match jobs.list().await {
+            Ok(jobs) => {
+                metrics.observe(&jobs, &judge.judge(&jobs, BootClock.now(), millis(since_1970())))
+            }
+            Err(_) => metrics.listing_failed(),
         }
         pages.send_replace(page(&registry));
     }

@@ -34,25 +34,20 @@ metric_set! {
         problem: Family<Problem, Gauge> = "quorate_job_problem",
         /// 1 if a job is paused
         paused: Family<Job, Gauge> = "quorate_job_paused",
-    }
-}
-
-metric_set! {
-    pub(super) struct JobStoreMetrics {
-        /// 1 if the last attempt to list the jobs of a service without a node has failed
-        failing: Gauge = "quorate_job_store_failing",
-    }
-}
-
-impl JobStoreMetrics {
-    pub(super) fn observe(&self, is_failing: bool) {
-        self.failing.set(is_failing.into());
+        /// 1 if the last attempt to list the jobs has failed
+        store_failing: Gauge = "quorate_job_store_failing",
     }
 }
 
 impl JobMetrics {
+    /// The other gauges keep their values, so that a failed listing resolves no alert.
+    pub(super) fn listing_failed(&self) {
+        self.store_failing.set(1);
+    }
+
     /// Updates the gauges.
     pub(super) fn observe(&self, jobs: &[JobStatus], failing: &[FailingJob]) {
+        self.store_failing.set(0);
         self.observe_problems(jobs, failing);
         for family in
             [&self.failed_attempts, &self.last_success, &self.next_run, &self.missed, &self.paused]

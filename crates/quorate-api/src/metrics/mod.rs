@@ -269,9 +269,11 @@ impl Metrics {
         // page without them.
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.observe(node, &replicas);
-        // Otherwise the last values stay, so that a failed read resolves no alert.
-        if let Ok(jobs) = &jobs {
-            self.jobs.observe(jobs, &node.cluster().failing_jobs());
+        match &jobs {
+            Ok(jobs) => self.jobs.observe(jobs, &node.cluster().failing_jobs()),
+            // Such a node has no jobs to list.
+            Err(_) if !node.config().state.enabled || node.config().cluster.witness => {}
+            Err(_) => self.jobs.listing_failed(),
         }
         self.limits.observe(&node.limits());
         match &failover {
