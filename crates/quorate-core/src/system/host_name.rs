@@ -8,10 +8,15 @@ pub fn host_name() -> Option<String> {
         return None;
     }
     // Services seldom have `HOSTNAME` in their environment.
-    let sources = [
-        std::env::var("HOSTNAME").ok(),
-        std::env::var("COMPUTERNAME").ok(),
-        std::fs::read_to_string("/proc/sys/kernel/hostname").ok(),
-    ];
-    sources.into_iter().flatten().map(|name| name.trim().to_owned()).find(|name| !name.is_empty())
+    std::env::var("HOSTNAME").ok().filter(|name| !name.is_empty()).or_else(of_system)
+}
+
+#[cfg(unix)]
+fn of_system() -> Option<String> {
+    rustix::system::uname().nodename().to_str().ok().map(str::to_owned)
+}
+
+#[cfg(not(unix))]
+fn of_system() -> Option<String> {
+    std::env::var("COMPUTERNAME").ok()
 }
