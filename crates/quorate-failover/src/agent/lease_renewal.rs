@@ -31,7 +31,7 @@ impl Agent {
             held.lease.renewed(if mutant!("lease-from-answer") { now } else { sent });
             let held = *held;
             match (lock, &mut self.phase) {
-                (Lock::Primary, Phase::Confirming { renewals, .. }) => *renewals += 1,
+                (Lock::Primary, Phase::Confirming { renewals, .. }) => renewals.add(sent),
                 (Lock::Primary, _) => out.push(Output::Extended { until: self.until(&held) }),
                 (Lock::Ready, _) => {}
             }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, millis, mutant};
 
 use self::standing::Standing;
+use self::takeover::RenewalCount;
 use crate::config::{AgentConfig, FailoverMode, FailoverRole};
 use crate::fitness::{Assessment, Fitness};
 use crate::io::{Input, Lock, Output, Reply};
@@ -59,7 +60,7 @@ enum Phase {
     /// A request for the lock is in flight.
     Acquiring,
     /// The lock is held, but the program does not act yet.
-    Confirming { held: Held, is_recorded: bool, renewals: u32 },
+    Confirming { held: Held, is_recorded: bool, renewals: RenewalCount },
     /// The program acts.
     Acting { held: Held, ending_since: Option<Instant> },
     /// The program was told to stop at once, and has not confirmed it yet.
@@ -258,7 +259,7 @@ impl Agent {
                     Some(ticket) => Phase::Confirming {
                         held: held(ticket, interval / 2, retry),
                         is_recorded: false,
-                        renewals: 0,
+                        renewals: RenewalCount::new(sent, interval / 2),
                     },
                     None => Phase::Waiting,
                 };

@@ -12,6 +12,27 @@ use crate::view::View;
 /// renewals don't add up during an outage of the whole store.
 const RENEWALS_MAX: u32 = 24;
 
+/// Counts at most one acknowledged renewal per interval, because a slow store acknowledges the retries too.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct RenewalCount {
+    count: u32,
+    last_sent: Instant,
+    interval: Duration,
+}
+
+impl RenewalCount {
+    pub(super) const fn new(acquired: Instant, interval: Duration) -> Self {
+        Self { count: 0, last_sent: acquired, interval }
+    }
+
+    pub(super) fn add(&mut self, sent: Instant) {
+        if sent >= self.last_sent + self.interval {
+            self.count += 1;
+            self.last_sent = sent;
+        }
+    }
+}
+
 impl Agent {
     /// When this node may become primary, without regard to its rank (rule R1).
     pub(super) fn allowed_from(&self) -> Option<Instant> {
@@ -70,7 +91,7 @@ impl Agent {
         let is_allowed = is_recorded || self.allowed_from().is_some_and(|at| at <= now);
         if !self.is_candidate() || !is_allowed {
             self.release(ticket, out);
-        } else if !is_recorded && *renewals >= RENEWALS_MAX {
+        } else if !is_recorded && renewals.count >= RENEWALS_MAX {
             // The locks work for this node but the record doesn't, so let another node try.
             self.release(ticket, out);
             self.retry_at = now + self.config.policy.lease() * 2;

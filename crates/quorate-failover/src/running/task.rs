@@ -78,6 +78,8 @@ pub(super) struct Task<S> {
     trouble: Option<Unanswered>,
     /// Why the latest renewal of the role has failed.
     renewal_error: Option<String>,
+    /// The attempts in a row to acquire the role that got no response.
+    failed_acquisitions: u64,
     is_stopping: bool,
     has_service_stopped: bool,
     /// Set if a call of the lock service has panicked, which stops the agent.
@@ -101,6 +103,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
             releases: JoinSet::new(),
             trouble: None,
             renewal_error: None,
+            failed_acquisitions: 0,
             is_stopping: false,
             has_service_stopped: false,
             panic: None,
@@ -187,12 +190,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
         }
         // Without a response the agent would wait forever, so it stops.
         let (input, error) = answer.unwrap_or((None, Some(Unanswered::Stopped)));
-        if let Some(Input::Extended { lock: Lock::Primary, reply, .. }) = &input {
-            self.renewal_error = match reply {
-                Some(false) => Some("its lock has expired or was released".to_owned()),
-                Some(true) | None => error.as_ref().map(Unanswered::to_string),
-            };
-        }
+        self.note_role_call(input.as_ref(), error.as_ref());
         // The locks may work while the record is refused, so only reading it ends a refusal.
         let is_refused = matches!(self.trouble, Some(Unanswered::Refused(_)));
         if error.is_some() || !is_refused || matches!(input, Some(Input::Seen(_))) {
@@ -200,6 +198,26 @@ impl<S: LockService + Clone + 'static> Task<S> {
         }
         if let Some(input) = input {
             self.tell(input);
+        }
+    }
+
+    /// Keeps track of the calls for the primary's lock, so that the log can say why this node isn't primary.
+    fn note_role_call(&mut self, input: Option<&Input>, error: Option<&Unanswered>) {
+        match (input, error) {
+            (Some(Input::Extended { lock: Lock::Primary, reply: Some(false), .. }), _) => {
+                self.renewal_error = Some("its lock has expired or was released".to_owned());
+            }
+            (Some(Input::Extended { lock: Lock::Primary, .. }), _) => {
+                self.renewal_error = error.map(Unanswered::to_string);
+            }
+            (Some(Input::Locked { lock: Lock::Primary, .. }), None) => self.failed_acquisitions = 0,
+            (Some(Input::Locked { lock: Lock::Primary, .. }), Some(error)) => {
+                self.failed_acquisitions += 1;
+                if self.failed_acquisitions == WARN_AT_FAILURES {
+                    tracing::warn!(%error, "cannot acquire the primary role; retrying");
+                }
+            }
+            _ => {}
         }
     }
 
@@ -417,3 +435,6 @@ const SLEEP_MAX: Duration = Duration::from_millis(500);
 
 /// How often the host's health is assessed within one lease.
 const ASSESSMENTS: u32 = 32;
+
+/// Fewer failed acquisitions are normal while the store elects a leader.
+const WARN_AT_FAILURES: u64 = 3;

@@ -233,3 +233,19 @@ fn a_node_that_cannot_write_the_record_leaves_the_lock_to_others_for_two_leases(
     script.run(SHORT);
     assert_eq!(script.told(), "begin");
 }
+
+#[test]
+fn retries_that_a_slow_store_acknowledges_do_not_end_a_takeover() {
+    let mut script = beside_primary("b");
+    script.view.holder = None;
+    script.outputs(script.seen());
+    let lock = Lock::Primary;
+    let ticket = FencingToken(9);
+    script.outputs(Input::Locked { lock, sent: script.now, reply: Some(Some(ticket)) });
+    for _ in 0..60 {
+        script.now += Duration::from_millis(50);
+        let outputs =
+            script.outputs(Input::Extended { lock, ticket, sent: script.now, reply: Some(true) });
+        assert!(!outputs.contains(&Output::Release { lock, ticket }));
+    }
+}
