@@ -8,12 +8,15 @@ mod renewal;
 mod write_batching;
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{FencingToken, Unanswered, millis, reserved_names};
+use quorate_core::{
+    BootClock, Clock as _, FencingToken, Lease, Unanswered, millis, reserved_names,
+};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
@@ -202,11 +205,23 @@ impl PostgresLocks {
             self.table.renewer(name).prepare();
             self.wake_waiters();
             if reserved_names::is_job_or_primary(name) {
-                Box::pin(self.claim(&escape(name), held)).await?;
+                let key = escape(name);
+                tokio::select! {
+                    biased;
+                    claimed = Box::pin(self.claim(&key, held)) => claimed?,
+                    never = Box::pin(self.keep_renewing(name, held)) => match never {},
+                }
             }
             self.sweep_if_due();
         }
         Ok(attempt)
+    }
+
+    /// Keeps others from taking a lock whose acquisition lasts long. Its caller finds out by itself whether that has worked.
+    async fn keep_renewing(&self, name: &str, held: &Held) -> Infallible {
+        let extend = || async { Ok(self.renew(name, held.token, held.ttl).await?) };
+        quorate_lock::renew(Lease::new(held.ttl, BootClock.now()), extend, |_| {}).await;
+        std::future::pending().await
     }
 
     /// Deletes the rows of old locks. A program without the shared state does this only when it adds a row.

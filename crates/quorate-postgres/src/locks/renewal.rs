@@ -41,7 +41,8 @@ struct Request {
 }
 
 impl Renewer {
-    /// Keeps `connections_min` connections open from its first use on.
+    /// Keeps `connections_min` connections open from its first use on. With more than one, the commits of its
+    /// heartbeats overlap too.
     pub(super) fn start(database: &Database, connections_min: usize) -> Self {
         let (requests, queue) = mpsc::channel(REQUESTS_MAX);
         let needed = Arc::new(Notify::new());
@@ -171,8 +172,9 @@ impl Task {
             request.heartbeats += 1;
             renewals.push(request.renewal.clone());
         }
+        let overlaps = self.connections_min > 1;
         self.beating.spawn(async move {
-            let result = extend(&lane, &renewals).await;
+            let result = extend(&lane, &renewals, overlaps).await;
             Heartbeat { lane, requests, result }
         });
         self.open_minimum();
@@ -205,14 +207,12 @@ impl Task {
     }
 }
 
-async fn extend(lane: &Lane, renewals: &[Renewal]) -> Result<Vec<Extended>, Fault> {
+async fn extend(lane: &Lane, renewals: &[Renewal], overlaps: bool) -> Result<Vec<Extended>, Fault> {
     let (names, tokens, owners): (Vec<_>, Vec<_>, Vec<_>) =
         renewals.iter().map(|it| (it.name.as_str(), it.token, it.owner.as_deref())).collect();
-    let no_ranges = Vec::<&str>::new();
-    let params =
-        [param(&names), param(&tokens), param(&owners), param(&no_ranges), param(&no_ranges)];
+    let params = [param(&names), param(&tokens), param(&owners), param(&overlaps)];
     let longest = renewals.iter().map(|renewal| renewal.wait).max().unwrap_or_default();
-    let row = lane.heartbeat("quorate_poll", &params, longest.max(RESPONSE_WITHIN)).await?;
+    let row = lane.heartbeat("quorate_heartbeat", &params, longest.max(RESPONSE_WITHIN)).await?;
     Ok(row.get("extended"))
 }
 

@@ -171,15 +171,11 @@ BEGIN
     CALL quorate_end();
 END $$;
 
--- Extends all due locks of a process, and reads the versions in the ranges that an earlier release waits for.
--- `extended` is null for a row that another transaction has locked.
-CREATE OR REPLACE PROCEDURE quorate_poll(
-    lock_names text[], lock_tokens bigint[], lock_owners text[], range_starts text[], range_ends text[],
-    INOUT extended boolean[] DEFAULT NULL, INOUT ranges bigint[] DEFAULT NULL, INOUT names text[] DEFAULT NULL,
-    INOUT versions bigint[] DEFAULT NULL, INOUT beats bigint[] DEFAULT NULL, INOUT ttls bigint[] DEFAULT NULL
+-- Returns whether each lock was extended; null if another transaction has locked its row.
+CREATE OR REPLACE FUNCTION quorate_try_extend(
+    lock_names text[], lock_tokens bigint[], lock_owners text[], OUT extended boolean[]
 ) LANGUAGE plpgsql AS $$
 BEGIN
-    CALL quorate_begin();
     WITH asked AS (
         SELECT a.*, coalesce(
             (SELECT l.token = a.token AND l.owner = coalesce(a.owner, l.owner) FROM quorate_locks l WHERE l.name = a.name),
@@ -198,10 +194,27 @@ BEGIN
     )
     SELECT array_agg(CASE WHEN NOT is_held THEN false WHEN name IN (SELECT name FROM done) THEN true END ORDER BY place)
     INTO extended FROM asked;
+END $$;
 
-    IF cardinality(range_starts) > 0 THEN
-        SELECT array_agg(place), array_agg(name), array_agg(version), array_agg(beat), array_agg(ttl_ms)
-        INTO ranges, names, versions, beats, ttls FROM quorate_read_versions(range_starts, range_ends);
+-- Extends all due locks of a process.
+--
+-- A commit keeps its rows locked while it waits for a disk or a standby. So that the next heartbeat `may_overlap` with this
+-- one, the beats are committed without that wait: seeing them early can only delay a takeover. A second transaction then
+-- logs a row lock that blocks no heartbeat, and its commit makes all earlier ones durable. This is only for primaries,
+-- because while a standby is missing, each such heartbeat leaves a server process waiting.
+CREATE OR REPLACE PROCEDURE quorate_heartbeat(
+    lock_names text[], lock_tokens bigint[], lock_owners text[], may_overlap boolean, INOUT extended boolean[] DEFAULT NULL
+) LANGUAGE plpgsql AS $$
+BEGIN
+    CALL quorate_begin();
+    extended := quorate_try_extend(lock_names, lock_tokens, lock_owners);
+    IF may_overlap AND true = ANY (extended) THEN
+        PERFORM set_config('synchronous_commit', 'off', true);
+        CALL quorate_begin();
+        PERFORM FROM quorate_locks WHERE name = lock_names[array_position(extended, true)] FOR KEY SHARE;
+        IF NOT FOUND THEN
+            RAISE serialization_failure USING MESSAGE = 'a lock was deleted during its heartbeat';
+        END IF;
     END IF;
     CALL quorate_end();
 END $$;

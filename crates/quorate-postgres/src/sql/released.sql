@@ -30,6 +30,22 @@ BEGIN
     CALL quorate_end();
 END $$;
 
+-- A heartbeat that also reads the ranges that the process waits for.
+CREATE OR REPLACE PROCEDURE quorate_poll(
+    lock_names text[], lock_tokens bigint[], lock_owners text[], range_starts text[], range_ends text[],
+    INOUT extended boolean[] DEFAULT NULL, INOUT ranges bigint[] DEFAULT NULL, INOUT names text[] DEFAULT NULL,
+    INOUT versions bigint[] DEFAULT NULL, INOUT beats bigint[] DEFAULT NULL, INOUT ttls bigint[] DEFAULT NULL
+) LANGUAGE plpgsql AS $$
+BEGIN
+    CALL quorate_begin();
+    extended := quorate_try_extend(lock_names, lock_tokens, lock_owners);
+    IF cardinality(range_starts) > 0 THEN
+        SELECT array_agg(place), array_agg(name), array_agg(version), array_agg(beat), array_agg(ttl_ms)
+        INTO ranges, names, versions, beats, ttls FROM quorate_read_versions(range_starts, range_ends);
+    END IF;
+    CALL quorate_end();
+END $$;
+
 CREATE OR REPLACE PROCEDURE quorate_swap(
     record_name text, old_version bigint, new_value bytea, INOUT is_swapped boolean DEFAULT false
 ) LANGUAGE plpgsql AS $$

@@ -118,16 +118,21 @@ DECLARE
     granted record;
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'quorate_sessions'::regclass AND attname = 'check_at') THEN
-        -- The session doesn't expire before then. Only sweeps advance it, so that a renewal changes no index.
-        ALTER TABLE quorate_sessions ADD COLUMN IF NOT EXISTS check_at timestamptz NOT NULL DEFAULT '-infinity';
+        -- The session doesn't expire before `check_at`. Only sweeps advance it, so that a renewal changes no index.
+        -- `doubted_*`: a sweep found this version overdue at this `uptime`.
+        ALTER TABLE quorate_sessions
+            ADD COLUMN IF NOT EXISTS check_at timestamptz NOT NULL DEFAULT '-infinity',
+            ADD COLUMN IF NOT EXISTS doubted_version bigint,
+            ADD COLUMN IF NOT EXISTS doubted_at interval;
         CREATE INDEX IF NOT EXISTS quorate_sessions_due ON quorate_sessions (check_at);
     END IF;
     IF to_regclass('quorate_sweeps') IS NULL THEN
-        -- When the sessions were last swept, and since when the sweeps have had no gap.
+        -- When the sessions were last swept, since when the sweeps have had no gap, and their total time without gaps.
         CREATE TABLE quorate_sweeps (
             only_row boolean PRIMARY KEY CHECK (only_row),
             swept_at timestamptz NOT NULL,
-            steady_since timestamptz NOT NULL
+            steady_since timestamptz NOT NULL,
+            uptime interval NOT NULL
         );
         -- Whoever uses the sessions needs this table too.
         FOR granted IN

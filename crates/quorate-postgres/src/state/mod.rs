@@ -32,7 +32,7 @@ use self::rows::{Commit, limits};
 use self::watches::{Watch, Watches};
 use self::write_batching::Writer;
 use crate::State;
-use crate::connection::{Connection, Database, Fault, Kind, Lane};
+use crate::connection::{Connection, Database, Fault, Kind, Lane, RESPONSE_WITHIN};
 use crate::locks::{PostgresLocks, TICK};
 
 /// The link of a [`State`] to its database. Clones share their connections: one for writes, one for reads, and those of
@@ -104,11 +104,15 @@ impl Shared {
             (_, Some(tag)) if tag.rolled_back().is_some() => {
                 Ok(Err(unsupported("resubmitting a rolled-back write")))
             }
-            (Op::Lock(op), None) => timeout_at(deadline, Box::pin(self.lock_op(op, deadline)))
-                .await
-                .unwrap_or_else(late),
+            (Op::Lock(op), None) => {
+                let end =
+                    attempt_deadline(op.name().is_some_and(|name| is_reserved(name)), deadline);
+                timeout_at(end, Box::pin(self.lock_op(op, deadline))).await.unwrap_or_else(late)
+            }
             (op, None) if op.check_reserved().is_err() => {
-                timeout_at(deadline, Box::pin(self.record_op(op))).await.unwrap_or_else(late)
+                timeout_at(attempt_deadline(true, deadline), Box::pin(self.record_op(op)))
+                    .await
+                    .unwrap_or_else(late)
             }
             (op, _)
                 if op.check_reserved().is_ok() && (op.changes_a_key() || op.is_session_op()) =>
@@ -172,8 +176,9 @@ impl Link for Postgres {
             limits().check_key(key).map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
         }
         let deadline = deadline(wait);
+        let is_own = matches!(&query, Query::Get { key } | Query::Locks { prefix: key, .. } if is_reserved(key));
         let read = || async {
-            timeout_at(deadline, self.0.read(&query))
+            timeout_at(attempt_deadline(is_own, deadline), self.0.read(&query))
                 .await
                 .unwrap_or_else(|_| Err(Fault::late(Kind::Unavailable)))
         };
@@ -273,6 +278,12 @@ fn deadline(wait: Duration) -> Instant {
     Instant::now() + wait.min(WAIT_MAX)
 }
 
+/// When an attempt is given up. quorate's own calls, those of jobs and failover, take several statements that each have
+/// a limit. If they ended at the handle's deadline, no process could take over on a slow database.
+fn attempt_deadline(is_own: bool, deadline: Instant) -> Instant {
+    if is_own { deadline.max(Instant::now() + RESPONSE_WITHIN * STATEMENTS_MAX) } else { deadline }
+}
+
 fn unsupported(what: &str) -> NotDone {
     NotDone::Failed(Failure::Unsupported(format!(
         "the shared state in PostgreSQL does not support {what}"
@@ -289,3 +300,6 @@ const RANGES_MAX: usize = 4;
 
 /// Keeps `Duration::MAX` from overflowing.
 const WAIT_MAX: Duration = Duration::from_secs(365 * 86_400);
+
+/// The statements of an acquisition with its claim, and those that they may wait for.
+const STATEMENTS_MAX: u32 = 12;

@@ -25,8 +25,9 @@ async fn a_session_expires_on_time_unless_the_sweeps_have_had_a_gap() {
         until("a prompt sweep", async || {
             client.batch_execute(SESSIONS).await.unwrap();
             let began = tokio::time::Instant::now();
-            let row =
-                format!("(true, now() - interval '{last_sweep}', now() - interval '{steady}')");
+            let row = format!(
+                "(true, now() - interval '{last_sweep}', now() - interval '{steady}', '1 day')"
+            );
             client
                 .batch_execute(&format!("INSERT INTO quorate_sweeps VALUES {row}"))
                 .await
@@ -56,4 +57,22 @@ async fn a_migration_grants_the_new_table_to_the_roles_that_use_the_old_ones() {
     client.batch_execute(r#"SET ROLE "my shop""#).await.unwrap();
     client.batch_execute("CALL quorate_sweep_sessions(9)").await.unwrap();
     assert_eq!(database.count("quorate_sweeps").await, 1);
+}
+
+/// On a slow database, every sweep follows a gap.
+#[tokio::test]
+async fn the_time_between_gaps_adds_up_until_the_session_is_used() {
+    let Some(database) = Database::start() else { return };
+    database.run(SETUP).await;
+    let client = database.connect().await;
+    let sessions = "INSERT INTO quorate_sessions SELECT id, 1, 10000, now() - interval '11 s', 0, '' \
+                    FROM generate_series(1, 2) AS id";
+    client.batch_execute(sessions).await.unwrap();
+    let gap = "UPDATE quorate_sweeps SET swept_at = now() - interval '4 s'; \
+               UPDATE quorate_sessions SET check_at = now(), version = version + (id = 2)::int";
+    for expected in [&[][..], &[], &[], &[1]] {
+        client.batch_execute(gap).await.unwrap();
+        let swept = client.query_one("CALL quorate_sweep_sessions(9)", &[]).await.unwrap();
+        assert_eq!(swept.get::<_, Vec<i64>>("ids"), expected);
+    }
 }

@@ -270,3 +270,26 @@ async fn tokens_continue_above_the_value_that_an_operator_has_set() {
     database.run(&format!("SELECT setval('quorate_tokens', {LAST})")).await;
     assert_eq!(locks.try_lock("x", "a", PATIENCE).await, Ok(Some(FencingToken(LAST + 1))));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn b3_the_heartbeats_of_a_primary_wait_for_the_standby_but_not_for_each_other() {
+    let Some(database) = Database::start() else { return };
+    database.connect().await;
+    let locks = locks(&database).await;
+    let name = quorate_core::reserved_names::failover_primary("");
+    let token = locks.try_lock(&name, "a", PATIENCE).await.unwrap().unwrap();
+    database.configure("synchronous_standby_names", "missing").await;
+    // Only the checkpointer makes that setting take effect.
+    database.run("CHECKPOINT").await;
+    let renewals = async {
+        loop {
+            locks.extend(&name, token).await.expect_err("the standby doesn't have it");
+        }
+    };
+    let waiting = "pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE '%heartbeat%'";
+    tokio::select! {
+        biased;
+        () = renewals => {}
+        () = until("two commits wait", async || database.count(waiting).await >= 2) => {}
+    }
+}

@@ -22,7 +22,7 @@ async fn a_holder_that_returns_at_once_lets_a_waiting_process_go_first() {
                       LANGUAGE sql AS 'SELECT true'";
     database.run(long_turns).await;
     let turns = async |count| {
-        until("the turns", async || database.count("quorate_turns").await == count).await
+        until("the turns", async || database.count("quorate_turns").await == count).await;
     };
     let wait = || {
         let other = other.clone();

@@ -70,7 +70,8 @@ async fn check(name: &str, address: String, connect: impl AsyncFn(&str) -> Store
         }
     };
     timeout(PATIENCE, is_serving).await.expect(name);
-    let proxy = SlowProxy::start(address).await;
+    let proxy = SlowProxy::start(address.clone()).await;
+    let standby_proxy = SlowProxy::start(address).await;
     let log = Log::default();
     let events = async |count| {
         let mut events = log.subscribe();
@@ -80,7 +81,7 @@ async fn check(name: &str, address: String, connect: impl AsyncFn(&str) -> Store
     };
     let holder = offer(connect(&proxy.address).await, "a", FailoverRole::Primary, &log);
     events(2).await;
-    let _standby = offer(direct, "b", FailoverRole::Secondary, &log);
+    let _standby = offer(connect(&standby_proxy.address).await, "b", FailoverRole::Secondary, &log);
 
     for (delay, lasting) in [(Duration::ZERO, TTL / 3), (TTL / 4, TTL * 2)] {
         proxy.delay(delay);
@@ -88,6 +89,7 @@ async fn check(name: &str, address: String, connect: impl AsyncFn(&str) -> Store
         assert_eq!(log.borrow().len(), 2, "{name}: {:?}", *log.borrow());
     }
 
+    standby_proxy.delay(TTL / 8);
     proxy.delay(TTL * 2);
     let mut changes = log.subscribe();
     let has_stopped =
