@@ -13,7 +13,7 @@ use tonic::{Code, ConnectError, Status};
 
 use crate::cluster_check::{CheckedCodec, ClusterCheck};
 use crate::cluster_choice::address_of;
-use crate::request_stream::one_request;
+use crate::request_stream::{one_request, open_request};
 use crate::tls::{Connector, EtcdTls};
 
 /// A connection to etcd. Its clones share it.
@@ -55,18 +55,41 @@ impl CallError {
         if !is_refused {
             return Self::new(status);
         }
-        let text = format!("etcd refuses the call: {}", status.message());
+        let mut text = format!("etcd refuses the call: {}", status.message());
+        if status.code() == Code::PermissionDenied {
+            text.push_str(". The user needs to read and write all keys that begin with a NUL byte and `quorate/`");
+        }
         Self { text, is_unsent: false, is_refused }
     }
 
     pub(crate) fn new(error: &(dyn std::error::Error + 'static)) -> Self {
-        let mut causes = std::iter::successors(Some(error), |error| error.source());
-        let is_unsent = causes.any(|cause| cause.is::<ConnectError>());
+        let causes = || std::iter::successors(Some(error), |error| error.source());
+        let is_unsent = causes().any(|cause| cause.is::<ConnectError>());
+        let innermost = causes().last().unwrap_or(error);
+        let cause = innermost
+            .downcast_ref::<Status>()
+            .map_or_else(|| innermost.to_string(), |status| status.message().to_owned());
+        let has_hung_up = !is_unsent && error.source().is_some();
         let text = match quorate_tls::fix(error) {
-            Some(fix) => format!("etcd: {error}. {fix}"),
-            None => format!("etcd: {error}"),
+            Some(fix) => format!("etcd: {cause}. {fix}"),
+            None if has_hung_up => format!(
+                "etcd: {cause}. If that persists, check whether it requires TLS or another client certificate"
+            ),
+            None => format!("etcd: {cause}"),
         };
         Self { text, is_unsent, is_refused: false }
+    }
+
+    /// Adds the address of the server.
+    pub(crate) fn at(self, server: &Connection) -> Self {
+        Self {
+            text: format!(
+                "{} (at {})",
+                self.text,
+                server.check.as_ref().map_or("", |check| check.address())
+            ),
+            ..self
+        }
     }
 }
 
@@ -164,6 +187,20 @@ impl Connection {
         self.try_stream(path, request).await.map_err(|error| error.text)
     }
 
+    /// Renews a lease, and ends its stream in order instead of resetting it.
+    pub(crate) async fn keep_alive(&mut self, lease: i64) -> Result<LeaseAnswer, CallError> {
+        self.grpc.ready().await.map_err(|error| CallError::new(&error))?;
+        let (requests, open) = open_request(LeaseKeepAlive { id: lease });
+        let path = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseKeepAlive");
+        let codec = CheckedCodec::new(self.check.clone());
+        let response = self.grpc.streaming(tonic::Request::new(requests), path, codec).await;
+        let mut answers = response.map_err(|status| CallError::of_status(&status))?.into_inner();
+        let answer = received(answers.message().await);
+        drop(open);
+        tokio::spawn(async move { tokio::time::timeout(PONG_WITHIN, answers.message()).await });
+        answer
+    }
+
     pub(crate) async fn try_stream<Q, A>(
         &mut self,
         path: PathAndQuery,
@@ -178,6 +215,12 @@ impl Connection {
         let answer = self.grpc.streaming(tonic::Request::new(requests), path, codec).await;
         answer.map(tonic::Response::into_inner).map_err(|status| CallError::of_status(&status))
     }
+}
+
+/// A message of a stream that should not have ended.
+pub(crate) fn received<A>(message: Result<Option<A>, Status>) -> Result<A, CallError> {
+    let answer = message.map_err(|status| CallError::of_status(&status))?;
+    answer.ok_or_else(|| CallError::new(&std::io::Error::other("the response stream was closed")))
 }
 
 /// The endpoint at `url`, which must have this `scheme`: tonic itself speaks plain text to any scheme.

@@ -25,6 +25,10 @@ impl ClusterCheck {
         Self { own, address, warning: Once::new() }
     }
 
+    pub(crate) fn address(&self) -> &str {
+        &self.address
+    }
+
     fn check(&self, cluster: u64) -> Result<(), Status> {
         // etcd's gRPC proxy leaves the ID out of the responses that it makes itself.
         if cluster == 0 {

@@ -22,7 +22,9 @@ pub(crate) async fn choose(
 ) -> Result<u64, CallError> {
     let mut responses = FuturesUnordered::new();
     for (address, connection) in addresses.iter().zip(connections) {
-        responses.push(async move { (address, members(connection.unchecked()).await) });
+        responses.push(async move {
+            (address, members(connection.unchecked()).await.map_err(|error| error.at(connection)))
+        });
     }
     let all: BTreeSet<&String> = addresses.iter().collect();
     let mut clusters: BTreeMap<u64, BTreeSet<&String>> = BTreeMap::new();

@@ -42,7 +42,8 @@
 //!
 //! A lock could have a holder in each of two clusters, and a member that loses its disk may start one of its own. A process
 //! therefore uses the cluster to which more than half of its addresses belong, and ignores any other until it restarts.
-//! List the client URLs that the members advertise, because then an address counts even while its member is down.
+//! List the client URLs that the members advertise, because then an address counts even while its member is down. Behind a
+//! load balancer, a process can't see all members, and uses the cluster that responds first.
 //!
 //! # Out of scope
 //!

@@ -6,11 +6,12 @@ use std::time::Duration;
 use quorate_core::{Asked, FencingToken, LockService, Unanswered};
 use tokio::time::Instant;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Streaming};
 
 use crate::api::{
-    CallError, Compare, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant, LeaseKeepAlive,
+    CallError, Compare, Connection, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant,
     LeaseRevoke, Put, Range, RangeAnswer, Request, Txn, TxnAnswer, Watch, WatchCreate, Watched,
+    received,
 };
 use crate::own_locks::OwnLocks;
 use crate::retries_and_hedging::{ANSWER_WITHIN, Servers, within};
@@ -19,7 +20,8 @@ use crate::tls::EtcdTls;
 /// Locks in an etcd cluster. Clones share their connections.
 ///
 /// All calls go to one server. If it does not respond within 100 ms, they go to the next one. A pending call is
-/// sent again every 500 ms, so if etcd's leader hangs, the call succeeds soon after the election of the next one.
+/// sent again every 500 ms, so if etcd's leader hangs, the call succeeds soon after the election of the next one. Both
+/// times grow with etcd's latency, so that a slow cluster gets no extra requests.
 ///
 /// The final write of `try_lock` and `compare_and_swap` is not idempotent, so it is sent only once. If a server begins
 /// to hang at that very step, the call ends after 5 s with an unknown outcome.
@@ -86,6 +88,21 @@ impl EtcdLocks {
         Ok(within(self.wait, request).await?)
     }
 
+    /// Sends a request in a task, which lets it finish even if another attempt wins. The HTTP/2 client counts each late
+    /// response to a cancelled request as an error, and closes the connection after 1,024 of them.
+    async fn attempt<T, F>(
+        &self,
+        server: Connection,
+        request: impl FnOnce(Connection) -> F,
+    ) -> Result<T, CallError>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, CallError>> + Send + 'static,
+    {
+        let response = tokio::spawn(within(self.wait, request(server.clone()))).await;
+        response.map_err(|error| CallError::new(&error))?.map_err(|error| error.at(&server))
+    }
+
     /// Sends a request that etcd may carry out several times, even after this call has returned.
     ///
     /// Reads and watches change nothing. Renewing or revoking a lease is idempotent, and so is a release, because it
@@ -95,9 +112,11 @@ impl EtcdLocks {
         Q: prost::Message + Clone + 'static,
         A: prost::Message + Default + 'static,
     {
-        let call = self.servers.ask(|mut server| {
+        let call = self.servers.ask(|server| {
             let request = request.clone();
-            async move { server.try_call(PathAndQuery::from_static(path), request).await }
+            self.attempt(server, |mut server| async move {
+                server.try_call(PathAndQuery::from_static(path), request).await
+            })
         });
         self.send(call).await
     }
@@ -112,13 +131,13 @@ impl EtcdLocks {
         Q: prost::Message + Clone + Unpin + 'static,
         A: prost::Message + Default + 'static,
     {
-        let call = self.servers.ask(|mut server| {
+        let call = self.servers.ask(|server| {
             let request = request.clone();
-            async move {
+            self.attempt(server, |mut server| async move {
                 let mut answers =
                     server.try_stream(PathAndQuery::from_static(path), request).await?;
                 Ok((received(answers.message().await)?, answers))
-            }
+            })
         });
         self.send(call).await
     }
@@ -195,9 +214,10 @@ impl EtcdLocks {
     }
 
     async fn keep_alive(&self, lease: i64) -> Result<bool, Unanswered> {
-        let request = LeaseKeepAlive { id: lease };
-        let (renewed, _): (LeaseAnswer, _) =
-            self.stream("/etcdserverpb.Lease/LeaseKeepAlive", request).await?;
+        let call = self.servers.ask(|server| {
+            self.attempt(server, |mut server| async move { server.keep_alive(lease).await })
+        });
+        let renewed = self.send(call).await?;
         // The lease and its key expire together.
         Ok(renewed.ttl > 0)
     }
@@ -353,12 +373,6 @@ impl LockService for EtcdLocks {
 fn txn(compare: Compare, then: Request, otherwise: Option<Request>) -> Txn {
     let failure = otherwise.into_iter().map(Into::into).collect();
     Txn { compare: vec![compare], success: vec![then.into()], failure }
-}
-
-/// A message of a stream that should not have ended.
-fn received<A>(message: Result<Option<A>, Status>) -> Result<A, CallError> {
-    let answer = message.map_err(|status| CallError::of_status(&status))?;
-    answer.ok_or_else(|| CallError::new(&std::io::Error::other("the response stream was closed")))
 }
 
 /// Locks and records share the keys of etcd, and only locks have a lease.

@@ -16,11 +16,17 @@ pub(crate) fn one_request<C: Codec>(
     request: C::Encode,
     codec: C,
 ) -> (impl Stream<Item = C::Encode>, KeepsOpen<C>) {
+    let (requests, reader) = open_request(request);
+    (requests, KeepsOpen { inner: codec, reader })
+}
+
+/// A stream of one `request`, which ends once the receiver and its clones are dropped.
+pub(crate) fn open_request<Q>(request: Q) -> (impl Stream<Item = Q>, watch::Receiver<()>) {
     let (readers, reader) = watch::channel(());
     let unread = async move { readers.closed().await };
     let requests =
         stream::once(ready(request)).chain(stream::once(unread).filter_map(|()| ready(None)));
-    (requests, KeepsOpen { inner: codec, reader })
+    (requests, reader)
 }
 
 /// A codec or its decoder, which keeps the requests open until it is dropped.

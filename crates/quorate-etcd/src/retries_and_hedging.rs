@@ -1,7 +1,7 @@
 //! Retries and hedges calls across the servers of a cluster, any of which may hang.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::select_ok;
@@ -26,6 +26,8 @@ struct Shared {
     cluster: OwnCluster,
     /// The server that answered last.
     current: AtomicUsize,
+    /// How long that response took.
+    latency_ms: AtomicU64,
 }
 
 impl Servers {
@@ -46,7 +48,13 @@ impl Servers {
         if connections.is_empty() {
             return Err("name at least one etcd server".to_owned());
         }
-        Ok(Self(Arc::new(Shared { connections, addresses, cluster, current: AtomicUsize::new(0) })))
+        Ok(Self(Arc::new(Shared {
+            connections,
+            addresses,
+            cluster,
+            current: AtomicUsize::new(0),
+            latency_ms: AtomicU64::new(0),
+        })))
     }
 
     /// Decides whose responses count. It must have succeeded before any other call.
@@ -113,13 +121,18 @@ impl Servers {
         }
     }
 
+    /// How long to wait before another attempt. A response that takes as long as the last one is not overdue.
+    fn patience(&self, at_least: Duration) -> Duration {
+        at_least.max(Duration::from_millis(self.0.latency_ms.load(Ordering::Relaxed)) * 3 / 2)
+    }
+
     /// Begins another attempt after each [`REPEAT_AFTER`], until one of them succeeds.
     async fn repeat<T, E, F>(&self, call: &impl Fn(Connection) -> F) -> T
     where
         F: Future<Output = Result<T, E>>,
     {
         let mut attempts = FuturesUnordered::new();
-        let mut next = Instant::now() + REPEAT_AFTER;
+        let mut next = Instant::now() + self.patience(REPEAT_AFTER);
         loop {
             tokio::select! {
                 biased;
@@ -130,7 +143,7 @@ impl Servers {
                 }
                 () = sleep_until(next), if attempts.len() < REPEATS_MAX => {
                     attempts.push(self.ask_in_turn(call));
-                    next = Instant::now() + REPEAT_AFTER;
+                    next = Instant::now() + self.patience(REPEAT_AFTER);
                 }
             }
         }
@@ -148,15 +161,21 @@ impl Servers {
         let calls = order.zip(0..).map(|(server, turn)| {
             Box::pin(async move {
                 if turn > 0 {
-                    tokio::time::sleep(NEXT_AFTER * turn).await;
+                    tokio::time::sleep(self.patience(NEXT_AFTER) * turn).await;
                 }
+                let sent = Instant::now();
                 let mut answer = call(connections[server].clone()).await;
                 if answer.is_err() {
                     // For example because the cluster has just changed its leader.
                     tokio::time::sleep(NEXT_AFTER).await;
                     answer = call(connections[server].clone()).await;
                 }
-                answer.inspect(|_| current.store(server, Ordering::Relaxed))
+                answer.inspect(|_| {
+                    current.store(server, Ordering::Relaxed);
+                    self.0
+                        .latency_ms
+                        .store(quorate_core::millis(sent.elapsed()), Ordering::Relaxed);
+                })
             })
         });
         select_ok(calls).await.map(|(answer, _)| answer)
@@ -255,6 +274,14 @@ mod tests {
         });
         assert_eq!(timeout(Duration::from_secs(5), answer).await, Ok(Ok(0)));
         assert_eq!(asked.load(Ordering::Relaxed), 30, "ten times to each server");
+
+        let next = servers.ask(async |_| {
+            asked.fetch_add(1, Ordering::Relaxed);
+            sleep(Duration::from_millis(4_900)).await;
+            Ok::<_, String>(())
+        });
+        assert_eq!(next.await, Ok(()));
+        assert_eq!(asked.load(Ordering::Relaxed), 31, "it is known to be slow");
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! Which servers a client accepts: their cluster, and their certificates.
+//! Which connections a client uses and keeps: by their cluster, their certificates and their latency.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
@@ -76,7 +76,8 @@ async fn both_sides_check_certificates_and_a_rotated_one_is_picked_up() {
     let distrusting =
         connect(&valid(EtcdTls::new(&stranger.ca))).unwrap().holder("job").await.unwrap_err();
     assert!(distrusting.to_string().contains("certificate"), "{distrusting}");
-    connect(&trusting).unwrap().holder("job").await.unwrap_err();
+    let anonymous = connect(&trusting).unwrap().holder("job").await.unwrap_err().to_string();
+    assert!(anonymous.contains(&address(&server)) && !anonymous.contains("hyper::"), "{anonymous}");
     let missing = connect(&EtcdTls::new("missing.pem")).unwrap_err();
     assert!(missing.to_string().contains("missing.pem"), "{missing}");
     EtcdLocks::connect_tls([format!("http://{}", address(&server))], &trusting).unwrap_err();
@@ -85,4 +86,19 @@ async fn both_sides_check_certificates_and_a_rotated_one_is_picked_up() {
     rotating.holder("job").await.unwrap_err();
     authority.issue(directory.path());
     assert!(!acquires(&rotating, "job", "b").await);
+}
+
+#[tokio::test]
+async fn thousands_of_late_responses_do_not_cost_the_connection() {
+    let Some(server) = etcd() else { return };
+    assert!(acquires(&connect(&[&address(&server)]), "other", "a").await);
+    let proxy = SlowProxy::start(address(&server)).await;
+    let locks = connect(&[&proxy.address]);
+    let token = repeat(PATIENCE, || locks.try_lock("job", "a", TTL)).await.unwrap().unwrap();
+    proxy.delay(Duration::from_millis(1_200));
+    for _ in 0..6 {
+        let renewals = (0..400).map(|_| locks.extend_within("job", token, PATIENCE));
+        assert!(futures_util::future::join_all(renewals).await.iter().all(|it| *it == Ok(true)));
+    }
+    assert_eq!(proxy.connections(), 1);
 }
