@@ -50,7 +50,8 @@ async fn refresh(
     while scrapes.recv().await.is_some() {
         match jobs.list().await {
             Ok(jobs) => {
-                metrics.observe(&jobs, &judge.judge(&jobs, BootClock.now(), millis(since_1970())))
+                let failing = judge.judge(&jobs, BootClock.now(), millis(since_1970()));
+                metrics.observe(&jobs, &failing);
             }
             Err(_) => metrics.listing_failed(),
         }

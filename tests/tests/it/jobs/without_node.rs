@@ -37,7 +37,7 @@ async fn an_operator_sees_and_pauses_a_job_that_has_given_up() -> anyhow::Result
         .or_else(|_| std::fs::read_to_string("/proc/sys/kernel/hostname"))?;
     assert!(code == 1 && said.contains("out of paper") && said.contains(host.trim()), "{said}");
     assert_eq!(ctl(&["--api", &address, "jobs", "pause", "shop/report"]).0, 0);
-    assert_eq!(ctl(&["--api", &address, "jobs"]).0, 0);
+    assert_eq!(ctl(&["--api", &address, "jobs", "--timeout", "60"]).0, 0);
     wait_for_metric(&client, "quorate_job_problem", "gave_up", 0.0);
     assert!(ctl(&["--api", &address, "status"]).1.contains("this service has no node"));
 

@@ -162,7 +162,7 @@ async fn within_deadline<T>(
 ) -> Result<T, Problem> {
     let result = match tokio::time::timeout(deadline(app, headers)?, call).await {
         Ok(result) => result,
-        Err(_) => Err(Unanswered::Unknown("the deadline has passed".to_owned()).into()),
+        Err(_) => Err(Unanswered::Unknown(LATE.to_owned()).into()),
     };
     result.map_err(|error| {
         let (what, outcome) = match &error {
@@ -178,3 +178,5 @@ async fn within_deadline<T>(
         Problem::new(app, what, outcome, error.to_string())
     })
 }
+
+const LATE: &str = "the store of the jobs did not respond in time. If it is only slow, raise `--timeout` or `Quorate-Deadline-Ms`";

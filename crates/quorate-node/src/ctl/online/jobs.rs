@@ -18,6 +18,9 @@ use crate::output::{print_line, print_table, printable};
 pub(crate) struct Jobs {
     #[command(subcommand)]
     action: Option<Action>,
+    /// How long to wait for the store of the jobs
+    #[arg(long, global = true, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=60))]
+    timeout: u64,
 }
 
 #[derive(Debug, Subcommand)]
@@ -38,18 +41,25 @@ enum Action {
 
 impl Jobs {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
+        let wait = Duration::from_secs(self.timeout);
         match self.action {
-            None => list(api),
-            Some(Action::Show { name }) => show(api, &name),
-            Some(Action::Pause { name }) => control(api, &name, "POST", "/pause", "is paused"),
-            Some(Action::Resume { name }) => control(api, &name, "POST", "/resume", "is resumed"),
+            None => list(api, wait),
+            Some(Action::Show { name }) => show(api, wait, &name),
+            Some(Action::Pause { name }) => {
+                control(api, wait, &name, "POST", "/pause", "is paused")
+            }
+            Some(Action::Resume { name }) => {
+                control(api, wait, &name, "POST", "/resume", "is resumed")
+            }
             Some(Action::Run { name }) => {
-                control(api, &name, "POST", "/run", "will run as soon as possible")
+                control(api, wait, &name, "POST", "/run", "will run as soon as possible")
             }
             Some(Action::Cancel { name }) => {
-                control(api, &name, "POST", "/cancel", "is cancelling its run")
+                control(api, wait, &name, "POST", "/cancel", "is cancelling its run")
             }
-            Some(Action::Forget { name }) => control(api, &name, "DELETE", "", "is forgotten"),
+            Some(Action::Forget { name }) => {
+                control(api, wait, &name, "DELETE", "", "is forgotten")
+            }
         }
     }
 }
@@ -57,20 +67,21 @@ impl Jobs {
 /// Sends a command to the job `name`. `done` completes the message that confirms it.
 fn control(
     api: &Api,
+    wait: Duration,
     name: &str,
     method: &str,
     command: &str,
     done: &str,
 ) -> Result<(), CommandError> {
-    let answer = api.call(method, &format!("/v1/jobs/{}{command}", encode(name)), None, WAIT)?;
+    let answer = api.call(method, &format!("/v1/jobs/{}{command}", encode(name)), None, wait)?;
     if !api.output.print_json(&answer) {
         print_line(&format!("{} {done}", printable(name)));
     }
     Ok(())
 }
 
-fn list(api: &Api) -> Result<(), CommandError> {
-    let answer = api.get("/v1/jobs")?;
+fn list(api: &Api, wait: Duration) -> Result<(), CommandError> {
+    let answer = api.call("GET", "/v1/jobs", None, wait)?;
     let jobs = rows(&answer["jobs"]);
     if !api.output.print_json(&answer) {
         print_jobs(jobs);
@@ -78,8 +89,8 @@ fn list(api: &Api) -> Result<(), CommandError> {
     check(jobs)
 }
 
-fn show(api: &Api, name: &str) -> Result<(), CommandError> {
-    let job = [api.get(&format!("/v1/jobs/{}", encode(name)))?];
+fn show(api: &Api, wait: Duration, name: &str) -> Result<(), CommandError> {
+    let job = [api.call("GET", &format!("/v1/jobs/{}", encode(name)), None, wait)?];
     if !api.output.print_json(&job[0]) {
         print_jobs(&job);
         print_line(&format!("\nschedule: {}\n", text(&job[0]["schedule"])));
@@ -135,7 +146,7 @@ fn print_jobs(jobs: &[Value]) {
         }
         if job["ignores_commands"] == true {
             print_line(&format!(
-                "{name}: its holder runs an older release, which ignores commands and limits"
+                "{name}: its holder is still taking over, or runs an older release that ignores commands and limits"
             ));
         }
     }
@@ -178,5 +189,3 @@ fn row(job: &Value) -> [String; 5] {
 fn text(value: &Value) -> String {
     value.as_str().filter(|text| !text.is_empty()).map_or_else(|| "-".to_owned(), printable)
 }
-
-const WAIT: Duration = Duration::from_secs(10);
