@@ -10,8 +10,9 @@ use prost::Message;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Uri;
 
-use crate::api::{CallError, Connection, Done};
+use crate::api::{Connection, Done};
 use crate::cluster_check::ClusterHeader;
+use crate::error::CallError;
 use crate::retries_and_hedging::{ANSWER_WITHIN, within};
 
 /// Returns the ID of the cluster. An address belongs to a cluster if it responds with its ID, or if the cluster lists it
@@ -23,7 +24,7 @@ pub(crate) async fn choose(
     let mut responses = FuturesUnordered::new();
     for (address, connection) in addresses.iter().zip(connections) {
         responses.push(async move {
-            (address, members(connection.unchecked()).await.map_err(|error| error.at(connection)))
+            (address, members(connection.unchecked()).await.map_err(|error| error.at(address)))
         });
     }
     let all: BTreeSet<&String> = addresses.iter().collect();

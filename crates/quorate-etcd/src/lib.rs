@@ -59,6 +59,7 @@
 pub mod api;
 mod cluster_check;
 mod cluster_choice;
+mod error;
 mod locks;
 mod own_locks;
 mod request_stream;

@@ -9,10 +9,10 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Streaming};
 
 use crate::api::{
-    CallError, Compare, Connection, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant,
-    LeaseRevoke, Put, Range, RangeAnswer, Request, Txn, TxnAnswer, Watch, WatchCreate, Watched,
-    received,
+    Compare, Connection, Delete, Done, Header, Item, LeaseAnswer, LeaseGrant, LeaseRevoke, Put,
+    Range, RangeAnswer, Request, Txn, TxnAnswer, Watch, WatchCreate, Watched,
 };
+use crate::error::{CallError, received};
 use crate::own_locks::OwnLocks;
 use crate::retries_and_hedging::{ANSWER_WITHIN, Servers, within};
 use crate::tls::EtcdTls;
@@ -100,7 +100,9 @@ impl EtcdLocks {
         F: Future<Output = Result<T, CallError>> + Send + 'static,
     {
         let response = tokio::spawn(within(self.wait, request(server.clone()))).await;
-        response.map_err(|error| CallError::new(&error))?.map_err(|error| error.at(&server))
+        response
+            .map_err(|error| CallError::new(&error))?
+            .map_err(|error| error.at(server.address()))
     }
 
     /// Sends a request that etcd may carry out several times, even after this call has returned.

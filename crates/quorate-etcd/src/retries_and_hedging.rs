@@ -8,9 +8,10 @@ use futures_util::future::select_ok;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep_until};
 
-use crate::api::{CallError, Connection};
+use crate::api::Connection;
 use crate::cluster_check::{ClusterCheck, OwnCluster};
 use crate::cluster_choice::{address_of, choose};
+use crate::error::CallError;
 use crate::tls::EtcdTls;
 
 /// The servers of one etcd cluster. Clones share them.
