@@ -1,5 +1,6 @@
 //! [`PostgresLocks`]: a lock is a row with its holder's token and a heartbeat counter.
 
+mod acquisition;
 mod change_polling;
 mod expiry;
 mod lock_service;
@@ -8,30 +9,27 @@ mod renewal;
 mod write_batching;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{
-    BootClock, Clock as _, FencingToken, Lease, Unanswered, millis, reserved_names,
-};
+use quorate_core::{FencingToken, Unanswered, reserved_names};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::config::Host;
-use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Row, Socket};
 
+pub(crate) use self::acquisition::Attempt;
 use self::change_polling::{Request, Wait};
 use self::expiry::{Beat, Heartbeats};
 use self::read_batching::{BatchReader, start_reader};
 use self::renewal::{Renewal, Renewer};
 pub(crate) use self::write_batching::TurnRequest;
 use self::write_batching::{BatchWriter, Write, start_writer};
-use crate::connection::{Connection, Database, Fault, Kind, Lane, malformed, param};
+use crate::connection::{Connection, Database, Fault, Kind, Lane, malformed};
 use crate::scan_pace::ScanPace;
 use crate::sql_values::{bigint, escape, unescape};
 
@@ -79,15 +77,6 @@ pub(crate) struct Held {
     pub(crate) ttl: Duration,
     /// This process may take the lock over after this time, unless it is extended.
     pub(crate) left: Duration,
-}
-
-/// The outcome of an attempt to take a lock.
-pub(crate) struct Attempt {
-    /// A free lock counts as held while the next turn is another caller's.
-    pub(crate) held: Held,
-    /// Whether this attempt has acquired the lock.
-    pub(crate) is_new: bool,
-    pub(crate) has_turn: bool,
 }
 
 impl PostgresLocks {
@@ -184,46 +173,6 @@ impl PostgresLocks {
         &self.table.background
     }
 
-    /// Tries to take a lock.
-    pub(crate) async fn acquire(
-        &self,
-        name: &str,
-        owner: &str,
-        ttl: Duration,
-        turn: TurnRequest,
-    ) -> Result<Attempt, Fault> {
-        if owner.contains('\0') {
-            return Err(Fault::new(
-                Kind::Refused,
-                "PostgreSQL cannot store an owner with a NUL byte in its name",
-            ));
-        }
-        let attempt = when_row_is_free(|| self.table.attempt(name, owner, ttl, turn)).await?;
-        let held = &attempt.held;
-        if held.owner == owner {
-            self.table.remember(held);
-            self.table.renewer(name).prepare();
-            self.wake_waiters();
-            if reserved_names::is_job_or_primary(name) {
-                let key = escape(name);
-                tokio::select! {
-                    biased;
-                    claimed = Box::pin(self.claim(&key, held)) => claimed?,
-                    never = Box::pin(self.keep_renewing(name, held)) => match never {},
-                }
-            }
-            self.sweep_if_due();
-        }
-        Ok(attempt)
-    }
-
-    /// Keeps others from taking a lock whose acquisition lasts long. Its caller finds out by itself whether that has worked.
-    async fn keep_renewing(&self, name: &str, held: &Held) -> Infallible {
-        let extend = || async { Ok(self.renew(name, held.token, held.ttl).await?) };
-        quorate_lock::renew(Lease::new(held.ttl, BootClock.now()), extend, |_| {}).await;
-        std::future::pending().await
-    }
-
     /// Deletes the rows of old locks. A program without the shared state does this only when it adds a row.
     pub(crate) fn sweep_if_due(&self) {
         let Some(began) = self.table.sweeps.try_begin() else { return };
@@ -235,28 +184,6 @@ impl PostgresLocks {
                 tracing::warn!(%error, "could not delete the rows of old locks");
             }
         });
-    }
-
-    /// Shuts out the fenced transactions of earlier holders before the work begins.
-    async fn claim(&self, name: &str, held: &Held) -> Result<(), Fault> {
-        let store = quorate_lock::store_id(self)
-            .await
-            .map_err(|error| Fault::new(Kind::Unknown, error.to_string()))?;
-        let store = String::from_utf8_lossy(&store).into_owned();
-        let token = bigint(held.token.0);
-        let patience = bigint(millis((held.ttl / 5).min(CLAIM_MAX)));
-        let params = [param(&name), param(&token), param(&store), param(&patience)];
-        match self.background().run("quorate_claim_first", &params).await {
-            Ok(()) => Ok(()),
-            // A fence does not know the store, so it would take the lock away from one that may still be running.
-            Err(error) if error.code == Some(SqlState::from_code("QR002")) => Err(error),
-            // Work that does not use the fence must still run. Other work fails at its first fence, for the same reason.
-            Err(error) if error.kind == Kind::Refused => {
-                tracing::warn!(lock = name, %error, "could not claim a lock, so an earlier holder can commit until this one's first fenced transaction");
-                Ok(())
-            }
-            Err(error) => Err(Fault { kind: Kind::Unknown, ..error }),
-        }
     }
 
     pub(crate) async fn renew(
@@ -370,32 +297,6 @@ impl Table {
         if reserved_names::is_primary(name) { &self.primary_renewer } else { &self.renewer }
     }
 
-    /// Returns `None` if another transaction has locked the row.
-    async fn attempt(
-        &self,
-        name: &str,
-        owner: &str,
-        ttl: Duration,
-        turn: TurnRequest,
-    ) -> Result<Option<Attempt>, Fault> {
-        let key = escape(name);
-        loop {
-            let write = Write::acquire(name, owner, ttl, self.heartbeats.expired(&key), turn);
-            let written = self.writer.send(write).await??;
-            let Some(is_new) = written.is_written else { return Ok(None) };
-            let holder = written.holder.map(|(owner, beat)| self.observe(&key, owner, beat));
-            let held = match holder {
-                Some(held) if is_new || !held.left.is_zero() => held,
-                _ if written.has_turn == Some(false) => {
-                    Held { owner: NEXT_IN_LINE.to_owned(), token: FencingToken(0), ttl, left: TICK }
-                }
-                // The lock has become free during the call.
-                _ => continue,
-            };
-            return Ok(Some(Attempt { held, is_new, has_turn: written.has_turn == Some(true) }));
-        }
-    }
-
     /// Reads a row of `quorate_locks`. `None` if the lock is free.
     fn held(&self, name: &str, row: &Row) -> Option<Held> {
         let owner = row.get::<_, Option<String>>("owner")?;
@@ -460,7 +361,6 @@ fn prefix_end(prefix: &str) -> String {
 const PAGE: usize = 1_000;
 const REQUESTS_MAX: usize = 4_096;
 const SWEEP_EVERY: Duration = Duration::from_secs(2);
-const CLAIM_MAX: Duration = Duration::from_secs(3);
 const SLOTS: usize = 4;
 
 /// How often a waiter polls, and the shortest pause between two statements that are repeated.
@@ -469,9 +369,6 @@ pub(crate) const SOON: Duration = Duration::from_millis(10);
 
 /// As the lock timeout in `quorate_begin`.
 const LOCKED_MAX: Duration = Duration::from_secs(2);
-
-/// Stands for the owner of the next turn. Users see only its first part, and no real owner has a NUL byte.
-const NEXT_IN_LINE: &str = "a caller that has waited longer\u{1f}\0";
 
 /// How long after its TTL this process remembers a lock that it has neither seen, extended nor released.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
