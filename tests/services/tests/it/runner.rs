@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::{Config, LockService as _, RunnerError};
 use quorate_dist_state::running::{Link, State};
-use quorate_failover::{Failover, FailoverOptions};
+use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use tokio::time::{sleep, timeout};
 
 use crate::support::scene::{Actor, FOREVER, at, client_of, node, node_with, note, play};
@@ -15,8 +15,9 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// Runs a server, a job, a primary and a registration until the 10th second.
 async fn serve(me: &Actor, state: State<impl Link>) -> anyhow::Result<()> {
-    let failover =
-        Failover::start(state.clone(), quorate::NodeId::new("only")?, FailoverOptions::default())?;
+    // A secondary would wait for a whole lease before its first start.
+    let options = FailoverOptions { role: FailoverRole::Primary, ..FailoverOptions::default() };
+    let failover = Failover::start(state.clone(), quorate::NodeId::new("only")?, options)?;
     let server = me.clone();
     let job = me.clone();
     let primary = me.clone();

@@ -161,7 +161,7 @@ async fn has_no_open_wait(client: &Client, now: quorate::Revision) -> bool {
 }
 
 fn check(is_remote: bool) {
-    let notes = play((1, if is_remote { 1_500 } else { 1_200 }), &[], move |me| async move {
+    let notes = play((1, if is_remote { 1_800 } else { 1_200 }), &[], move |me| async move {
         let node = scene::node(&me).await?;
         if me.index() == 1 {
             let client = client_of(&me, 2).await?;
