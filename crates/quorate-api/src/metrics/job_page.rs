@@ -48,12 +48,14 @@ async fn refresh(
     metrics.register(&mut registry);
     let mut judge = JobJudge::default();
     while scrapes.recv().await.is_some() {
-        match jobs.list().await {
-            Ok(jobs) => {
+        let jobs = jobs.clone();
+        // In a task, so that a custom store that panics counts as failing, too.
+        match tokio::spawn(async move { timeout(LISTING_MAX, jobs.list()).await }).await {
+            Ok(Ok(Ok(jobs))) => {
                 let failing = judge.judge(&jobs, BootClock.now(), millis(since_1970()));
                 metrics.observe(&jobs, &failing);
             }
-            Err(_) => metrics.listing_failed(),
+            _ => metrics.listing_failed(),
         }
         pages.send_replace(page(&registry));
     }
@@ -68,3 +70,6 @@ fn page(registry: &Registry) -> String {
 
 /// Well below the 10 s that Prometheus waits by default.
 const LISTING_WITHIN: Duration = Duration::from_secs(3);
+
+/// A store that takes longer for a listing counts as failing.
+const LISTING_MAX: Duration = Duration::from_secs(120);
