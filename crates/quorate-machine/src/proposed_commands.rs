@@ -6,7 +6,6 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -14,64 +13,74 @@ use bytes::Bytes;
 /// A decoded command of any state machine.
 pub(crate) type AnyCommand = Box<dyn Any + Send>;
 
-/// The encoded command, and a number that tells equal ones apart.
-type Key = (Bytes, u64);
-
 #[derive(Debug, Default)]
-pub(crate) struct ProposedCommands {
-    commands: Mutex<BTreeMap<Key, AnyCommand>>,
-    numbers: AtomicU64,
+pub(crate) struct ProposedCommands(Mutex<BTreeMap<Bytes, Equal>>);
+
+/// The commands with the same encoding. There is at most one for each caller that still waits.
+#[derive(Debug, Default)]
+struct Equal {
+    commands: Vec<AnyCommand>,
+    callers: usize,
 }
 
 impl ProposedCommands {
     /// Keeps `command` until it is taken, or the result is dropped.
     pub(crate) fn keep(&self, encoded: Bytes, command: AnyCommand) -> Kept<'_> {
-        let key = (encoded, self.numbers.fetch_add(1, Ordering::Relaxed));
-        self.commands().insert(key.clone(), command);
-        Kept { proposed: self, key }
+        let mut all = self.all();
+        let equal = all.entry(encoded.clone()).or_default();
+        equal.commands.push(command);
+        equal.callers += 1;
+        Kept { proposed: self, encoded }
     }
 
     pub(crate) fn contains(&self, encoded: &Bytes) -> bool {
-        first_key(&self.commands(), encoded).is_some()
+        self.all().get(encoded).is_some_and(|equal| !equal.commands.is_empty())
     }
 
     pub(crate) fn take(&self, encoded: &Bytes) -> Option<AnyCommand> {
-        let mut commands = self.commands();
-        let key = first_key(&commands, encoded)?.clone();
-        commands.remove(&key)
+        self.all().get_mut(encoded)?.commands.pop()
     }
 
-    fn commands(&self) -> MutexGuard<'_, BTreeMap<Key, AnyCommand>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<Bytes, Equal>> {
         // No code of the program runs under the lock.
-        self.commands.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn first_key<'a>(commands: &'a BTreeMap<Key, AnyCommand>, encoded: &Bytes) -> Option<&'a Key> {
-    if commands.is_empty() {
-        return None;
-    }
-    let (key, _) = commands.range((encoded.clone(), 0)..).next()?;
-    (key.0 == *encoded).then_some(key)
-}
-
-/// Forgets its command when it is dropped.
+/// Forgets a command when it is dropped, unless other callers need all that are left.
 pub(crate) struct Kept<'a> {
     proposed: &'a ProposedCommands,
-    key: Key,
+    encoded: Bytes,
 }
 
 impl Drop for Kept<'_> {
     fn drop(&mut self) {
-        let command = self.proposed.commands().remove(&self.key);
+        let mut all = self.proposed.all();
+        let Some(equal) = all.get_mut(&self.encoded) else { return };
+        equal.callers -= 1;
+        let spare = if equal.commands.len() > equal.callers { equal.commands.pop() } else { None };
+        if equal.callers == 0 {
+            all.remove(&self.encoded);
+        }
+        drop(all);
         // This runs code of the program, so it comes after the lock is released.
-        drop(command);
+        drop(spare);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_caller_that_overtakes_an_equal_command_leaves_one_for_it() {
+        let proposed = ProposedCommands::default();
+        let _first = proposed.keep("a".into(), Box::new(()));
+        let second = proposed.keep("a".into(), Box::new(()));
+        assert!(proposed.take(&"a".into()).is_some());
+        drop(second);
+        assert!(proposed.contains(&"a".into()));
+    }
 
     #[test]
     fn a_command_is_taken_once_by_its_own_bytes_and_ends_with_its_caller() {
