@@ -63,8 +63,15 @@ pub(super) fn scenes() -> Scenes {
             let first = attempts.next().await;
             assert_eq!((super::ms(first.due()), first.attempt(), attempts.next_due().await), (due, 2, due + HOUR));
         },
+        "a schedule whose times have passed" => {
+            let mut attempts = scene.offer(scene.cron("0 0 0 1 1 * 1999"), succeed);
+            let job = scene.until(|job| job.schedule.is_some()).await;
+            assert_eq!((job.next_ms, job.run), (None, None));
+            scene.run_now().await;
+            assert!(attempts.next_due().await > now() - HOUR);
+        },
         "schedules that make no sense" => {
-            for expression in ["0 0 31 2,4 *", "0 0 0 29 2 * 2027", "0 0 0 1 1 * 1999", "*/61 * * * *", "0 0 1 */13 *"] {
+            for expression in ["0 0 31 2,4 *", "0 0 0 29 2 * 2027", "*/61 * * * *", "0 0 1 */13 *"] {
                 assert!(scene.cron(expression).run(succeed).await.is_err(), "{expression}");
             }
             assert!(scene.jobs().get(scene.name).await.is_err());

@@ -83,7 +83,7 @@ impl<S: LockService + Clone + 'static> Scheduled<S> {
     ///
     /// # Errors
     ///
-    /// As [`Job::try_run`], and [`Unanswered::Refused`] for a schedule that cannot be read or is never due.
+    /// As [`Job::try_run`], and [`Unanswered::Refused`] for a schedule that cannot be read or names a date that doesn't exist.
     pub fn try_run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
     where
         F: FnMut(Run<S>) -> W + Send,

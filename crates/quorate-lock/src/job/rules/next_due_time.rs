@@ -47,14 +47,23 @@ impl Calendar {
     ///
     /// # Errors
     ///
-    /// The schedule is never due after `now`.
+    /// The schedule names a date that does not exist.
     pub(in crate::job) fn announce(&self, job: &str, now: u64) -> Result<(), String> {
         let schedule = &self.name;
         let words = self.cron.describe();
-        let next = self.next(now).and_then(|next| self.at(next));
-        let next = next.ok_or_else(|| {
-            format!("the schedule `{schedule}` is never due: check its day, month and year")
-        })?;
+        let Some(next) = self.next(now).and_then(|next| self.at(next)) else {
+            if self.latest(now).is_none() {
+                return Err(format!(
+                    "the schedule `{schedule}` is never due: check its day, month and year"
+                ));
+            }
+            tracing::warn!(
+                job,
+                schedule,
+                "the job's schedule is finished, because all its times have passed"
+            );
+            return Ok(());
+        };
         let (expression, _zone) = schedule.rsplit_once(' ').unwrap_or_default();
         if Fields::of(expression).looks_like_quartz() {
             tracing::warn!(
@@ -213,8 +222,14 @@ mod tests {
     }
 
     #[test]
+    fn a_schedule_whose_times_have_passed_is_no_error() {
+        let calendar = Calendar::new("0 0 2 * * * 2020", "UTC").unwrap();
+        assert_eq!(calendar.announce("job", ms("2026-01-01T00:00Z")), Ok(()));
+    }
+
+    #[test]
     fn a_schedule_that_is_never_due_is_refused() {
-        for schedule in ["0 0 30 2 *", "0 0 31 4,6 *", "0 0 2 * * * 2020", "0 0 0 29 2 * 2027"] {
+        for schedule in ["0 0 30 2 *", "0 0 31 4,6 *", "0 0 0 29 2 * 2027"] {
             let error =
                 Calendar::new(schedule, "UTC").unwrap().announce("job", ms("2026-01-01T00:00Z"));
             assert!(error.unwrap_err().contains("never due"), "{schedule}");
