@@ -158,7 +158,7 @@ groups:
         annotations:
           summary: "Job {{ $labels.exported_job }} keeps failing, or has given up"
           description: >-
-            Read its error in `quoratectl jobs`. Then fix it and `run` it, or `pause` or `forget` it:
+            Read its error in `quoratectl jobs`. Then fix it, and `retry` it if it has given up:
             docs/guides/jobs.md#operating-jobs
 
       - alert: QuorateJobLate

@@ -9,6 +9,8 @@ pub struct FailingJob {
     pub problem: JobProblem,
     /// Its last error, or why it is overdue.
     pub cause: String,
+    /// Whether it has a run that was given up and can be resumed.
+    pub can_retry: bool,
 }
 
 /// What is wrong with a job, the worst problem first.

@@ -28,11 +28,14 @@ enum Action {
     Pause,
     Resume,
     RunNow,
+    Retry,
     Cancel,
     /// The holder reads the commands, and acts on them.
     Wake,
     Succeed,
     Fail,
+    /// The last attempt that the job allows fails.
+    GiveUp,
     /// The holder stops gracefully, and a program of this kind takes over.
     Rollout(Kind),
     Crash,
@@ -40,14 +43,16 @@ enum Action {
     CrashWhileStarting,
 }
 
-const ACTIONS: [Action; 12] = [
+const ACTIONS: [Action; 14] = [
     Action::Pause,
     Action::Resume,
     Action::RunNow,
+    Action::Retry,
     Action::Cancel,
     Action::Wake,
     Action::Succeed,
     Action::Fail,
+    Action::GiveUp,
     Action::Rollout(Kind::Continuous),
     Action::Rollout(Kind::Periodic),
     Action::Rollout(Kind::Cron),
@@ -66,6 +71,10 @@ struct Promises {
     /// This run must get another attempt, without waiting for its backoff.
     needs_retry: Option<u64>,
     cancelled: Vec<u64>,
+    /// The runs that were given up, and that nobody has asked to retry.
+    given_up: Vec<u64>,
+    /// This run was given up, and must be the next one that the work sees.
+    needs_reopening: Option<u64>,
     requests: usize,
     /// The runs that the work has seen.
     seen: Vec<u64>,
@@ -88,13 +97,16 @@ struct World {
     history: Vec<Action>,
 }
 
+/// More than a sequence can use up, except through [`Action::GiveUp`].
+const ATTEMPTS: u32 = 100;
+
 thread_local! {
     /// No schedule is due within a sequence, except for the first run of a periodic job.
     static RULES: [Rules; 3] = {
         let calendar = Calendar::new("0 0 1 7 *", "UTC").unwrap();
         let yearly = Schedule::Cron(Box::new(Cron { calendar, missed: Missed::Once }));
         [Schedule::Continuous, Schedule::Every(Duration::from_secs(86_400)), yearly]
-            .map(|schedule| Rules { schedule, attempts: None })
+            .map(|schedule| Rules { schedule, attempts: Some(ATTEMPTS) })
     };
 }
 
@@ -133,6 +145,8 @@ impl World {
                 self.promises.is_paused = false;
             }
             Action::RunNow => self.run_now(),
+            Action::Retry => self.retry(),
+            Action::GiveUp => self.give_up(),
             Action::Cancel => self.cancel(),
             Action::Wake => self.wake(),
             Action::Succeed => self.end(Ending::Succeeded),
@@ -163,6 +177,7 @@ impl World {
         promises.may_run_in_pause = false;
         promises.needs_new_run = false;
         promises.needs_retry = None;
+        promises.needs_reopening = None;
     }
 
     fn run_now(&mut self) {
@@ -182,12 +197,34 @@ impl World {
         }
     }
 
+    fn retry(&mut self) {
+        let Some(run) = self.status().given_up_run else { return };
+        self.commands.request_reopening(run.due_ms, run.attempt);
+        let promises = &mut self.promises;
+        promises.may_run_in_pause = true;
+        promises.needs_reopening = Some(run.due_ms);
+        promises.given_up.retain(|due| *due != run.due_ms);
+        promises.cancelled.retain(|due| *due != run.due_ms);
+    }
+
+    fn give_up(&mut self) {
+        self.attempt = None;
+        let due = self.record.run.as_ref().unwrap().due;
+        let failure = Ending::Failed("it is broken".to_owned());
+        self.record.run.as_mut().unwrap().failures = ATTEMPTS - 1;
+        with_rules(self.kind, |rules| rules.end_attempt(&mut self.record, failure, self.now));
+        self.store();
+        self.promises.given_up.push(due);
+        self.check(self.status().given_up_run.is_some(), "a run that was given up can be retried");
+    }
+
     fn cancel(&mut self) {
         let Some(run) = self.status().run else { return };
         self.commands.cancel = Some(run.due_ms);
         let promises = &mut self.promises;
         promises.cancelled.push(run.due_ms);
         promises.needs_retry = None;
+        promises.needs_reopening = None;
         promises.unfinished = None;
         // The run of a request is open before the work sees it.
         if !promises.seen.contains(&run.due_ms) {
@@ -237,11 +274,16 @@ impl World {
         let is_new = !promises.seen.contains(&run.due);
         self.check(!promises.is_paused || promises.may_run_in_pause, "a paused job stays idle");
         self.check(!promises.cancelled.contains(&run.due), "a cancelled run stays cancelled");
+        self.check(!promises.given_up.contains(&run.due), "only a retry resumes a given-up run");
+        self.check(promises.needs_reopening.is_none_or(|due| due == run.due), "a retry goes first");
+        self.check(is_new == run.steps_without_result.is_empty(), "a run keeps its own steps");
         let is_unasked = self.kind == Kind::Cron && !run.manual;
         let has_had_other_schedule = self.history.contains(&Action::Rollout(Kind::Periodic));
         self.check(!is_unasked || has_had_other_schedule, "a cron job waits for its due time");
 
+        self.record.run.as_mut().unwrap().steps_without_result.insert("pay".to_owned());
         let promises = &mut self.promises;
+        promises.needs_reopening = None;
         if is_new {
             promises.seen.push(run.due);
             promises.manual_runs += usize::from(run.manual);
@@ -295,6 +337,9 @@ impl World {
             self.promises.needs_retry = None;
             self.promises.unfinished = None;
         }
+        if (self.kind == Kind::Continuous) != (kind == Kind::Continuous) {
+            self.promises.needs_reopening = None;
+        }
         self.kind = kind;
         let successes = |record: &Record| {
             record.history.iter().filter(|past| past.outcome == Outcome::Succeeded).count()
@@ -328,13 +373,17 @@ impl World {
         }
         let promises = &self.promises;
         self.check(!promises.needs_new_run, "a request gets a run of its own");
+        let has_failed_in_pause = promises.is_paused && promises.failed.is_some();
+        self.check(promises.needs_reopening.is_none() || has_failed_in_pause, "a retry is obeyed");
         self.check(promises.manual_runs <= promises.requests, "no run is invented");
         self.check(!self.status().is_run_requested, "no request stays pending");
         self.check(
             promises.is_paused || promises.failed.is_none() || self.record.run.is_none(),
             "a failed run is retried",
         );
-        let should_run = self.kind == Kind::Continuous && !promises.is_paused;
+        let should_run = self.kind == Kind::Continuous
+            && !promises.is_paused
+            && self.status().given_up_run.is_none();
         self.check(self.attempt.is_some() == should_run, "the job comes to rest");
     }
 
@@ -342,7 +391,7 @@ impl World {
         if depth > 0 {
             for action in ACTIONS {
                 let is_idle = self.attempt.is_none();
-                if is_idle && matches!(action, Action::Succeed | Action::Fail) {
+                if is_idle && matches!(action, Action::Succeed | Action::Fail | Action::GiveUp) {
                     continue;
                 }
                 let mut next = self.clone();

@@ -6,6 +6,8 @@
 use quorate_core::mutant;
 use serde::{Deserialize, Serialize};
 
+use super::record::OpenRun;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Commands {
@@ -20,6 +22,16 @@ pub(super) struct Commands {
     pub(super) extra: bool,
     /// The due time of the run to cancel.
     pub(super) cancel: Option<u64>,
+    /// The run to resume after it was given up. This doesn't use `run`, for which an older holder would start a new one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) reopen: Option<LastAttempt>,
+}
+
+/// The attempt after which a run was given up. The next one has another number, so a request is obeyed only once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct LastAttempt {
+    due: u64,
+    attempt: u32,
 }
 
 impl Commands {
@@ -28,6 +40,7 @@ impl Commands {
         self.paused = true;
         self.pauses = self.pauses.wrapping_add(1);
         if !mutant!("pause-keeps-requests") {
+            self.reopen = None;
             self.withdraw_requests();
         }
     }
@@ -45,6 +58,18 @@ impl Commands {
         } else {
             self.extra = true;
         }
+    }
+
+    /// Asks to resume the run `due`, which was given up after `attempt`.
+    pub(super) fn request_reopening(&mut self, due: u64, attempt: u32) {
+        self.reopen = Some(LastAttempt { due, attempt });
+        // A cancellation may have come too late for that attempt.
+        self.cancel.take_if(|cancelled| *cancelled == due);
+    }
+
+    /// Whether an operator wants the `given_up` run to be resumed.
+    pub(super) fn reopens(self, given_up: &OpenRun) -> bool {
+        self.reopen == Some(LastAttempt { due: given_up.due, attempt: given_up.attempt })
     }
 
     /// Removes the request `id`, for which an attempt of the run `due` is about to begin. Repeating this changes nothing.
@@ -76,5 +101,17 @@ impl Commands {
         self.run = None;
         self.retry = None;
         self.extra = false;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_to_reopen_a_run_is_nothing_that_an_older_holder_acts_on() {
+        let mut commands = Commands::default();
+        commands.request_reopening(7, 2);
+        assert_eq!(Commands { reopen: None, ..commands }, Commands::default());
     }
 }

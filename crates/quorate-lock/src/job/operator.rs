@@ -1,4 +1,4 @@
-//! [`Jobs`]: lets operators list, pause, run, cancel and forget jobs.
+//! [`Jobs`]: lets operators list, pause, run, retry, cancel and forget jobs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,6 +46,11 @@ pub enum JobError {
     /// The lock service did not respond.
     #[error(transparent)]
     Unanswered(#[from] Unanswered),
+    /// The job has no run that was given up and can still be resumed.
+    #[error(
+        "the job {0:?} has no given-up run to retry. Such a run is kept until the next one begins, or until a process with quorate 0.1.1 or older holds the job"
+    )]
+    NothingToRetry(String),
 }
 
 impl<S: LockService> Jobs<S> {
@@ -81,7 +86,7 @@ impl<S: LockService> Jobs<S> {
     }
 
     /// Lets the current attempt finish and starts no other, even after restarts. A continuous job is stopped as in a
-    /// shutdown. Pending requests of [`run_now`](Self::run_now) are withdrawn.
+    /// shutdown. Pending requests of [`run_now`](Self::run_now) and [`retry`](Self::retry) are withdrawn.
     pub async fn pause(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
         self.command(name, Commands::pause).await
@@ -96,11 +101,23 @@ impl<S: LockService> Jobs<S> {
     /// Retries a waiting run at once, or else asks for one extra run, even while the job is paused. The extra run follows
     /// a run that is under way, and any that is due by then. Pending requests for an extra run merge.
     ///
-    /// An extra run repeats all steps under new idempotency keys, even if the last run has given up halfway.
+    /// An extra run has its own steps and idempotency keys. To finish a run that was given up, use [`retry`](Self::retry).
     pub async fn run_now(&self, name: &str) -> Result<(), JobError> {
         let waiting = waiting_run(self.get(name).await?);
         let id = entropy();
         self.command(name, |commands| commands.request_run(id, waiting)).await
+    }
+
+    /// Resumes the run that was given up, even while the job is paused. It keeps its due time, finished steps and
+    /// idempotency keys, and gets its [attempts](super::Job::attempts) again. This never starts a new run.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get), and [`JobError::NothingToRetry`], for example because the next run has begun.
+    pub async fn retry(&self, name: &str) -> Result<(), JobError> {
+        let run = self.get(name).await?.given_up_run;
+        let run = run.ok_or_else(|| JobError::NothingToRetry(name.to_owned()))?;
+        self.command(name, |commands| commands.request_reopening(run.due_ms, run.attempt)).await
     }
 
     /// Ends the current run, whether it is running or waiting for a retry. Its future is dropped. This never affects a

@@ -29,7 +29,8 @@ impl JobJudge {
                 not_offered_for = now.since(since);
             }
             if let Some((problem, cause)) = problem_of(job, not_offered_for, wall_ms) {
-                failing.push(FailingJob { name: job.name.clone(), problem, cause });
+                let can_retry = job.given_up_run.is_some();
+                failing.push(FailingJob { name: job.name.clone(), problem, cause, can_retry });
             }
         }
         failing.sort_by_key(|job| job.problem);

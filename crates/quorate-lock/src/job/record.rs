@@ -54,6 +54,9 @@ pub(super) struct Record {
     /// The failures of the last run, if it was given up.
     #[serde(default)]
     pub(super) gave_up: u32,
+    /// That run with its steps, until an operator retries it or the next one begins. Holders up to 0.1.1 discard it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) given_up_run: Option<OpenRun>,
     /// The latest runs, the newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) history: Vec<PastRun>,

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::clocks::wall_clock;
 use super::commands::Commands;
 use super::owner_name::node_of;
-use super::record::{PastRun, Record};
+use super::record::{OpenRun, PastRun, Record};
 use super::rules::has_just_failed;
 
 /// The status of a job. Times are in milliseconds since 1970.
@@ -25,6 +25,8 @@ pub struct JobStatus {
     pub next_ms: Option<u64>,
     /// The run that has begun and not ended.
     pub run: Option<CurrentRun>,
+    /// The run that was given up, as long as [`Jobs::retry`](super::Jobs::retry) can resume it.
+    pub given_up_run: Option<CurrentRun>,
     /// The last run that succeeded.
     pub last: Option<LastSuccess>,
     /// The failed attempts of the current run, or of the last one if it was given up. 0 while the job is paused.
@@ -35,7 +37,7 @@ pub struct JobStatus {
     pub missed: u64,
     /// Whether the job is paused. An attempt may still be running.
     pub is_paused: bool,
-    /// Whether a request to run now is pending.
+    /// Whether a request to run now or to retry is pending.
     pub is_run_requested: bool,
     /// Whether the holder runs an older release, which leaves commands pending. This is also set for a moment after a
     /// takeover.
@@ -72,7 +74,7 @@ pub enum JobState {
     NotOffered,
 }
 
-/// A run that has begun and not ended.
+/// A run that has begun and is not finished.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct CurrentRun {
@@ -96,6 +98,17 @@ pub struct LastSuccess {
     pub node: String,
 }
 
+impl CurrentRun {
+    fn new(run: &OpenRun) -> Self {
+        Self {
+            due_ms: run.due,
+            attempt: run.attempt,
+            error: run.error.clone(),
+            retry_ms: run.retry_at,
+        }
+    }
+}
+
 impl JobStatus {
     pub(super) fn new(
         name: &str,
@@ -103,7 +116,7 @@ impl JobStatus {
         commands: Commands,
         holder: Option<(String, FencingToken)>,
     ) -> Self {
-        let Record { run, last_success, gave_up, .. } = &record;
+        let Record { run, last_success, gave_up, given_up_run, .. } = &record;
         let state = match run {
             Some(run) if run.running && holder.is_some() => JobState::Running,
             _ if commands.paused => JobState::Paused,
@@ -128,12 +141,8 @@ impl JobStatus {
             has_given_up: *gave_up > 0,
             state,
             node: holder.as_ref().and_then(|(owner, _)| node_of(owner)).map(str::to_owned),
-            run: run.as_ref().map(|run| CurrentRun {
-                due_ms: run.due,
-                attempt: run.attempt,
-                error: run.error.clone(),
-                retry_ms: run.retry_at,
-            }),
+            run: run.as_ref().map(CurrentRun::new),
+            given_up_run: given_up_run.as_ref().map(CurrentRun::new),
             last: last_success
                 .as_ref()
                 .map(|last| LastSuccess { ended_ms: last.at, node: last.node.clone() }),
@@ -142,7 +151,8 @@ impl JobStatus {
                 .as_ref()
                 .is_some_and(|run| run.failures > 0 && run.lost_nodes >= run.failures),
             is_paused: commands.paused,
-            is_run_requested: commands.run.is_some(),
+            is_run_requested: commands.run.is_some()
+                || given_up_run.as_ref().is_some_and(|run| commands.reopens(run)),
             ignores_commands: holder.is_some_and(|(_, token)| record.holder != Some(token.0)),
             schedule: record.schedule,
             next_ms: record.next,

@@ -34,11 +34,13 @@ fn job_advice(job: &FailingJob) -> (String, String) {
     // A name that can't be shown as it is can't be pasted either.
     let argument = if name == job.name { shell_word(&name) } else { "NAME".to_owned() };
     let (what, step) = match job.problem {
+        JobProblem::GaveUp if job.can_retry => (
+            "has given up",
+            format!("Fix that, and resume the run: `quoratectl jobs retry {argument}`"),
+        ),
         JobProblem::GaveUp => (
             "has given up",
-            format!(
-                "Fix that, and start a new run, which repeats all steps: `quoratectl jobs run {argument}`"
-            ),
+            format!("This clears when a run succeeds. Before you start a new one, which repeats all steps, see `quoratectl jobs show {argument}`"),
         ),
         JobProblem::Failing => (
             "keeps failing",
@@ -69,9 +71,10 @@ mod tests {
     fn a_name_and_an_error_stay_text() {
         let name = "it's $(x)".to_owned();
         let cause = "`rm -r`\n\u{1b}[2J".to_owned();
-        let (title, step) = job_advice(&FailingJob { name, problem: JobProblem::GaveUp, cause });
+        let (title, step) =
+            job_advice(&FailingJob { name, problem: JobProblem::GaveUp, cause, can_retry: true });
         assert_eq!(title, "The job it's $(x) has given up");
-        let rest = r"'rm -r'\n\u{1b}[2J. Fix that, and start a new run, which repeats all steps: `quoratectl jobs run 'it'\''s $(x)'`";
+        let rest = r"'rm -r'\n\u{1b}[2J. Fix that, and resume the run: `quoratectl jobs retry 'it'\''s $(x)'`";
         assert_eq!(step, format!("{title}: {rest}"));
     }
 }

@@ -34,6 +34,7 @@ async fn a_new_run_follows_one_that_gave_up(state: &State<impl Link>, due: u64) 
     assert_eq!(job.failed_attempts, 2);
     assert_eq!(job.next_ms, Some(32_472_162_000_000));
 
+    assert!(state.jobs().retry("invoice").await.is_err(), "that release has discarded the steps");
     state.jobs().run_now("invoice").await.expect("the job exists");
     offer_cron_job(state, "invoice", None);
     let job = until_job(state, "invoice", |job| job.history.len() >= 2).await;

@@ -35,7 +35,7 @@ fn a_job_that_has_given_up_or_keeps_failing_is_reported_until_that_is_over() {
         }
         let both = summary_at(20_000, &node).await;
         assert_warns(&both, "The job report has given up", "our key is refused");
-        assert!(both.next[0].ends_with("`quoratectl jobs run report`"), "{both:?}");
+        assert!(both.next[0].ends_with("`quoratectl jobs retry report`"), "{both:?}");
         assert!(both.next[1].starts_with("The job import keeps failing: our key"), "{both:?}");
         assert!(node.readiness().is_ok());
         if me.index() == 0 {
@@ -47,7 +47,7 @@ fn a_job_that_has_given_up_or_keeps_failing_is_reported_until_that_is_over() {
             at(31_000).await;
             jobs.run_now("import").await?;
             jobs.resume("report").await?;
-            jobs.run_now("report").await?;
+            jobs.retry("report").await?;
         }
         assert_eq!(summary_at(40_000, &node).await.level, Level::Good);
         note(&me, "done");

@@ -170,6 +170,31 @@ fn the_name_and_the_error_of_a_job_stay_text() {
     assert_shows(&program, &url, &[NAME, ERROR, "<u>host"]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_retries_a_run_that_was_given_up() {
+    const TOKEN: &str = "a-secret-of-the-test";
+    let Some(program) = chromium() else { return };
+    let directory = tempfile::tempdir().expect("a directory");
+    let api = address();
+    let config = config(&directory).api_bind(api).api_token(TOKEN).build().expect("valid");
+    let node = quorate_api::start(Node::builder(config)).await.expect("it starts");
+    let mut attempts = 0;
+    tokio::spawn(node.state().job("payroll").attempts(1).try_run(move |_| {
+        attempts += 1;
+        std::future::ready(Err(format!("failure {attempts}").into()))
+    }));
+    let mut browser =
+        Browser::open(&program, &format!("http://{api}/")).expect("the browser starts");
+    browser.wait_for("This node needs a token").expect("the page asks");
+    let sign_in = format!("sessionStorage.setItem('quorate:', '{TOKEN}'); location.reload()");
+    browser.evaluate(&sign_in).expect("the script runs");
+    let action = "Retry the given-up run of payroll";
+    browser.wait_for(action).expect("the page offers the action");
+    order(&mut browser, action, "retry", TOKEN);
+    browser.wait_for("failure 2").expect("the run gets another attempt");
+    node.shutdown().await;
+}
+
 #[test]
 fn a_hidden_page_closes_its_event_stream() {
     let Some(program) = chromium() else { return };

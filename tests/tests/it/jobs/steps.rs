@@ -1,8 +1,8 @@
-//! Steps whose results cannot be kept or read, and steps of an attempt that has ended.
+//! Steps whose results cannot be kept or read, and those of an attempt or a run that has ended.
 
 use std::collections::BTreeMap;
 
-use quorate_lock::{Outcome, Run, RunError};
+use quorate_lock::{JobError, Outcome, Run, RunError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -49,6 +49,22 @@ pub(super) fn scenes() -> Scenes {
                 _ => export(run, 7).await,
             };
             second_attempt_names_the_step(scene, work).await;
+        },
+        "a run that is retried after it was given up" => {
+            let work = async |run: Run<Store>| {
+                let paid_in = run.step("pay", async || Ok::<_, RunError>(run.attempt())).await?;
+                if (paid_in, run.attempt()) == (1, 4) { Ok(()) } else { Err("mail is down".into()) }
+            };
+            let mut attempts = scene.offer(scene.cron(FAR_AWAY).attempts(2), work);
+            scene.run_now().await;
+            let key = attempts.next().await.key("pay");
+            scene.until(|job| job.given_up_run.is_some()).await;
+            scene.jobs().retry(scene.name).await.unwrap();
+            for _ in 2..=4 {
+                assert_eq!(attempts.next().await.key("pay"), key);
+            }
+            assert_eq!(scene.until(|job| job.last.is_some()).await.failed_attempts, 0);
+            assert_eq!(scene.jobs().retry(scene.name).await, Err(JobError::NothingToRetry(scene.name.to_owned())));
         },
         "a step after its attempt" => {
             let mut attempts = scene.offer(scene.cron(FAR_AWAY), hang);

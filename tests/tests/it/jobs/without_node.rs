@@ -23,7 +23,7 @@ fn wait_for_metric(client: &Client, name: &str, label: &str, value: f64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operator_sees_and_pauses_a_job_that_has_given_up() -> anyhow::Result<()> {
+async fn an_operator_sees_retries_and_pauses_a_job_that_has_given_up() -> anyhow::Result<()> {
     let store = MemoryLocks::new();
     let job = Job::new(store.clone(), "shop/report").every(Duration::from_secs(3_600)).attempts(1);
     tokio::spawn(job.takeover(PATIENCE).try_run(async |_| Err("out of paper".into())));
@@ -36,6 +36,10 @@ async fn an_operator_sees_and_pauses_a_job_that_has_given_up() -> anyhow::Result
     let host = std::env::var("HOSTNAME")
         .or_else(|_| std::fs::read_to_string("/proc/sys/kernel/hostname"))?;
     assert!(code == 1 && said.contains("out of paper") && said.contains(host.trim()), "{said}");
+    assert!(said.contains("`quoratectl jobs retry`"), "{said}");
+    assert_eq!(ctl(&["--api", &address, "jobs", "retry", "shop/report"]).0, 0);
+    let is_retried = || ctl(&["--api", &address, "jobs"]).1.contains("gave up after 2 attempts");
+    assert!(wait_until(PATIENCE, || is_retried().then_some(())).is_some());
     assert_eq!(ctl(&["--api", &address, "jobs", "pause", "shop/report"]).0, 0);
     assert_eq!(ctl(&["--api", &address, "jobs", "--timeout", "60"]).0, 0);
     wait_for_metric(&client, "quorate_job_problem", "gave_up", 0.0);

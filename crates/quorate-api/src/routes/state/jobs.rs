@@ -146,6 +146,7 @@ pub(crate) async fn command<H: JobHost>(
         "pause" => Box::pin(jobs.pause(&name)),
         "resume" => Box::pin(jobs.resume(&name)),
         "run" => Box::pin(jobs.run_now(&name)),
+        "retry" => Box::pin(jobs.retry(&name)),
         "cancel" => Box::pin(jobs.cancel(&name)),
         _ => return Err(Problem::no_such_path(&app, &format!("/v1/jobs/{name}/{command}"))),
     };

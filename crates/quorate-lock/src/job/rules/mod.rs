@@ -144,6 +144,7 @@ impl Rules {
         }
         // A continuous job that has given up waits for an operator, whereas a scheduled one has moved on.
         record.gave_up = 0;
+        record.given_up_run = None;
         if was_continuous && !mutant!("new-schedule-keeps-run") {
             // Continuous work always leaves its run open. No due time stands behind it.
             record.run = None;
@@ -238,8 +239,14 @@ impl Rules {
             return Step::Wait(Duration::ZERO);
         }
 
-        let is_held_back = is_held_back(record.run.as_ref(), commands);
-        let due = if is_held_back { Due::Never } else { self.follow_schedule(record, now) };
+        let due = if let Some(run) = record.given_up_run.take_if(|run| commands.reopens(run)) {
+            record.run = Some(OpenRun { failures: 0, lost_nodes: 0, ..run });
+            Due::Now
+        } else if is_held_back(record.run.as_ref(), commands) {
+            Due::Never
+        } else {
+            self.follow_schedule(record, now)
+        };
         let request = self.accept_request(record, commands, now.wall);
 
         let should_start = due == Due::Now || request.is_some();
@@ -247,6 +254,8 @@ impl Rules {
             begin_attempt(run, request, now.wall);
             run.during_pause = commands.current_pause();
             record.holder_clock = Some(now.wall);
+            // The record has room for the steps of only one run.
+            record.given_up_run = None;
             if self.is_continuous() {
                 record.gave_up = 0;
             }
@@ -367,6 +376,9 @@ impl Rules {
             // `done` must change, because that is how a successor recognises a finished run.
             record.done = if run.began == record.done { run.began + 1 } else { run.began };
             record.next = Some(record.done.saturating_add(millis(period)));
+        }
+        if outcome == Outcome::GaveUp {
+            record.given_up_run = Some(OpenRun { retry_at: None, request: None, ..run });
         }
     }
 }

@@ -33,6 +33,8 @@ enum Action {
     Resume { name: String },
     /// Retries a waiting run now, or asks for one extra run
     Run { name: String },
+    /// Resumes a run that was given up, without repeating its finished steps
+    Retry { name: String },
     /// Ends the current run
     Cancel { name: String },
     /// Removes a job that no program offers any more
@@ -54,6 +56,14 @@ impl Jobs {
             Some(Action::Run { name }) => {
                 control(api, wait, &name, "POST", "/run", "will run as soon as possible")
             }
+            Some(Action::Retry { name }) => control(
+                api,
+                wait,
+                &name,
+                "POST",
+                "/retry",
+                "will resume its run as soon as possible",
+            ),
             Some(Action::Cancel { name }) => {
                 control(api, wait, &name, "POST", "/cancel", "is cancelling its run")
             }
@@ -143,6 +153,10 @@ fn print_jobs(jobs: &[Value]) {
         }
         if job["is_run_requested"] == true {
             print_line(&format!("{name}: a request to run is pending"));
+        } else if job["given_up_run"].is_object() {
+            print_line(&format!(
+                "{name}: `quoratectl jobs retry` resumes the run that was given up"
+            ));
         }
         if job["ignores_commands"] == true {
             print_line(&format!(
