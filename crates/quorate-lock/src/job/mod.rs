@@ -13,6 +13,7 @@ mod commands;
 mod cron;
 mod job_lock;
 mod main_loop;
+mod offered_names;
 mod operator;
 mod owner_name;
 pub(crate) mod problems;
@@ -34,6 +35,7 @@ pub use self::cron::scheduled::{Scheduled, check_schedule};
 #[cfg(feature = "cron")]
 pub use self::cron::steps::Run;
 use self::main_loop::Attempt;
+use self::offered_names::OfferedName;
 pub use self::operator::{JobError, Jobs};
 pub use self::record::{Outcome, PastRun};
 #[cfg(feature = "cron")]
@@ -117,8 +119,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
         self
     }
 
-    /// Gives up a run after this many failed attempts, and moves on to the next one. A job without a schedule then
-    /// waits for [`Jobs::run_now`]. By default a run is retried until it succeeds.
+    /// Gives up a run after this many failed attempts, and moves on to the next one. Until that begins, [`Jobs::retry`] can
+    /// resume it. A job without a schedule waits for that command. By default a run is retried until it succeeds.
     pub const fn attempts(mut self, attempts: u32) -> Self {
         self.attempts = Some(attempts);
         self
@@ -208,6 +210,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
                 self.name, self.ttl
             )));
         }
+        let _offered = OfferedName::new(&self.name, self.node.as_deref());
         let rules = Rules { schedule, attempts: self.attempts };
         main_loop::offer(self, rules, work).await
     }
