@@ -112,11 +112,11 @@ fn a_session_has_a_limited_number_of_keys() {
     // One entry ends only whole sessions, and not too many keys.
     state.apply(keep(SECOND, "more"));
     let now = ClusterTime(u64::MAX / 2);
-    let long_ago = Duration::from_secs(60);
-    assert_eq!(state.store.sessions_to_end(now, long_ago), (vec![FIRST], true));
+    assert_eq!(state.store.sessions_to_expire(now, |_, _| true), (vec![FIRST], true));
 }
 
 #[test]
+#[expect(deprecated)]
 pub(crate) fn a_new_leader_gives_each_session_its_whole_time_to_live() {
     let state = with_sessions();
     let due = |ms| state.store.sessions_to_end(ClusterTime(9_000_000), Duration::from_millis(ms));
@@ -125,6 +125,7 @@ pub(crate) fn a_new_leader_gives_each_session_its_whole_time_to_live() {
 }
 
 #[test]
+#[expect(deprecated)]
 fn a_nearly_full_store_expires_overdue_sessions_without_keys_under_a_new_leader() {
     let mut state = Locks::new();
     state.store = Store::new(Limits { sessions_max: 8, ..Limits::default() });

@@ -7,7 +7,7 @@ mod applied_state;
 pub(crate) mod apply_lag;
 pub(crate) mod command_window;
 mod disk_trust;
-mod leader_uptime;
+mod outages;
 pub(crate) mod raft;
 mod recent_lock_tickets;
 pub(crate) mod session_and_lock_expiry;

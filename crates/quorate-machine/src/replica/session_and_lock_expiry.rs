@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_core::{ClusterTime, Entry, Instant, mutant};
+use quorate_core::{ClusterTime, Entry, Instant, millis, mutant};
 use quorate_dist_state::{Command, LockOp, Op};
 
-use crate::replica::leader_uptime::Uptime;
+use crate::replica::outages::Outages;
 use crate::replica::raft::RaftReplica;
 
 /// How often a leader looks for expired sessions.
@@ -17,6 +17,9 @@ const SESSIONS_AGAIN: Duration = Duration::from_millis(50);
 /// If a check runs this much later than planned, the leader was paused.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// The longest time without an entry while keys can expire. The renewals of a registration are more frequent.
+const IDLE_MAX: Duration = Duration::from_secs(4);
+
 /// How long a leader waits for the entry that lets tickets expire before it proposes another one.
 const LOCKS_EVERY: Duration = Duration::from_millis(500);
 
@@ -25,10 +28,9 @@ const LOCKS_EVERY: Duration = Duration::from_millis(500);
 pub(crate) struct Expiry {
     /// The next look for expired sessions; `None` while another node leads.
     sessions_at: Option<Instant>,
-    /// Clients cannot renew their sessions without a leader, so only this time counts towards a TTL.
-    uptime: Uptime,
-    /// When this leader last resumed after a pause, which the log does not show.
-    resumed_at: ClusterTime,
+    outages: Outages,
+    /// When this node was last known to be running. The log does not show its pauses.
+    awake_at: Instant,
     /// When this leader last proposed an entry to let tickets expire.
     locks_expired_at: Instant,
 }
@@ -37,8 +39,8 @@ impl Expiry {
     pub(crate) fn new() -> Self {
         Self {
             sessions_at: None,
-            uptime: Uptime::default(),
-            resumed_at: ClusterTime::ZERO,
+            outages: Outages::default(),
+            awake_at: Instant::ZERO,
             locks_expired_at: Instant::ZERO,
         }
     }
@@ -50,7 +52,7 @@ impl Expiry {
 
     /// This node has applied `entry`, as leader or follower.
     pub(crate) fn applied(&mut self, entry: &Entry) {
-        self.uptime.applied(entry.id.term, entry.time);
+        self.outages.applied(entry.id.term, entry.time);
     }
 
     pub(crate) fn deadline(&self, raft: &RaftReplica) -> Option<Instant> {
@@ -61,6 +63,7 @@ impl Expiry {
     pub(crate) fn wake(&mut self, now: Instant, raft: &mut RaftReplica) {
         self.expire_sessions(now, raft);
         self.expire_locks(now, raft);
+        self.awake_at = now;
     }
 
     fn expire_sessions(&mut self, now: Instant, raft: &mut RaftReplica) {
@@ -71,7 +74,8 @@ impl Expiry {
         let at = raft.replicator().cluster_time(now);
         if now.since(due) > PAUSE {
             // No client could renew its session while this leader was paused.
-            self.resumed_at = at;
+            let paused_micros = millis(now.since(self.awake_at)).saturating_mul(1_000);
+            self.outages.add(ClusterTime(at.0.saturating_sub(paused_micros))..at);
         }
         self.sessions_at = Some(now + SESSIONS_EVERY);
         let term = raft.voter().term();
@@ -80,9 +84,9 @@ impl Expiry {
         if !raft.is_leading() || raft.applier().applied().term != term {
             return;
         }
-        let available_since =
-            |used_at: ClusterTime| self.uptime.between(used_at.max(self.resumed_at), at, term);
-        let (sessions, is_more_due) = raft.applier().store().idle_sessions(at, available_since);
+        let store = raft.applier().store();
+        let (sessions, is_more_due) =
+            store.sessions_to_expire(at, |_, session| self.outages.left_time_to_renew(session, at));
         if !sessions.is_empty() || must_show_uptime(at, raft) {
             if is_more_due {
                 // Otherwise a burst of forgotten sessions would fill the store.
@@ -111,12 +115,12 @@ impl Expiry {
     }
 }
 
-/// Whether this leader must write an entry although no session expires. The next leader counts the time after the last
-/// entry as an outage, so in an idle cluster whose leaders keep failing, an overdue session would never expire.
+/// Whether this leader must write an entry although no session expires. The time after the last entry counts as an outage
+/// for the next leader, and is lost if all nodes restart, so the sessions of an idle cluster might never expire.
 fn must_show_uptime(at: ClusterTime, raft: &RaftReplica) -> bool {
     let store = raft.applier().store();
+    let is_idle_for = |time| raft.log().tip_time() + time <= at;
     let overdue = store.sessions_due(at).next().and_then(|id| store.session(id));
-    overdue.is_some_and(|session| {
-        raft.log().tip_time() + Duration::from_millis(session.ttl_ms) / 8 <= at
-    })
+    overdue.is_some_and(|session| is_idle_for(Duration::from_millis(session.ttl_ms) / 8))
+        || (store.has_session_keys() && is_idle_for(IDLE_MAX))
 }

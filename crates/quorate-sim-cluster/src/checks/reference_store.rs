@@ -226,7 +226,9 @@ impl ReferenceStore {
                 let had_time = |id: &SessionId| {
                     before.session(*id).is_none_or(|session| {
                         let ttl = session.ttl_ms * 1_000;
-                        self.micros_with_leader(session.deadline.0 - ttl) >= ttl
+                        // Half of the TTL, but at least the 5 s in which a client reconnects.
+                        let promised = (ttl / 2).max(ttl.min(5_000_000));
+                        self.micros_with_leader(session.deadline.0 - ttl) >= promised
                     })
                 };
                 if sessions.iter().any(|id| ended(id) && !had_time(id)) {

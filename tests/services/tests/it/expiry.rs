@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use quorate::{Command, Found, Lock, LockError, Op, Query, ReadLevel, State, Watch, Watched};
+use quorate_sim::Direction;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::scene::{Actor, client_of, node, note, play};
+use crate::support::scene::{Actor, at, client_of, node, note, partition, play};
 
 const TTL: Duration = Duration::from_secs(6);
 const SESSION_TTL: Duration = Duration::from_secs(1);
@@ -162,4 +163,23 @@ fn a_watch_reports_the_key_of_a_session_that_expires() {
         expect_deletion(&mut watch, "service/1").await;
         Ok(())
     });
+}
+
+#[test]
+fn after_a_long_outage_only_the_keys_of_live_holders_remain() {
+    let faults = [0, 1].map(|index| (4_000, partition(index, Direction::Both, 46_000)));
+    let notes = play((1, 70), &faults, |me| async move {
+        let state = node(&me).await?.state();
+        let ttl = Duration::from_secs(10);
+        let key = |name| format!("{}/{name}", me.index());
+        let _local = state.session(ttl).await?.keep(key("local"), "").await?;
+        let _remote = client_of(&me, 2).await?.session(ttl).await?.keep(key("remote"), "").await?;
+        drop(state.session(ttl).await?.keep(key("dead"), "").await?);
+        at(60_000).await;
+        let left = state.list(key("")).await?.items.into_iter().map(|(key, _)| key);
+        assert_eq!(Vec::from_iter(left), [key("local"), key("remote")]);
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 3);
 }

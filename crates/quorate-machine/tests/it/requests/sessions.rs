@@ -6,7 +6,7 @@ use quorate_core::{
     Ballot, BootEpoch, ClusterId, ClusterTime, Configuration, Entry, Identity, LeaseTiming, LogId,
     LogIndex, LogView as _, Payload, Recovered, Term,
 };
-use quorate_dist_state::{Answer, Command, Op, Reply, UnknownOutcome};
+use quorate_dist_state::{Answer, Command, Op, Reply, SessionId, UnknownOutcome};
 use quorate_replication::ConsistencyLevel;
 
 use crate::test_node::{DISK, TestNode, id, write};
@@ -91,13 +91,13 @@ fn after_terms(terms: &[(u64, u64)]) -> TestNode {
 }
 
 #[test]
-fn only_the_time_with_a_leader_counts_towards_the_ttl_of_a_session() {
+fn a_session_gets_the_second_half_of_its_ttl_with_a_leader() {
     for (terms, seconds_left) in [
         // Leadership moves every 4 s, without an outage.
         (&[(0, 4), (4, 8), (8, 12)][..], 5),
         // Two outages, each longer than the TTL.
-        (&[(0, 4), (60, 64), (120, 124)], 5),
-        (&[(0, 1), (60, 60)], 16),
+        (&[(0, 4), (60, 62), (120, 122)], 4),
+        (&[(0, 1), (60, 60)], 8),
     ] {
         let mut node = after_terms(terms);
         let began = node.now;
@@ -112,10 +112,10 @@ fn only_the_time_with_a_leader_counts_towards_the_ttl_of_a_session() {
 #[test]
 fn an_idle_leader_shows_its_uptime_in_the_log_while_a_session_is_overdue() {
     let mut node = after_terms(&[(0, 1), (60, 60)]);
-    node.run_until(node.now + 10 * TTL, true);
+    node.run_until(node.now + 7 * TTL, true);
     let last_entry = node.node.log().tip_time();
     assert!(
-        last_entry >= ClusterTime(67_000_000),
+        last_entry >= ClusterTime(64_000_000),
         "a successor would count an outage from {last_entry:?}"
     );
     // Once the session has ended, the log stays as it is.
@@ -123,4 +123,25 @@ fn an_idle_leader_shows_its_uptime_in_the_log_while_a_session_is_overdue() {
     let tip = node.node.log().tip();
     node.run_until(node.now + 30 * TTL, true);
     assert_eq!(node.node.log().tip(), tip);
+}
+
+#[test]
+fn repeated_stalls_postpone_the_end_only_by_their_length() {
+    let mut node = after_terms(&[(0, 0)]);
+    for _ in 0..4 {
+        node.run_until(node.now + 5 * TTL, true);
+        node.now += 2 * TTL;
+    }
+    assert_eq!(node.node.store().sessions_len(), 0);
+}
+
+#[test]
+fn an_idle_leader_logs_the_time_while_a_key_can_expire() {
+    let mut node = after_terms(&[(0, 0)]);
+    node.run_until(node.now + 3 * TTL, true);
+    let keep = Op::Keep { session: SessionId(2), key: "code".into(), value: "7".into() };
+    node.ask(1, node.now + TTL, write(keep, ConsistencyLevel::Quorum));
+    node.run_until(node.now + 12 * TTL, true);
+    let last_entry = node.node.log().tip_time();
+    assert!(last_entry >= ClusterTime(10_000_000), "a restart would continue at {last_entry:?}");
 }

@@ -1,4 +1,6 @@
-//! The old names of renamed items, so that programs written for them keep compiling.
+//! Old names and superseded behaviour, so that programs written for them keep working.
+
+mod idle_sessions;
 
 use quorate_core::{LogId, renamed};
 
