@@ -4,7 +4,8 @@
 -- A session expires once it has been idle for its TTL by the server's clock, and its process has had half of that time to
 -- renew it. An outage, a stall of the commits and a jump of the clock all show as a gap between two sweeps, so that half
 -- is either the time since the last gap, or the time between the gaps since the session was found overdue. After 5 more
--- minutes the clock is enough, so that short-lived programs clean up too.
+-- minutes, so that short-lived programs clean up too, a session with keys gets only the time to reconnect and retry, and one
+-- without keys gets none.
 CREATE OR REPLACE PROCEDURE quorate_sweep_sessions(
     sessions_max bigint, INOUT ids bigint[] DEFAULT '{}', INOUT versions bigint[] DEFAULT '{}'
 ) LANGUAGE plpgsql AS $$
@@ -15,6 +16,8 @@ DECLARE
     doubted interval;
     due record;
     ends_at timestamptz;
+    up_since timestamptz;
+    retried_at timestamptz;
 BEGIN
     CALL quorate_begin();
     -- One sweep serves all processes, and an idle database gets no writes.
@@ -47,9 +50,9 @@ BEGIN
         doubted := NULL;
         IF ends_at <= began THEN
             doubted := coalesce(CASE WHEN due.doubted_version = due.version THEN due.doubted_at END, sweep.uptime);
-            ends_at := least(
-                least(sweep.steady_since, began - (sweep.uptime - doubted)) + due.ttl / 2, ends_at + interval '5 min'
-            );
+            up_since := least(sweep.steady_since, began - (sweep.uptime - doubted));
+            retried_at := (SELECT up_since + interval '10 s' + due.ttl / 20 FROM quorate_keys WHERE session = due.id LIMIT 1);
+            ends_at := least(up_since + due.ttl / 2, greatest(ends_at + interval '5 min', retried_at));
         END IF;
         IF ends_at <= began THEN
             ids := ids || due.id;

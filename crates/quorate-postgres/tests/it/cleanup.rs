@@ -56,7 +56,8 @@ async fn a_session_expires_among_thousands_that_are_not_due_yet() {
         INSERT INTO quorate_sessions (id, version, ttl_ms, used_at, base, data)
         SELECT 1000000 + n, version, 3600000, now() - interval '30 min', base, data
         FROM quorate_sessions, generate_series(1, 5000) AS n;
-        UPDATE quorate_sessions SET used_at = now() - interval '126 min', check_at = now() WHERE ttl_ms = 7200000";
+        UPDATE quorate_sessions SET used_at = now() - interval '126 min', check_at = now(),
+            doubted_version = version, doubted_at = '-7 min' WHERE ttl_ms = 7200000";
     database.run(others).await;
     until("the key expires", async || state.get("code").await.unwrap().is_none()).await;
 }

@@ -76,3 +76,16 @@ async fn the_time_between_gaps_adds_up_until_the_session_is_used() {
         assert_eq!(swept.get::<_, Vec<i64>>("ids"), expected);
     }
 }
+
+#[tokio::test]
+async fn a_session_with_keys_can_be_renewed_after_an_outage_of_any_length() {
+    let Some(database) = Database::start() else { return };
+    database.run(SETUP).await;
+    let client = database.connect().await;
+    let sessions = "
+        INSERT INTO quorate_sessions SELECT id, 1, 60000, now() - interval '9 hours', 0, '' FROM generate_series(1, 2) AS id;
+        INSERT INTO quorate_keys VALUES ('service/1', '', 1, 1, 1, 1)";
+    client.batch_execute(sessions).await.unwrap();
+    let swept = client.query_one("CALL quorate_sweep_sessions(9)", &[]).await.unwrap();
+    assert_eq!(swept.get::<_, Vec<i64>>("ids"), [2]);
+}
