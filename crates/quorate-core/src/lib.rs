@@ -134,6 +134,7 @@ pub use trim_setting::bare;
 /// For the other crates of quorate. Not covered by semantic versioning.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::coordination::guard_status::GuardStatus;
     pub use crate::coordination::job_problem::{FailingJob, JobProblem, NOT_OFFERED};
     #[cfg(feature = "boot-clock")]
     pub use crate::system::host_name::host_name;

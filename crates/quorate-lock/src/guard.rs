@@ -5,6 +5,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_core::internal::GuardStatus;
 use quorate_core::{
     BootClock, Clock as _, Fenced, FencingToken, Instant, Lease, LockService, Unanswered, certain,
     mutant,
@@ -33,12 +34,23 @@ pub struct Lock<S> {
     service: S,
     name: String,
     ticket: FencingToken,
+    /// Dropped before `lease`, which starts the release.
+    holding: Arc<Holding>,
     lease: watch::Receiver<Tenure>,
     released: oneshot::Receiver<Result<(), Unanswered>>,
     /// Tells the keeper to release the lock although this guard still exists.
     given_up: Arc<Notify>,
     /// Tells [`lend`](Self::lend) whether this guard still exists.
     lent: Option<Arc<()>>,
+}
+
+/// Tells the fenced handles when the holder lets go of the lock.
+struct Holding(Arc<GuardStatus>);
+
+impl Drop for Holding {
+    fn drop(&mut self) {
+        self.0.release(BootClock.now());
+    }
 }
 
 /// The time for which the holder may rely on the lock.
@@ -53,6 +65,7 @@ struct Tenure {
 /// Extends a [`Lock`], and tells its holder about it.
 #[derive(Debug)]
 pub struct Keeper {
+    status: Arc<GuardStatus>,
     lease: watch::Sender<Tenure>,
     released: oneshot::Sender<Result<(), Unanswered>>,
     given_up: Arc<Notify>,
@@ -74,20 +87,26 @@ impl<S> Lock<S> {
         let (lease, leased) = watch::channel(Tenure { until, is_ending: false });
         let (release, released) = oneshot::channel();
         let given_up = Arc::new(Notify::new());
+        let status = Arc::new(GuardStatus::default());
+        status.set_until(until);
+        let holding = Arc::new(Holding(Arc::clone(&status)));
         let keeper = Keeper {
+            status,
             lease,
             released: release,
             given_up: Arc::clone(&given_up),
             is_shared: false,
             is_aligned: false,
         };
-        (Self { service, name, ticket, lease: leased, released, given_up, lent: None }, keeper)
+        let lock =
+            Self { service, name, ticket, holding, lease: leased, released, given_up, lent: None };
+        (lock, keeper)
     }
 
     /// Passes the guard to `work`. If that drops it before it returns, the second result holds the lock in its place.
     #[doc(hidden)]
     pub fn lend<W>(mut self, work: impl FnOnce(Self) -> W) -> (W, Option<Box<dyn Send>>) {
-        let stand_in: Box<dyn Send> = Box::new(self.lease.clone());
+        let stand_in: Box<dyn Send> = Box::new((Arc::clone(&self.holding), self.lease.clone()));
         let guard = Arc::downgrade(self.lent.insert(Arc::new(())));
         let result = work(self);
         let is_dropped = guard.strong_count() == 0;
@@ -195,7 +214,8 @@ impl<S> Lock<S> {
     ///
     /// Safe: the lock is still released.
     pub async fn release(self) -> Result<(), Unanswered> {
-        let Self { lease, released, .. } = self;
+        let Self { holding, lease, released, .. } = self;
+        drop(holding);
         drop(lease);
         released.await.unwrap_or(Err(Unanswered::Stopped))
     }
@@ -212,7 +232,7 @@ impl<S: Fenced> Lock<S> {
     /// The service, for writes that take effect only while this lock is held.
     #[must_use]
     pub fn state(&self) -> S {
-        self.service.under_lock(&self.name, self.ticket)
+        self.service.under_guard(&self.name, self.ticket, Arc::clone(&self.holding.0))
     }
 }
 
@@ -233,6 +253,7 @@ impl Keeper {
 
     /// Tells the holder that the lock is guaranteed to be held until `until`.
     pub fn extended(&self, until: Instant) {
+        self.status.set_until(until);
         // Waiters read the lease again before it ends, so a renewal need not wake them.
         self.lease.send_if_modified(|lease| {
             let wakes_waiters = until <= lease.until;

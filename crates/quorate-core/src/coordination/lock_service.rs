@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::guard_status::GuardStatus;
 use crate::box_future::BoxFuture;
 
 /// The number that a lock service gives to a holder of a lock, or to a caller that waits for it. Tokens increase across
@@ -222,4 +223,14 @@ pub trait Fenced: LockService {
     fn under_lock(&self, name: &str, ticket: FencingToken) -> Self
     where
         Self: Sized;
+
+    /// As [`under_lock`](Self::under_lock), for a view that also needs to know when the lock is lost or released.
+    #[doc(hidden)]
+    #[must_use]
+    fn under_guard(&self, name: &str, ticket: FencingToken, _guard: Arc<GuardStatus>) -> Self
+    where
+        Self: Sized,
+    {
+        self.under_lock(name, ticket)
+    }
 }

@@ -6,7 +6,7 @@
 //! This file defines the handle and its options. Most of its methods are in the file of their topic, such as `reads`,
 //! `writes`, `transactions` or `locks`.
 
-mod collection;
+pub(crate) mod collection;
 mod compare_and_swap;
 mod conformance;
 mod error;
@@ -44,7 +44,7 @@ pub use self::lifecycle::{InUse, Lifecycle};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::call_number::new_call;
 use self::locks::failover_fencing::FailoverStore;
-use self::locks::fencing::FencingLock;
+use self::locks::fencing::Fence;
 pub use self::locks::take_lock::{
     LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for,
 };
@@ -79,8 +79,10 @@ pub struct State<L> {
     in_use: Option<InUse>,
     wait: Duration,
     level: Option<ConsistencyLevel>,
-    /// Writes take effect only while this lock is held.
-    under: Option<FencingLock>,
+    /// Writes take effect only while these locks are held.
+    under: Option<Arc<Fence>>,
+    /// If this handle serves a lock: the fence that the lock's own one extends.
+    acquired_under: Option<Arc<Fence>>,
     /// Where this handle keeps locks and records as a `LockService`, if not in the shared state.
     external: Option<Arc<FailoverStore>>,
     /// The owner of locks that are acquired through this handle.
@@ -109,6 +111,7 @@ impl<L: Link> State<L> {
             wait: WAIT,
             level: None,
             under: None,
+            acquired_under: None,
             external: None,
             owner: None,
             call: DEFAULT_CALL,
@@ -137,6 +140,7 @@ impl<L: Link> State<L> {
             wait: self.wait,
             level: self.level,
             under: self.under,
+            acquired_under: self.acquired_under,
             external: self.external,
             owner: self.owner,
             call: self.call,
@@ -226,7 +230,15 @@ impl<L: Link> State<L> {
     pub async fn session(&self, ttl: Duration) -> Result<Session<L>, L::WriteError> {
         match self.run(Op::OpenSession { ttl_ms: millis(ttl) }).await? {
             Reply::Session { session, ttl_ms } => {
-                Ok(Session::new(self.clone(), session, Duration::from_millis(ttl_ms)))
+                let granted = Duration::from_millis(ttl_ms);
+                if ttl_ms < millis(ttl) {
+                    tracing::warn!(
+                        requested = ?ttl,
+                        ?granted,
+                        "the TTL of a session was lowered to the maximum, so its keys expire earlier unless it is renewed"
+                    );
+                }
+                Ok(Session::new(self.clone(), session, granted))
             }
             other => Err(unexpected(&other)),
         }

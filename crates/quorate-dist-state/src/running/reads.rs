@@ -89,7 +89,7 @@ impl<L: Link> State<L> {
     ) -> Result<(Found, Revision), L::ReadError> {
         let mut wait = self.wait;
         if let Some(under) = &self.under {
-            self.fence(under, &mut wait).await?;
+            self.tickets(under, &mut wait).await?;
         }
         let key = || match &query {
             Query::Get { key } | Query::Range { prefix: key, .. } => {

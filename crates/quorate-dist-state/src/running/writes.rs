@@ -91,17 +91,12 @@ impl<L: Link> State<L> {
     pub(super) async fn write_once(
         &self,
         command: Command,
-        mut wait: Duration,
+        wait: Duration,
     ) -> Result<Ran, L::WriteError> {
-        let (command, is_wrapped) = match &self.under {
-            Some(under) => command.under_lock(&under.name, self.fence(under, &mut wait).await?),
-            None => (command, false),
-        };
-        let mut ran = self.link.write(command, self.level, wait).await?;
-        if is_wrapped && let Reply::Txn { replies, .. } = &mut ran.reply {
-            ran.reply = replies.swap_remove(0);
+        match &self.under {
+            Some(fence) => Box::pin(self.write_fenced(fence, command, wait)).await,
+            None => self.link.write(command, self.level, wait).await,
         }
-        Ok(ran)
     }
 }
 

@@ -1,47 +1,148 @@
-//! Fencing: a handle whose writes take effect only while a lock is held.
+//! Fencing: a handle whose writes take effect only while its locks are held.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Fenced, FencingToken};
+use quorate_core::internal::GuardStatus;
+use quorate_core::{BootClock, Clock as _, Fenced, FencingToken, Instant};
 
 use super::bytes;
 use super::failover_fencing::FailoverStore;
 use crate::protocol::answer::NotDone;
+use crate::protocol::command::{Command, Op};
+use crate::protocol::failure::{Failure, UnknownOutcome};
 use crate::protocol::lock_op::DEFAULT_CALL;
+use crate::protocol::reply::{Rejection, Reply};
+use crate::protocol::write_result::Ran;
 use crate::running::State;
 use crate::running::link::Link;
 
-/// The lock on which the writes of a handle depend.
+/// The locks on which the writes of a handle depend.
+pub(in crate::running) struct Fence {
+    own: FencingLock,
+    /// The locks under which `own` was acquired. Each counts until its holder releases it.
+    outer: Vec<FencingLock>,
+}
+
 #[derive(Clone)]
-pub(in crate::running) struct FencingLock {
-    pub(in crate::running) name: Bytes,
+struct FencingLock {
+    name: Bytes,
     ticket: FencingToken,
     /// The store of the lock, if that is not the shared state.
     external: Option<Arc<FailoverStore>>,
+    guard: Option<Arc<GuardStatus>>,
+}
+
+impl Fence {
+    fn locks(&self) -> impl Iterator<Item = &FencingLock> {
+        self.outer.iter().filter(|lock| !lock.is_released()).chain([&self.own])
+    }
+}
+
+impl FencingLock {
+    fn is_released(&self) -> bool {
+        self.guard.as_ref().is_some_and(|guard| guard.is_released())
+    }
 }
 
 impl<L: Link> Fenced for State<L> {
     fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
-        let under = FencingLock { name: bytes(name), ticket, external: self.external.clone() };
-        // The program may keep this handle for longer than the lock.
-        let state = self.delaying_stop(false);
-        Self { under: Some(under), external: None, call: DEFAULT_CALL, ..state }
+        self.fenced_by(name, ticket, None)
+    }
+
+    fn under_guard(&self, name: &str, ticket: FencingToken, guard: Arc<GuardStatus>) -> Self {
+        self.fenced_by(name, ticket, Some(guard))
     }
 }
 
 impl<L: Link> State<L> {
-    /// The ticket in the shared state that stands for `under`. Getting it reduces `wait`.
-    pub(in crate::running) async fn fence(
+    fn fenced_by(&self, name: &str, ticket: FencingToken, guard: Option<Arc<GuardStatus>>) -> Self {
+        let own = FencingLock { name: bytes(name), ticket, external: self.external.clone(), guard };
+        let inherited = self.under.iter().chain(&self.acquired_under).flat_map(|it| it.locks());
+        // A lock that is acquired again replaces its earlier ticket.
+        let outer = inherited.filter(|lock| lock.name != own.name).cloned().collect();
+        let under = Some(Arc::new(Fence { own, outer }));
+        // The program may keep this handle for longer than the lock.
+        let state = self.delaying_stop(false);
+        Self { under, acquired_under: None, external: None, call: DEFAULT_CALL, ..state }
+    }
+
+    /// Sends `command` with the locks of `fence` as its conditions.
+    pub(in crate::running) async fn write_fenced(
         &self,
-        under: &FencingLock,
+        fence: &Fence,
+        mut command: Command,
+        mut wait: Duration,
+    ) -> Result<Ran, L::WriteError> {
+        let outlives_lock =
+            matches!(command.op, Op::Lock(_) | Op::KeepAlive { .. } | Op::CloseSession { .. });
+        let mut is_wrapped = false;
+        for (name, ticket) in self.tickets(fence, &mut wait).await? {
+            let (fenced, has_wrapped) = command.under_lock(name, ticket);
+            command = fenced;
+            is_wrapped |= has_wrapped;
+        }
+        let mut ran = tokio::select! {
+            biased;
+            ran = self.link.write(command, self.level, wait) => ran?,
+            _ = self.fence_lost(), if !outlives_lock => return Err(NotDone::Unknown(UnknownOutcome::Deadline).into()),
+        };
+        if is_wrapped && let Reply::Txn { replies, .. } = &mut ran.reply {
+            ran.reply = replies.swap_remove(0);
+        }
+        Ok(ran)
+    }
+
+    /// The tickets in the shared state that stand for the locks of `fence`. Getting them reduces `wait`.
+    pub(in crate::running) async fn tickets<'a>(
+        &self,
+        fence: &'a Fence,
         wait: &mut Duration,
-    ) -> Result<FencingToken, NotDone> {
-        let Some(external) = &under.external else { return Ok(under.ticket) };
-        let deadline = BootClock.now() + *wait;
-        let ticket = external.proxy_ticket(&self.link, &under.name, under.ticket, *wait).await;
-        *wait = deadline.since(BootClock.now());
-        ticket
+    ) -> Result<Vec<(&'a Bytes, FencingToken)>, NotDone> {
+        let mut tickets = Vec::new();
+        for FencingLock { name, ticket, external, .. } in fence.locks() {
+            let Some(external) = external else {
+                tickets.push((name, *ticket));
+                continue;
+            };
+            let deadline = BootClock.now() + *wait;
+            tokio::select! {
+                biased;
+                proxy = external.proxy_ticket(&self.link, name, *ticket, *wait) => tickets.push((name, proxy?)),
+                lost = self.fence_lost() => return Err(lost),
+            }
+            *wait = deadline.since(BootClock.now());
+        }
+        Ok(tickets)
+    }
+
+    /// Returns when a call that begins now [should end](Self::has_outlasted_fence), with the error for one that has
+    /// written nothing.
+    pub(in crate::running) async fn fence_lost(&self) -> NotDone {
+        if self.under.is_none() {
+            return pending().await;
+        }
+        loop {
+            // Boxed, so that the futures of calls without a fence stay small.
+            Box::pin(self.sleep(RESPONSE_WITHIN)).await;
+            if self.is_fence_lost() {
+                return NotDone::Failed(Failure::Rejected(Rejection::LockLost));
+            }
+        }
+    }
+
+    /// Whether a call that began at `began` should stop waiting, because one of its locks is lost.
+    pub(in crate::running) fn has_outlasted_fence(&self, began: Instant) -> bool {
+        self.is_fence_lost() && BootClock.now() >= began + RESPONSE_WITHIN
+    }
+
+    fn is_fence_lost(&self) -> bool {
+        let locks = self.under.iter().flat_map(|fence| fence.locks());
+        locks.filter_map(|lock| lock.guard.as_ref()).any(|guard| guard.is_lost(BootClock.now()))
     }
 }
+
+/// How long a call under a lost lock waits for the store, whose response would give it a definite outcome.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(1);

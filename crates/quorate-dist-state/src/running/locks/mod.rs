@@ -128,7 +128,7 @@ impl<L: Link> State<L> {
     /// zero.
     pub(super) fn for_lock(&self) -> Self {
         let wait = self.wait.max(RESPONSE_TIMEOUT_MIN);
-        Self { under: None, wait, ..self.delaying_stop(true) }
+        Self { under: None, acquired_under: self.under.clone(), wait, ..self.delaying_stop(true) }
     }
 }
 

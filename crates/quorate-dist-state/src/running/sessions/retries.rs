@@ -110,6 +110,7 @@ impl<L: Link> State<L> {
             biased;
             () = self.sleep(patience) => Err(NotDone::Failed(Failure::Overloaded)),
             loan = pool.borrow() => Ok(loan),
+            lost = self.fence_lost() => Err(lost),
         }
     }
 
@@ -160,11 +161,13 @@ impl<L: Link> State<L> {
         let mut unknown = None;
         let mut pause = PAUSE_MIN;
         let mut attempts = 0_u32;
+        let began = BootClock.now();
+        let mut now = began;
         loop {
             attempts += 1;
             span.record("attempts", attempts);
             let command = Command { tag, op: op.clone() };
-            let error = match self.write_once(command, deadline.since(BootClock.now())).await {
+            let error = match self.write_once(command, deadline.since(now)).await {
                 Ok(ran) => return Ok(ran),
                 Err(error) => error,
             };
@@ -176,18 +179,20 @@ impl<L: Link> State<L> {
             if let Some(outcome) = error.unknown_outcome() {
                 unknown = Some(outcome.clone());
             }
-            if !is_transient::<L>(&error) || BootClock.now() + pause >= deadline {
+            let is_late = BootClock.now() + pause >= deadline || self.has_outlasted_fence(began);
+            if !is_transient::<L>(&error) || is_late {
                 // A failed attempt says nothing about an earlier one.
                 return Err(unknown.map_or(error, |outcome| NotDone::Unknown(outcome).into()));
             }
             tracing::debug!(%error, "retrying a write");
             self.sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
+            now = BootClock.now();
         }
     }
 
     /// Sleeps for a caller that may be outside of any tokio runtime, as those of an embedded node can be.
-    async fn sleep(&self, duration: Duration) {
+    pub(in crate::running) async fn sleep(&self, duration: Duration) {
         if Handle::try_current().is_ok() {
             return tokio::time::sleep(duration).await;
         }
