@@ -10,7 +10,7 @@ use super::writes::record_value;
 use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::{Found, NotDone};
 use crate::protocol::failure::Failure;
-use crate::protocol::item::{Item, Listing, Page, Revision};
+use crate::protocol::item::{Item, Page, Revision};
 use crate::protocol::request::{Query, ReadLevel, Staleness};
 
 impl<L: Link> State<L> {
@@ -44,23 +44,6 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// All keys that start with `prefix`, in order. To follow them, [watch](Self::changes) from the revision of
-    /// the listing. If a key changes meanwhile, the listing may have the change already, and the watch repeats it.
-    ///
-    /// A listing of more than one page (1,000 keys or 2 MiB) is therefore not a snapshot.
-    pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
-        let prefix = prefix.into_key();
-        // The keys of the first page may have changed before the last page is read, so a watch begins at its revision.
-        let (Page { mut items, mut more }, revision) = self.page(&prefix, None).await?;
-        while more {
-            let after = items.last().map(|(key, _)| key.clone());
-            let (page, _) = self.page(&prefix, after).await?;
-            items.extend(page.items);
-            more = page.more;
-        }
-        Ok(Listing { items, revision })
-    }
-
     /// The largest page of a listing, and the revision at which it was read.
     pub(super) async fn page(
         &self,
@@ -89,7 +72,7 @@ impl<L: Link> State<L> {
     ) -> Result<(Found, Revision), L::ReadError> {
         let mut wait = self.wait;
         if let Some(under) = &self.under {
-            self.tickets(under, &mut wait).await?;
+            Box::pin(self.tickets(under, &mut wait)).await?;
         }
         let key = || match &query {
             Query::Get { key } | Query::Range { prefix: key, .. } => {
@@ -105,7 +88,11 @@ impl<L: Link> State<L> {
             revision = Empty,
             value = Empty
         );
-        let found = self.link.read(query, level, wait).instrument(span.clone()).await;
+        let found = tokio::select! {
+            biased;
+            found = self.link.read(query, level, wait).instrument(span.clone()) => found,
+            lost = self.fence_lost() => Err(lost.into()),
+        };
         span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
         span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));
         if let Ok((Found::Item(item), _)) = &found {

@@ -363,3 +363,27 @@ async fn the_options_of_a_handle_do_not_break_its_locks_and_jobs() {
     state.jobs().pause("j").await.unwrap();
     job.abort();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_listing_of_several_pages_shows_whole_transactions() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    let keys = "INSERT INTO quorate_keys SELECT n::text::bytea, '0', 1, 1, 1 FROM generate_series(1000, 3100) AS n";
+    database.run(keys).await;
+    let writer = database.state().await;
+    let writing = tokio::spawn(async move {
+        for moved in 1..i32::MAX {
+            let transfer = writer
+                .transaction()
+                .set("1000", (-moved).to_string())
+                .set("3100", moved.to_string());
+            assert!(transfer.commit().await.unwrap().succeeded);
+        }
+    });
+    for _ in 0..20 {
+        let balances = state.collection::<i32>("").list().await.unwrap();
+        assert_eq!((balances.len(), balances.values().sum()), (2_101, 0));
+    }
+    assert!(!writing.is_finished());
+    writing.abort();
+}

@@ -43,7 +43,7 @@ class Keys:
     async def list(self, prefix: Data = "") -> dict[bytes, bytes]:
         """All keys that begin with `prefix`, in order, with their values.
 
-        More than 1,000 keys or 2 MiB are read in pages, and each page shows its own moment.
+        The result shows them as they were at one moment.
         """
         return dict(await _bridge.run(self._state().list(data("prefix", prefix))))
 

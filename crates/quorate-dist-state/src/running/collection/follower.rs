@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
 use quorate_core::mutant;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use super::feed::{Feed, FeedItem};
 use super::{Collection, decode};
-use crate::protocol::item::Revision;
 use crate::protocol::key_change::KeyChange;
 use crate::running::error::{Error, ErrorKind};
+use crate::running::feed::{Feed, FeedItem};
 use crate::running::link::Link;
+use crate::running::listing::{Pages, Part, Scan, ScanError};
 use crate::running::watch::{POLL, RETRY};
 
 /// The values of a collection by their keys, with an error for each one that cannot be decoded.
@@ -32,15 +31,14 @@ pub(super) struct Follower<T, L> {
     collection: Collection<T, L>,
     /// `None` while a listing is due.
     feed: Option<Feed>,
-    /// For each page of the listing, the key after which it begins and the revision at which it was read.
-    pages: Vec<(Option<Bytes>, Revision)>,
+    pages: Pages,
     /// How long to wait before the next listing.
     pause: Duration,
 }
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<T, L> {
-    pub(super) const fn new(collection: Collection<T, L>) -> Self {
-        Self { collection, feed: None, pages: Vec::new(), pause: Duration::ZERO }
+    pub(super) fn new(collection: Collection<T, L>) -> Self {
+        Self { collection, feed: None, pages: Pages::default(), pause: Duration::ZERO }
     }
 
     /// `None` when the node in this process has stopped.
@@ -49,7 +47,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
             match feed.next(None).await? {
                 Ok(FeedItem::Transaction(mut changes)) => {
                     // A link that cannot catch up during a listing delivers those changes only now.
-                    changes.retain(|change| !is_listed(&self.pages, change));
+                    changes.retain(|change| !self.pages.include(change));
                     let changes = changes.iter().map(|change| self.decode(change));
                     return Some(Ok(Update::Changes(changes.collect())));
                 }
@@ -73,46 +71,36 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
             return None;
         }
         let listed = self.list().await;
-        self.pause = if listed.is_err() { RETRY } else { Duration::ZERO };
+        self.pause = match (&listed, &self.feed) {
+            (Err(_), _) => RETRY,
+            (Ok(_), None) => POLL,
+            (Ok(_), Some(_)) => Duration::ZERO,
+        };
         Some(listed.map(Update::Listing))
     }
 
     /// Lists the collection as it was at one revision, and opens the feed there.
-    ///
-    /// Each page is read at a later revision than the one before. The feed therefore begins at the first page, and its
-    /// changes up to the last one replace what was listed. It is read along with the pages, so that it doesn't fall behind.
     async fn list(&mut self) -> Result<Values<T>, Error> {
         let state = &self.collection.state;
         let prefix = self.collection.full("");
-        let (mut page, mut revision) = state.page(&prefix, None).await.map_err(L::read_error)?;
-        let mut feed = Feed::new(state.changes_beyond_drain(prefix.clone(), revision.into()));
-        let mut pages = vec![(None, revision)];
+        let (first, revision) = state.page(&prefix, None).await.map_err(L::read_error)?;
+        let changes = state.changes_beyond_drain(prefix.clone(), revision.into());
+        let mut scan = Scan::new(state, &prefix, &first, revision, changes);
         let mut values = Values::new();
-        let mut changed = BTreeMap::new();
-        loop {
-            for (key, item) in &page.items {
+        let mut next = Some(Part { items: first.items, changes: Vec::new() });
+        while let Some(part) = next {
+            for (key, item) in &part.items {
                 values.insert(self.collection.short(key), decode(key, &item.value));
             }
-            let catching_up = catch_up(&mut feed, revision, state.wait, &mut changed);
-            if !page.more {
-                if !mutant!("listing-does-not-catch-up") {
-                    catching_up.await?;
-                }
-                break;
+            // Decoding only the last change of each key helps the scan to keep up with a hot one.
+            let last: BTreeMap<_, _> = part.changes.iter().map(|it| (&it.key, it)).collect();
+            for change in last.into_values() {
+                let (key, value) = self.decode(change);
+                apply(&mut values, key, value);
             }
-            let after = page.items.last().map(|(key, _)| key.clone());
-            let (caught_up, next) =
-                tokio::join!(biased; catching_up, state.page(&prefix, after.clone()));
-            (page, revision) = next.map_err(L::read_error)?;
-            caught_up?;
-            pages.push((after, revision));
+            next = scan.next().await.map_err(scan_error)?;
         }
-        for change in changed.values() {
-            let (key, value) = self.decode(change);
-            apply(&mut values, key, value);
-        }
-        self.feed = Some(feed);
-        self.pages = pages;
+        (self.feed, self.pages) = scan.finish();
         Ok(values)
     }
 
@@ -129,58 +117,12 @@ pub(super) fn apply<T>(values: &mut Values<T>, key: String, value: Option<Result
     };
 }
 
-/// Reads `feed` up to at least `revision`, and keeps the last change of each key in `changed`.
-async fn catch_up(
-    feed: &mut Feed,
-    revision: Revision,
-    wait: Duration,
-    changed: &mut BTreeMap<Bytes, KeyChange>,
-) -> Result<(), Error> {
-    let behind = || {
-        let why = "the watch has fallen behind the changes while it listed the collection";
-        Error::new(ErrorKind::Unavailable, why)
-    };
-    let read = async {
-        loop {
-            match feed.next(Some(revision)).await {
-                Some(Ok(FeedItem::Transaction(changes))) => {
-                    let is_last = changes.iter().any(|change| change.revision >= revision);
-                    changed.extend(changes.into_iter().map(|change| (change.key.clone(), change)));
-                    if is_last {
-                        return Ok(());
-                    }
-                }
-                Some(Ok(FeedItem::Quiet)) => {}
-                Some(Ok(FeedItem::Reached)) => return Ok(()),
-                Some(Ok(FeedItem::Gap)) | None => return Err(behind()),
-                // A link that cannot watch has nothing better than the pages.
-                Some(Err(error)) if error.kind() == ErrorKind::Rejected => return Ok(()),
-                Some(Err(error)) => return Err(error),
-            }
+fn scan_error<L: Link>(error: ScanError<L>) -> Error {
+    match error {
+        ScanError::Read(error) => L::read_error(error),
+        ScanError::Behind => {
+            let why = "the watch has fallen behind the changes while it listed the collection";
+            Error::new(ErrorKind::Unavailable, why)
         }
-    };
-    timeout(wait, read).await.unwrap_or_else(|_| Err(behind()))
-}
-
-/// Whether the page of the changed key was read after the change.
-fn is_listed(pages: &[(Option<Bytes>, Revision)], change: &KeyChange) -> bool {
-    let begins_before = |after: &Option<Bytes>| after.as_ref().is_none_or(|it| *it < change.key);
-    let page = pages.iter().rfind(|(after, _)| begins_before(after));
-    page.is_some_and(|(_, read_at)| change.revision <= *read_at)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_change_is_skipped_only_if_the_page_of_its_key_was_read_after_it() {
-        let pages = [(None, Revision(10)), (Some(Bytes::from("m")), Revision(14))];
-        let is_skipped = |key: &'static str, revision| {
-            let change = KeyChange { revision: Revision(revision), key: key.into(), value: None };
-            is_listed(&pages, &change)
-        };
-        assert!(!is_skipped("a", 11) && !is_skipped("m", 11));
-        assert!(is_skipped("n", 11) && is_skipped("z", 14) && !is_skipped("z", 15));
     }
 }

@@ -5,7 +5,6 @@
 
 mod array_elements;
 pub(super) mod events;
-mod feed;
 mod follower;
 pub(super) mod mirror;
 pub(crate) mod service_registration;

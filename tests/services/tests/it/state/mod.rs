@@ -4,6 +4,7 @@ mod busy_locks;
 pub(crate) mod collections;
 pub(crate) mod direct_reads;
 mod hot_keys;
+mod listings;
 mod readers;
 pub(crate) mod reads_in_the_loop;
 mod session_pool;

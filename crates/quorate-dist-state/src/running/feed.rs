@@ -1,4 +1,4 @@
-//! [`Feed`]: the changes of a collection, in whole transactions.
+//! [`Feed`]: the changes below a prefix, in whole transactions.
 
 use std::mem;
 
@@ -31,6 +31,11 @@ impl Feed {
         Self { changes, open: Vec::new() }
     }
 
+    /// The revision up to which all changes have been received.
+    pub(super) const fn revision(&self) -> Revision {
+        self.changes.seen().revision
+    }
+
     /// The next item, or `None` once the node in this process has stopped. After an error, the feed continues.
     pub(super) async fn next(
         &mut self,
@@ -39,7 +44,7 @@ impl Feed {
         loop {
             let open = self.open.first().map(|change| change.revision);
             let target = open.or(until);
-            if target.is_some_and(|target| self.changes.seen().revision >= target) {
+            if target.is_some_and(|target| self.revision() >= target) {
                 return Some(Ok(self.close()));
             }
             let item = match self.changes.progress(target).await? {

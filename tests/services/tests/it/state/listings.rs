@@ -1,0 +1,86 @@
+//! A listing of several pages shows the state at one revision.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Item, Revision};
+use tokio::time::timeout;
+
+use super::{assert_found, over_both_links};
+
+const KEYS: usize = 2_100;
+
+fn key(number: usize) -> String {
+    format!("k/{number:04}")
+}
+
+/// The keys that a transaction sets, and the one that it deletes. They lie on different pages.
+fn transaction(number: usize) -> (Vec<String>, Option<String>) {
+    if number < KEYS / 100 {
+        return ((number * 100..(number + 1) * 100).map(key).collect(), None);
+    }
+    let moving = [5, 999, 1_000, 2_050];
+    (vec![key(0), key(KEYS - 1), key(moving[number % 4])], Some(key(moving[(number + 1) % 4])))
+}
+
+async fn commit(state: &State<impl Link>, number: usize) -> anyhow::Result<()> {
+    let (set, deleted) = transaction(number);
+    let all =
+        set.into_iter().fold(state.transaction(), |all, key| all.set(key, number.to_string()));
+    let all = deleted.into_iter().fold(all, |all, key| all.delete(key));
+    anyhow::ensure!(all.commit().await?.succeeded);
+    Ok(())
+}
+
+/// The items at `revision`, if the first transaction followed `start`.
+fn model(start: Revision, revision: Revision) -> BTreeMap<String, Item> {
+    let mut items = BTreeMap::new();
+    for (number, now) in (start.0 + 1..=revision.0).map(Revision).enumerate() {
+        let (set, deleted) = transaction(number);
+        for key in set {
+            let new =
+                Item { value: "".into(), create_revision: now, mod_revision: now, version: 0 };
+            let item = items.entry(key).or_insert(new);
+            *item = Item {
+                value: number.to_string().into(),
+                mod_revision: now,
+                version: item.version + 1,
+                ..*item
+            };
+        }
+        items.remove(&deleted.unwrap_or_default());
+    }
+    items
+}
+
+async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    let start = state.list("k/").await?.revision;
+    for number in 0..KEYS / 100 {
+        commit(&state, number).await?;
+    }
+    let writer = state.clone();
+    let writing = tokio::spawn(async move {
+        for number in KEYS / 100..usize::MAX {
+            commit(&writer, number).await.expect("there are no faults");
+        }
+    });
+    for cancelled_after in (0..40).step_by(4).map(Duration::from_millis) {
+        let _ = timeout(cancelled_after, state.list("k/")).await;
+        let acknowledged = state.seen();
+        let listing = state.list("k/").await?;
+        let listed = listing
+            .items
+            .into_iter()
+            .map(|(key, item)| (String::from_utf8_lossy(&key).into_owned(), item));
+        assert!(listing.revision >= acknowledged && listed.eq(model(start, listing.revision)));
+    }
+    writing.abort();
+    Ok(())
+}
+
+#[test]
+fn a_listing_under_steady_writes_has_exactly_the_items_of_its_revision() {
+    over_both_links!(&[], check);
+    assert_found("listing-does-not-catch-up", || over_both_links!(&[], check));
+}
