@@ -1,5 +1,9 @@
 //! Old names and superseded behaviour, so that programs written for them keep working.
 
+#[cfg(feature = "tokio")]
+mod array_elements;
+#[cfg(feature = "tokio")]
+pub(crate) mod field_inference;
 mod idle_sessions;
 
 use quorate_core::{LogId, renamed};

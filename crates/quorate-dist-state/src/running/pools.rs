@@ -3,6 +3,7 @@
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, OnceLock};
 
+use super::collection::unknown_fields::warnings::FieldWarnings;
 use super::lifecycle::Lifecycle;
 use super::outage_checks::NextCheck;
 use super::session_pool::SessionPool;
@@ -16,6 +17,7 @@ pub struct Pools {
     sessions: Arc<SessionPool>,
     updates: UpdateQueues,
     next_check: NextCheck,
+    field_warnings: FieldWarnings,
 }
 
 // A caller's code never runs in the middle of a change to the pools, so a panic leaves them intact.
@@ -42,6 +44,10 @@ impl Pools {
 
     pub(super) const fn next_check(&self) -> &NextCheck {
         &self.next_check
+    }
+
+    pub(super) const fn field_warnings(&self) -> &FieldWarnings {
+        &self.field_warnings
     }
 
     pub(super) const fn updates(&self) -> &UpdateQueues {

@@ -3,12 +3,12 @@
 //! This file has the plain reads and writes. Atomic updates, watches, local caches and service registration build on
 //! them, each in a file of its own.
 
-mod array_elements;
 pub(super) mod events;
 mod follower;
 pub(super) mod mirror;
+mod non_finite;
 pub(crate) mod service_registration;
-mod unknown_fields;
+pub(crate) mod unknown_fields;
 mod update;
 
 use std::collections::BTreeMap;
@@ -20,6 +20,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::non_finite::has_non_finite_float;
 use super::State;
 use super::error::{Error, ErrorKind};
 use super::link::Link;
@@ -45,6 +46,7 @@ use super::link::Link;
 pub struct Collection<T, L> {
     state: State<L>,
     prefix: Arc<str>,
+    is_strict: bool,
     of: PhantomData<fn() -> T>,
 }
 
@@ -56,7 +58,12 @@ impl<L: Link> State<L> {
     where
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
-        Collection { state: self.clone().with_retries(), prefix: prefix.into(), of: PhantomData }
+        Collection {
+            state: self.clone().with_retries(),
+            prefix: prefix.into(),
+            is_strict: false,
+            of: PhantomData,
+        }
     }
 }
 
@@ -72,8 +79,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         item.map(|item| decode(&key, &item.value)).transpose()
     }
 
-    /// All values by their keys. Each is at least as new as the start of the call, but a large collection is not read
-    /// at a single moment.
+    /// All values by their keys, as they were at one moment during the call: see [`State::list`].
     ///
     /// # Errors
     ///
@@ -87,11 +93,11 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             .collect()
     }
 
-    /// Sets `key` to `value`. It replaces any old value, even one that cannot be decoded. JSON has no NaN or infinity,
-    /// so a value with such a number cannot be read back.
+    /// Sets `key` to `value`. It replaces any old value, even one that cannot be decoded.
     ///
     /// # Errors
     ///
+    /// [`Rejected`](ErrorKind::Rejected) if a NaN or infinity would make the value unreadable.
     /// After [`Unknown`](ErrorKind::Unknown), the write may have taken effect, or may still do so.
     ///
     /// # Cancel safety
@@ -135,6 +141,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         buffer.extend_from_slice(key.as_bytes());
         serde_json::to_writer(&mut buffer, value)
             .map_err(|error| Error::new(ErrorKind::Rejected, error).at(&buffer[..length]))?;
+        check_floats(&buffer[..length], value, &buffer[length..])?;
         let mut value = Bytes::from(buffer);
         Ok((value.split_to(length), value))
     }
@@ -147,7 +154,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
 
 impl<T, L: Clone> Clone for Collection<T, L> {
     fn clone(&self) -> Self {
-        Self { state: self.state.clone(), prefix: self.prefix.clone(), of: PhantomData }
+        Self { state: self.state.clone(), prefix: self.prefix.clone(), ..*self }
     }
 }
 
@@ -160,10 +167,25 @@ impl<T, L> fmt::Debug for Collection<T, L> {
 /// A larger value grows its buffer.
 const USUAL_VALUE_MAX: usize = 512;
 
-fn encode(key: &[u8], value: &impl Serialize) -> Result<Bytes, Error> {
-    serde_json::to_vec(value)
-        .map(Bytes::from)
-        .map_err(|error| Error::new(ErrorKind::Rejected, error).at(key))
+fn encode<T: Serialize + DeserializeOwned>(key: &[u8], value: &T) -> Result<Bytes, Error> {
+    let json = serde_json::to_vec(value)
+        .map_err(|error| Error::new(ErrorKind::Rejected, error).at(key))?;
+    check_floats(key, value, &json)?;
+    Ok(json.into())
+}
+
+/// NaN and infinity become `null`, which only an `Option` reads back. One unreadable value would fail every `list`.
+fn check_floats<T: Serialize + DeserializeOwned>(
+    key: &[u8],
+    value: &T,
+    json: &[u8],
+) -> Result<(), Error> {
+    let has_null = str::from_utf8(json).is_ok_and(|json| json.contains("null"));
+    if has_null && has_non_finite_float(value) && serde_json::from_slice::<T>(json).is_err() {
+        let why = "the value has a NaN or infinity, so it could not be read back from JSON: use an `Option` for that number";
+        return Err(Error::new(ErrorKind::Rejected, why).at(key));
+    }
+    Ok(())
 }
 
 fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, Error> {

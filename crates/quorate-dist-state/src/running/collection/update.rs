@@ -15,7 +15,8 @@ use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
 use super::unknown_fields::{Versions, with_unknown_fields};
-use super::{Collection, decode, encode};
+use super::{Collection, check_floats, decode};
+use crate::deprecated::field_inference::with_inferred_fields;
 use crate::protocol::command::Op;
 use crate::protocol::failure::Failure;
 use crate::protocol::item::Item;
@@ -29,6 +30,32 @@ use crate::running::update_queue::{Input, Outcome, Place, Turn};
 use crate::running::{State, unexpected};
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+    /// The same collection, but an update fails rather than guess where a stored field belongs that `T` doesn't know.
+    ///
+    /// An update keeps such fields at the top level, and in each nested struct that it leaves unchanged in its field or
+    /// array. If it changes, replaces, moves or copies a nested struct that has one, or deletes that struct while changing
+    /// other nested data, it writes nothing and fails as [`Rejected`](ErrorKind::Rejected), with the path of the field.
+    /// To allow such updates, let the struct carry its unknown fields, or declare a field as removed:
+    ///
+    /// ```
+    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// struct Address {
+    ///     street: String,
+    ///     #[serde(default, skip_serializing)]
+    ///     fax: serde::de::IgnoredAny,
+    ///     #[serde(flatten)]
+    ///     rest: serde_json::Map<String, serde_json::Value>,
+    /// }
+    /// ```
+    ///
+    /// Without `rest`, structs with equal known contents count as the same, an edited copy counts as a new struct, and
+    /// one that `skip_serializing_if` begins to omit counts as deleted.
+    #[must_use]
+    pub const fn strict(mut self) -> Self {
+        self.is_strict = true;
+        self
+    }
+
     /// Changes the value of `key` atomically, and returns the new value.
     ///
     /// `change` may run several times, even on a value that is never committed. So it should have no side effects, and
@@ -38,9 +65,9 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// Concurrent updates of one key in a process share their round trips, but each gets a revision of its own. An
     /// update that has begun and is no longer polled holds up the others, which then fail as `Contended`.
     ///
-    /// Fields of the stored JSON that `T` does not know are kept, at any depth, so that an older program does not erase
-    /// those of a newer one. An element of an array keeps them as long as its first field, such as an ID, stays the same.
-    /// A struct that is skipped while it has its default loses them. Use [`set`](Self::set) to remove them.
+    /// Fields of the stored JSON that `T` does not know are kept, so that an older program does not erase those of a newer
+    /// one. If `T` has nested structs, make the collection [`strict`](Self::strict). Otherwise an update that changes one
+    /// of them guesses where its unknown fields belong, and logs a warning.
     ///
     /// # Errors
     ///
@@ -97,7 +124,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             place: self.state.pools().updates().join(&key),
             deadline: BootClock.now() + self.state.wait,
         };
-        let compute = |stored: Option<&Bytes>| changed(&key, stored, missing, &mut change);
+        let compute = |stored: Option<&Bytes>| self.changed(&key, stored, missing, &mut change);
         let result = update.run(compute, &span).instrument(span.clone()).await;
         let outcome = match &result {
             Ok(Ok(_)) => "ok",
@@ -107,51 +134,70 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         span.record("outcome", outcome);
         result.map_err(|error| error.at(&key))
     }
+
+    /// Runs `change` on the `stored` JSON.
+    fn changed<E>(
+        &self,
+        key: &[u8],
+        stored: Option<&Bytes>,
+        missing: fn() -> Option<T>,
+        change: impl FnOnce(&mut T) -> Result<(), E>,
+    ) -> Result<Changed<T, E>, Error> {
+        let mut value = match stored {
+            Some(stored) => decode(key, stored)?,
+            None => missing().ok_or(ErrorKind::NotFound)?,
+        };
+        let before = serde_json::to_string(&value).ok();
+        if let Err(refusal) = change(&mut value) {
+            return Ok(Err(refusal));
+        }
+        let new = encode_readable(key, &value)?;
+        let versions = || {
+            let stored = str::from_utf8(stored?).ok()?;
+            Some(Versions { stored, before: before.as_ref()?, after: str::from_utf8(&new).ok()? })
+        };
+        let merged = match versions() {
+            Some(versions) if !mutant!("update-drops-unknown-fields") => {
+                self.merged(key, versions)?
+            }
+            _ => None,
+        };
+        Ok(Ok((value, merged.map_or(new, Bytes::from))))
+    }
+
+    /// The changed value with the unknown fields of the stored one; `None` if there are none.
+    fn merged(&self, key: &[u8], versions: Versions<'_>) -> Result<Option<String>, Error> {
+        let undecided = match with_unknown_fields::<T>(versions) {
+            Ok(merged) => return Ok(merged),
+            Err(undecided) => undecided,
+        };
+        if self.is_strict {
+            return Err(Error::new(ErrorKind::Rejected, undecided));
+        }
+        if self.state.pools().field_warnings().admit(&self.prefix, BootClock.now()) {
+            tracing::warn!(
+                key = ?String::from_utf8_lossy(key),
+                "an update may lose or misplace a field, which a `strict()` collection would refuse: {undecided}"
+            );
+        }
+        Ok(with_inferred_fields::<T>(versions))
+    }
 }
 
 /// A new value with its JSON, or the refusal `E`.
 type Changed<T, E> = Result<(T, Bytes), E>;
 
-/// Runs `change` on the `stored` JSON.
-fn changed<T: Serialize + DeserializeOwned, E>(
-    key: &[u8],
-    stored: Option<&Bytes>,
-    missing: fn() -> Option<T>,
-    change: impl FnOnce(&mut T) -> Result<(), E>,
-) -> Result<Changed<T, E>, Error> {
-    let mut value = match stored {
-        Some(stored) => decode(key, stored)?,
-        None => missing().ok_or(ErrorKind::NotFound)?,
-    };
-    let before = serde_json::to_string(&value).ok();
-    if let Err(refusal) = change(&mut value) {
-        return Ok(Err(refusal));
+/// A value that cannot be read back would fail all later updates.
+fn encode_readable<T: Serialize + DeserializeOwned>(key: &[u8], value: &T) -> Result<Bytes, Error> {
+    let json = serde_json::to_vec(value).map_err(|error| Error::new(ErrorKind::Rejected, error))?;
+    if decode::<T>(key, &json).is_err() {
+        check_floats(key, value, &json)?;
+        return Err(Error::new(
+            ErrorKind::Rejected,
+            "the new value could not be read back from JSON",
+        ));
     }
-    let new = encode_changed(key, stored, before, &value)?;
-    Ok(Ok((value, new)))
-}
-
-/// Encodes the changed `value`, with the unknown fields of `stored`. `before` is its JSON before the change.
-fn encode_changed<T: Serialize + DeserializeOwned>(
-    key: &[u8],
-    stored: Option<&Bytes>,
-    before: Option<String>,
-    value: &T,
-) -> Result<Bytes, Error> {
-    let new = encode(key, value)?;
-    // A value that cannot be read back, such as NaN, would fail all later calls.
-    decode::<T>(key, &new).map_err(|_| {
-        Error::new(ErrorKind::Rejected, "the new value could not be read back from JSON")
-    })?;
-    let merged = || {
-        let stored = str::from_utf8(stored?).ok()?;
-        let after = str::from_utf8(&new).ok()?;
-        with_unknown_fields::<T>(Versions { stored, before: &before?, after })
-    };
-    if mutant!("update-drops-unknown-fields") {
-        return Ok(new);
-    }
-    Ok(merged().map_or(new, Bytes::from))
+    Ok(json.into())
 }
 
 fn infallible<T>(
@@ -296,6 +342,10 @@ impl<L: Link> Update<'_, L> {
     }
 
     async fn swap(&self, session: Loan, input: &Input, value: Bytes) -> Result<Swap, Error> {
+        if BootClock.now() >= self.deadline {
+            let why = "the update's deadline passed before it could write: make the closure faster, or raise the timeout with `within`";
+            return Err(Error::new(ErrorKind::Unavailable, why));
+        }
         let key = self.key.clone();
         let op = Op::CompareAndSwap { key, expected: input.expected(), new: Some(value) };
         let error = match self.until_deadline().write_with(session, op).await.map(|ran| ran.reply) {
@@ -326,7 +376,12 @@ impl<L: Link> Update<'_, L> {
 
     /// Waits for something that depends on other updates of the key.
     async fn wait_for_others<T>(&self, wait: impl Future<Output = T>) -> Result<T, Error> {
-        if let Ok(result) = timeout(self.patience(), wait).await {
+        let waited = tokio::select! {
+            biased;
+            waited = timeout(self.patience(), wait) => waited,
+            lost = self.state.fence_lost() => return Err(lost.into()),
+        };
+        if let Ok(result) = waited {
             return Ok(result);
         }
         // The others may be waiting for the cluster rather than for other writers.

@@ -3,10 +3,12 @@
 mod busy_locks;
 pub(crate) mod collections;
 pub(crate) mod direct_reads;
+mod fences;
 mod hot_keys;
 mod listings;
 mod readers;
 pub(crate) mod reads_in_the_loop;
+mod refused_writes;
 mod session_pool;
 
 /// Runs `$check(state)` in process 1: through its own node, and as a client of node 2. `n0` leads.

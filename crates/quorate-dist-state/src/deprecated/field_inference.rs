@@ -1,4 +1,6 @@
-//! Keeps the JSON fields that an update's type doesn't know, so that an old program doesn't erase those of a new one.
+//! Infers where the unknown fields of an updated value belong, as 0.1.1 did. Collections that aren't strict fall back to
+//! this where the exact rule can't decide, because programs rely on its results. No inference can always be right, so
+//! don't extend it.
 //!
 //! Three versions of a value are compared: as it is stored, as the type encodes it before the change, and after it. A
 //! field that only the first one has is unknown. Everything is copied as text, so that numbers keep their precision.
@@ -12,17 +14,10 @@ use serde_json::Value;
 use serde_json::value::Index;
 
 use super::array_elements::{Tags, elements, fields, members, origins, stored_elements};
-
-/// The three versions of a value, or of a part of it, as JSON.
-#[derive(Clone, Copy)]
-pub(super) struct Versions<'a> {
-    pub(super) stored: &'a str,
-    pub(super) before: &'a str,
-    pub(super) after: &'a str,
-}
+use crate::running::collection::unknown_fields::Versions;
 
 /// The changed value, with the stored fields that `T` ignores. `None` if there are none.
-pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
+pub(crate) fn with_inferred_fields<T: Serialize + DeserializeOwned>(
     versions: Versions<'_>,
 ) -> Option<String> {
     if versions.stored == versions.before || differ_only_in_order(versions.stored, versions.before)
@@ -36,11 +31,6 @@ pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
         Treatment::Drop
     });
     all.value(versions, 0);
-    if all.has_unmatched_element {
-        tracing::warn!(
-            "an update drops the unknown fields of an array element that it has replaced, or whose first field has changed or is not unique"
-        );
-    }
     if candidates.is_empty() {
         return None;
     }
@@ -200,13 +190,11 @@ fn normalise(value: &mut Value) {
 struct Merge<'a, F> {
     tags: &'a Tags<'a>,
     treat: F,
-    /// Whether an element with unknown fields is gone, while another one is new and may be the same.
-    has_unmatched_element: bool,
 }
 
 impl<'a, F: FnMut(&Field) -> Treatment> Merge<'a, F> {
     const fn new(tags: &'a Tags<'a>, treat: F) -> Self {
-        Self { tags, treat, has_unmatched_element: false }
+        Self { tags, treat }
     }
 
     fn value(&mut self, versions: Versions<'_>, depth: usize) -> String {
@@ -274,12 +262,6 @@ impl<'a, F: FnMut(&Field) -> Treatment> Merge<'a, F> {
         let after = elements(versions.after)?;
         let stored = stored_elements(&elements(versions.stored)?, &before);
         let origins = origins(&before, &after, self.tags, depth);
-        if origins.contains(&None) {
-            let kept: BTreeSet<usize> = origins.iter().flatten().copied().collect();
-            let has_more = |at: usize| stored[at].len() > before[at].len();
-            self.has_unmatched_element |=
-                (0..before.len()).any(|at| !kept.contains(&at) && has_more(at));
-        }
         let mut merged = Vec::new();
         for (after, origin) in after.into_iter().zip(origins) {
             merged.push(match origin {
@@ -311,8 +293,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::running::collection::unknown_fields::with_unknown_fields;
 
-    /// What an update stores.
+    /// What an update stores without `strict`.
     fn updated<T: Serialize + DeserializeOwned>(
         stored: &str,
         change: impl FnOnce(&mut T),
@@ -321,7 +304,9 @@ mod tests {
         let before = serde_json::to_string(&value).unwrap();
         change(&mut value);
         let after = serde_json::to_string(&value).unwrap();
-        with_unknown_fields::<T>(Versions { stored, before: &before, after: &after })
+        let versions = Versions { stored, before: &before, after: &after };
+        with_unknown_fields::<T>(versions)
+            .unwrap_or_else(|_| with_inferred_fields::<T>(versions))
             .unwrap_or(after)
     }
 
@@ -375,7 +360,7 @@ mod tests {
             all.sort();
         };
         check(score_and_sort, "a3 false, g0 null, z2 true");
-        assert_eq!(players(&updated::<BTreeSet<Player>>(PLAYERS, |_| {})), "a1 false, z1 true");
+        assert_eq!(players(&updated::<BTreeSet<Player>>(PLAYERS, |_| {})), "z1 true, a1 false");
     }
 
     #[test]
@@ -562,8 +547,9 @@ mod tests {
             address: std::net::Ipv6Addr,
         }
         let stored = r#"[{"id":1,"address":"0::1","rack":7},{"id":2,"address":"0::2","rack":8}]"#;
-        let expected = r#"[{"id":1,"address":"::1","rack":7},{"id":2,"address":"::2","rack":8}]"#;
-        assert_eq!(updated::<Vec<Host>>(stored, |_| {}), expected);
+        let reversed = r#"[{"id":2,"address":"::2","rack":8},{"id":1,"address":"::1","rack":7}]"#;
+        assert_eq!(updated::<Vec<Host>>(stored, |_| {}), stored);
+        assert_eq!(updated::<Vec<Host>>(stored, |all| all.reverse()), reversed);
     }
 
     #[derive(Serialize, Deserialize)]
@@ -575,7 +561,9 @@ mod tests {
     #[test]
     fn a_tagged_element_keeps_its_fields_although_its_type_rewrites_a_known_one() {
         let stored = r#"[{"type":"Host","id":1,"ip":"0::1","x":7},{"type":"Host","id":2,"ip":"0::1","x":8}]"#;
-        assert_eq!(updated::<Vec<Device>>(stored, |_| {}), stored.replace("0::1", "::1"));
+        assert_eq!(updated::<Vec<Device>>(stored, |_| {}), stored);
+        let second = r#"[{"type":"Host","id":2,"ip":"::1","x":8}]"#;
+        assert_eq!(updated::<Vec<Device>>(stored, |all| *all = all.split_off(1)), second);
     }
 
     #[test]
@@ -753,7 +741,9 @@ mod tests {
             format!("[{}]", elements.join(","))
         };
         let stored = json(&mut (0..30_000).rev());
-        assert!(updated::<BTreeSet<Grant>>(&stored, |_| {}) == json(&mut (0..30_000)));
+        assert!(updated::<BTreeSet<Grant>>(&stored, |_| {}) == stored);
+        let revoke: fn(&mut BTreeSet<Grant>) = |all| all.retain(|grant| grant.user > 0);
+        assert!(updated(&stored, revoke) == json(&mut (1..30_000)));
     }
 
     #[test]
