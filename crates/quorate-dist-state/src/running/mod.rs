@@ -6,7 +6,7 @@
 //! This file defines the handle and its options. Most of its methods are in the file of their topic, such as `reads`,
 //! `writes`, `transactions` or `locks`.
 
-pub(crate) mod collection;
+mod collection;
 mod compare_and_swap;
 mod conformance;
 mod error;

@@ -8,7 +8,7 @@ mod follower;
 pub(super) mod mirror;
 mod non_finite;
 pub(crate) mod service_registration;
-pub(crate) mod unknown_fields;
+pub(super) mod unknown_fields;
 mod update;
 
 use std::collections::BTreeMap;

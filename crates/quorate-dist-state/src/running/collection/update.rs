@@ -180,7 +180,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
                 "an update may lose or misplace a field, which a `strict()` collection would refuse: {undecided}"
             );
         }
-        Ok(with_inferred_fields::<T>(versions))
+        Ok(with_inferred_fields::<T>(versions.stored, versions.before, versions.after))
     }
 }
 

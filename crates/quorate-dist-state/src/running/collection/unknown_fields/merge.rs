@@ -98,7 +98,7 @@ impl<'a> Merge<'a, '_> {
         for new in known {
             match (stored.field(new.name()), before.field(new.name())) {
                 (Some(stored), Some(old)) => {
-                    fields.push(new.with_value(&self.value(stored, old, new)?))
+                    fields.push(new.with_value(&self.value(stored, old, new)?));
                 }
                 // If the newer program has renamed this field and has an alias for it, it can't read both names.
                 (None, Some(old))

@@ -13,6 +13,8 @@ mod merge;
 #[cfg(test)]
 mod oracle_tests;
 #[cfg(test)]
+mod released_tests;
+#[cfg(test)]
 mod tests;
 pub(in crate::running) mod warnings;
 
@@ -21,18 +23,18 @@ use serde::de::DeserializeOwned;
 
 use self::json::Json;
 
-/// The three versions of a value, or of a part of it, as JSON.
+/// The three versions of a value as JSON.
 #[derive(Clone, Copy)]
-pub(crate) struct Versions<'a> {
-    pub(crate) stored: &'a str,
+pub(super) struct Versions<'a> {
+    pub(super) stored: &'a str,
     /// As the type encodes it before the change.
-    pub(crate) before: &'a str,
-    pub(crate) after: &'a str,
+    pub(super) before: &'a str,
+    pub(super) after: &'a str,
 }
 
 /// Why the rule doesn't determine what to store. Each variant has the path of a stored field.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Undecided {
+pub(super) enum Undecided {
     #[error(
         "this program doesn't know the stored field {0:?}, and cannot tell where it belongs after the update. To keep \
          the field, give its struct `#[serde(flatten)] rest: serde_json::Map<String, serde_json::Value>`. To remove it, \
@@ -47,7 +49,7 @@ pub(crate) enum Undecided {
 }
 
 /// The changed value, with the stored fields that `T` ignores. `None` if there are none.
-pub(crate) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
+pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     versions: Versions<'_>,
 ) -> Result<Option<String>, Undecided> {
     apply_rule(versions, |text| {
