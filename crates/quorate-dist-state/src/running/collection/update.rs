@@ -49,7 +49,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// ```
     ///
     /// Without `rest`, structs with equal known contents count as the same, an edited copy counts as a new struct, and
-    /// one that `skip_serializing_if` begins to omit counts as deleted.
+    /// one that `skip_serializing_if` begins to omit counts as deleted. Top-level fields, which include those of a flattened
+    /// struct, stay even if the update replaces the whole value or changes its enum variant.
     #[must_use]
     pub const fn strict(mut self) -> Self {
         self.is_strict = true;

@@ -4,6 +4,7 @@
 //! `skip_serializing`, or as another spelling of a map's key. So the type is asked, by decoding a *probe* in which the
 //! candidates are nonsense.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::RoundTrip;
@@ -84,13 +85,17 @@ impl<'a> Candidates<'a> {
     }
 
     fn compare_objects(&mut self, parent: &'a Json<'a>, written: &'a Json<'a>) {
-        let shape = shape(&[parent, written]);
+        let shape = LazyCell::new(|| shape(&[parent, written]));
         let written_parent = Some(written);
-        for field in parent.parts() {
-            match written.field(field.name()) {
+        for (index, field) in parent.parts().iter().enumerate() {
+            // A large map usually has the same keys in both versions, which saves the search.
+            let in_place = written.parts().get(index).filter(|it| it.name() == field.name());
+            match in_place.or_else(|| written.field(field.name())) {
                 Some(written) => self.compare(field, written),
-                None => self
-                    .add(shape, Candidate { field, parent, written_parent, may_be_written: false }),
+                None => self.add(
+                    *shape,
+                    Candidate { field, parent, written_parent, may_be_written: false },
+                ),
             }
         }
     }
@@ -106,12 +111,12 @@ impl<'a> Candidates<'a> {
         if !parent.may_have_fields() {
             return;
         }
-        let shape = shape(&[parent]);
+        let shape = LazyCell::new(|| shape(&[parent]));
         for field in parent.parts() {
             let path = field.path_below(path);
             if parent.is_object() && written.get(&path) < stored.get(&path) {
                 let may_be_written = written.contains_key(&path);
-                self.add(shape, Candidate { field, parent, written_parent: None, may_be_written });
+                self.add(*shape, Candidate { field, parent, written_parent: None, may_be_written });
             } else {
                 self.compare_outlines(field, path, stored, written);
             }

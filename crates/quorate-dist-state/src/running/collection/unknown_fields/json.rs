@@ -1,7 +1,7 @@
 //! [`Json`]: a view of JSON text that is parsed on demand.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde_json::value::RawValue;
@@ -125,13 +125,21 @@ impl<'a> Json<'a> {
     /// A hash of the field names and their nesting. Values and order don't count, because a type may write the time
     /// or a hash set.
     pub(super) fn structure(&self) -> u64 {
+        self.structure_without(&BTreeSet::new())
+    }
+
+    pub(super) fn structure_without(&self, fields: &BTreeSet<Position>) -> u64 {
         if !self.may_have_fields() {
             return 0;
         }
         let hash = |part: &Self| {
-            Digest::new("part").bytes(part.name.as_bytes()).word(part.structure()).finish()
+            Digest::new("part")
+                .bytes(part.name.as_bytes())
+                .word(part.structure_without(fields))
+                .finish()
         };
-        self.parts().iter().map(hash).fold(0, u64::wrapping_add)
+        let parts = self.parts().iter().filter(|part| !fields.contains(&part.position));
+        parts.map(hash).fold(0, u64::wrapping_add)
     }
 
     pub(super) fn outline(&self) -> Outline {
@@ -157,14 +165,34 @@ impl<'a> Json<'a> {
         path.word(self.is_empty().into()).finish()
     }
 
-    /// Whether each element of this array is contained in the element of `other` at its index. That shows that decoding
-    /// has kept their order, which it doesn't for a set.
+    /// Whether this array has the elements of `other` in the same order. Decoding keeps that, except for a set.
     pub(super) fn lines_up_with(&self, other: &Self, is_exempt: &impl Fn(&Self) -> bool) -> bool {
-        let mut pairs = self.parts().iter().zip(other.parts());
         self.is_array()
             && other.is_array()
-            && self.parts().len() == other.parts().len()
+            && (self.has_elements_of(other, is_exempt) || self.shares_unique_field_with(other))
+    }
+
+    fn has_elements_of(&self, other: &Self, is_exempt: &impl Fn(&Self) -> bool) -> bool {
+        let mut pairs = self.parts().iter().zip(other.parts());
+        self.parts().len() == other.parts().len()
             && pairs.all(|(own, other)| own.is_contained_in(other, is_exempt))
+    }
+
+    /// Whether some field tells all elements apart, and has the same values in the same order in `other`.
+    fn shares_unique_field_with(&self, other: &Self) -> bool {
+        let Some(first) = self.parts().first().filter(|first| first.is_object()) else {
+            return false;
+        };
+        if self.parts().len() != other.parts().len() {
+            return false;
+        }
+        first.parts().iter().any(|field| {
+            let mut seen = BTreeSet::new();
+            self.parts().iter().zip(other.parts()).all(|(own, other)| {
+                let [own, other] = [own, other].map(|it| it.field(&field.name).map(Self::text));
+                own == other && seen.insert(own)
+            })
+        })
     }
 
     /// Whether `other` has the same data, apart from exempt fields of this value and additional fields of its own.
@@ -176,7 +204,7 @@ impl<'a> Json<'a> {
                 other.field(&own.name).is_some_and(|other| own.is_contained_in(other, is_exempt))
             })
         } else if self.is_array() && other.is_array() {
-            self.lines_up_with(other, is_exempt)
+            self.has_elements_of(other, is_exempt)
                 || self.sorted_elements() == other.sorted_elements()
         } else {
             is_same_scalar(self.text, other.text)

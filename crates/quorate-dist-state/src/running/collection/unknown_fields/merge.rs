@@ -73,7 +73,8 @@ impl<'a> Merge<'a, '_> {
             }
         } else if after.is_array() && self.has_same_order(stored, before) {
             self.array(stored, before, after)
-        } else if is_unchanged {
+        } else if is_unchanged && stored.structure_without(self.unknown) == before.structure() {
+            // The type writes the same known fields, at most in another order or spelling.
             self.kept.extend(before.parts().iter().map(|element| (element.text(), field)));
             Ok(stored.text().to_owned())
         } else if matches!(after.text(), "null" | "[]") && self.may_delete {
@@ -83,7 +84,7 @@ impl<'a> Merge<'a, '_> {
         }
     }
 
-    /// The type may have dropped known fields or added defaults. If it has done both, the elements cannot be paired.
+    /// The type may have dropped known fields, or added defaults.
     fn has_same_order(&self, stored: &Json<'a>, before: &Json<'a>) -> bool {
         before.lines_up_with(stored, &|_| false)
             || stored.lines_up_with(before, &|field| self.is_unknown(field))

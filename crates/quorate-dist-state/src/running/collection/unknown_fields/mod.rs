@@ -52,6 +52,9 @@ pub(super) enum Undecided {
 pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     versions: Versions<'_>,
 ) -> Result<Option<String>, Undecided> {
+    if versions.stored == versions.before {
+        return Ok(None);
+    }
     apply_rule(versions, |text| {
         let value: T = serde_json::from_str(text).ok()?;
         Some(Json::new(&serde_json::to_string(&value).ok()?).structure())

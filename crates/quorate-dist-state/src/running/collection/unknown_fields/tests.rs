@@ -111,3 +111,19 @@ fn a_very_deep_value_does_not_overflow_the_stack() {
     let stored = format!(r#"[{{"n":2,"x":{deep}}},{{"n":1}}]"#);
     assert!(strictly::<BTreeSet<Item>>(&stored, |_| {}).unwrap() == stored);
 }
+
+#[test]
+fn an_unchanged_array_is_stored_with_the_fields_that_its_type_adds_and_drops() {
+    #[derive(Serialize, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+    struct Line {
+        n: u32,
+        #[serde(default)]
+        new: u32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        note: Option<String>,
+    }
+    let stored = r#"[{"n":2,"note":null},{"n":1,"note":"","new":3,"x":5}]"#;
+    let expected = r#"[{"n":2,"new":0},{"n":1,"new":3,"note":"","x":5}]"#;
+    assert_eq!(strictly::<Vec<Line>>(stored, |_| {}).unwrap(), expected);
+    assert_eq!(strictly::<BTreeSet<Line>>(r#"[{"n":2},{"n":1,"x":5}]"#, |_| {}), refused("[1].x"));
+}
