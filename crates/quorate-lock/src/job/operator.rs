@@ -51,6 +51,11 @@ pub enum JobError {
         "the job {0:?} has no given-up run to retry. Such a run is kept until the next one begins, or until a process with quorate 0.1.1 or older holds the job"
     )]
     NothingToRetry(String),
+    /// The job's latest run has not been given up.
+    #[error(
+        "the latest run of the job {0:?} has not been given up: it continues by itself, or after `resume` if the job is paused"
+    )]
+    StillOpen(String),
 }
 
 impl<S: LockService> Jobs<S> {
@@ -113,9 +118,13 @@ impl<S: LockService> Jobs<S> {
     ///
     /// # Errors
     ///
-    /// As [`get`](Self::get), and [`JobError::NothingToRetry`], for example because the next run has begun.
+    /// As [`get`](Self::get), [`JobError::StillOpen`] and [`JobError::NothingToRetry`].
     pub async fn retry(&self, name: &str) -> Result<(), JobError> {
-        let run = self.get(name).await?.given_up_run;
+        let job = self.get(name).await?;
+        if job.run.is_some() {
+            return Err(JobError::StillOpen(name.to_owned()));
+        }
+        let run = job.given_up_run;
         let run = run.ok_or_else(|| JobError::NothingToRetry(name.to_owned()))?;
         self.command(name, |commands| commands.request_reopening(run.due_ms, run.attempt)).await
     }

@@ -70,6 +70,7 @@ pub(super) fn scenes() -> Scenes {
             let mut attempts = scene.offer(scene.cron(FAR_AWAY), hang);
             scene.run_now().await;
             let run = attempts.next().await;
+            assert_eq!(scene.jobs().retry(scene.name).await, Err(JobError::StillOpen(scene.name.to_owned())));
             scene.jobs().cancel(scene.name).await.unwrap();
             run.lost().await;
             let late = run.step("pay", async || Err::<(), _>("it was paid")).await;
