@@ -121,6 +121,11 @@ pub enum Failure {
         /// The limit.
         limit: u64,
     },
+    /// A listing of several pages could not follow the changes made meanwhile. Nodes never send this.
+    #[error(
+        "the listing could not follow the concurrent changes: use a nearer node that is not a witness, or read the keys with `range` if they need not show one moment"
+    )]
+    ListingBehind,
 }
 
 impl From<&Failure> for Unanswered {

@@ -23,12 +23,12 @@ impl<L: Link> State<L> {
     /// All keys that start with `prefix`, in order, as they were at one moment during the call. To follow them,
     /// [watch](Self::changes) from the revision of the listing.
     ///
-    /// The timeout applies to each page of 1,000 keys or 2 MiB. On a witness, or over a custom link that cannot watch,
-    /// each page shows a moment of its own.
+    /// The timeout applies to each page of 1,000 keys or 2 MiB. In the process of a witness, or over a custom link that
+    /// cannot watch, each page shows a moment of its own.
     ///
     /// # Errors
     ///
-    /// As [`get`](Self::get); [`Behind`](Failure::Behind) if changes keep arriving faster than a watch can read them.
+    /// As [`get`](Self::get); [`ListingBehind`](Failure::ListingBehind) if it cannot follow the concurrent changes.
     pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
         let prefix = prefix.into_key();
         let mut retry_until = None;
@@ -44,7 +44,7 @@ impl<L: Link> State<L> {
             }
             let now = BootClock.now();
             if now >= *retry_until.get_or_insert(now + self.wait) {
-                return Err(NotDone::Failed(Failure::Behind).into());
+                return Err(NotDone::Failed(Failure::ListingBehind).into());
             }
         }
     }

@@ -68,6 +68,7 @@ impl Link for Embedded {
         if !self.inner.config.state.enabled {
             return Err(ReadError::Disabled);
         }
+        self.inner.waits.keys().prepare_for(&query);
         let answer = self.inner.calls.read(query, level, wait).await;
         // A dirty read may see writes that are rolled back.
         if level != ReadLevel::Dirty {

@@ -122,7 +122,13 @@ impl NodeWatch {
             Err(_) => Vec::new(),
         };
         let mut bytes = 0;
-        while changes.len() < BATCH_MAX && bytes < BATCH_BYTES_MAX {
+        // A client that doesn't wait is catching up, and needs all changes of a round trip in one response.
+        let (count_max, bytes_max) = if wait.is_zero() {
+            (usize::MAX, CATCH_UP_BYTES_MAX)
+        } else {
+            (BATCH_MAX, BATCH_BYTES_MAX)
+        };
+        while changes.len() < count_max && bytes < bytes_max {
             let Some(next) = self.reading.after(&mut self.seen) else { break };
             if let Watched::Changed(change) = &next {
                 bytes += change_size(change);
@@ -135,8 +141,11 @@ impl NodeWatch {
 
 const CATCH_UP_POLL: Duration = Duration::from_millis(5);
 
-/// The most changes in one response to a remote client.
+/// The most changes in the response to a long poll.
 const BATCH_MAX: usize = 256;
 
 /// A batch ends with the change that exceeds this size, in bytes.
 const BATCH_BYTES_MAX: usize = 256 << 10;
+
+/// The size of a page of keys.
+const CATCH_UP_BYTES_MAX: usize = 2 << 20;

@@ -1,11 +1,15 @@
 //! A listing of several pages shows the state at one revision.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+use futures_util::future::try_join_all;
 use quorate_dist_state::running::{Link, State};
 use quorate_dist_state::{Item, Revision};
-use tokio::time::timeout;
+use tokio::task::coop::unconstrained;
+use tokio::time::{sleep, timeout};
 
 use super::{assert_found, over_both_links};
 
@@ -83,4 +87,23 @@ async fn check(state: State<impl Link>) -> anyhow::Result<()> {
 fn a_listing_under_steady_writes_has_exactly_the_items_of_its_revision() {
     over_both_links!(&[], check);
     assert_found("listing-does-not-catch-up", || over_both_links!(&[], check));
+}
+
+#[test]
+fn a_listing_finishes_although_thousands_of_keys_change_in_each_round_trip() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        try_join_all((0..11).map(|number| commit(&state, number))).await?;
+        let mut listing = pin!(state.list("k/"));
+        // The first attempt may miss changes, because only its second page shows that it is a long one.
+        for _ in 0..8 {
+            if let Some(listed) = unconstrained(listing.as_mut()).now_or_never() {
+                assert_eq!(listed?.items.len(), 1_100);
+                return Ok(());
+            }
+            sleep(Duration::from_millis(100)).await;
+            try_join_all((0..42).map(|_| commit(&state, 0))).await?;
+        }
+        anyhow::bail!("the listing has not finished")
+    }
+    over_both_links!(&[], check);
 }

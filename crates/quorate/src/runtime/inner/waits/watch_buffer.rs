@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use quorate_core::{limit, mutant};
-use quorate_dist_state::{KeyChange, Revision, Seen, Watched, is_reserved};
+use quorate_core::{BootClock, Clock as _, Instant, limit, mutant};
+use quorate_dist_state::{KeyChange, Query, Revision, Seen, Watched, is_reserved};
 use tokio::sync::Notify;
 
 /// The last changes of a node.
@@ -25,6 +26,8 @@ struct Recent {
     turnover: Revision,
     /// Invariant: the size of the keys and values in `changes`.
     bytes: usize,
+    /// Until then, a listing may need more changes than the buffer usually keeps.
+    listing_until: Option<Instant>,
     readers: Readers,
     /// The readers that [`Changes::reached`] wakes next.
     woken: Vec<Arc<Reader>>,
@@ -80,6 +83,13 @@ impl Changes {
         }
     }
 
+    /// Keeps more changes for a while if `query` continues a listing, which has to start over if it misses one.
+    pub(crate) fn prepare_for(&self, query: &Query) {
+        if matches!(query, Query::Range { after: Some(_), .. }) {
+            self.0.write().listing_until = Some(BootClock.now() + NEXT_PAGE_WITHIN);
+        }
+    }
+
     /// A reader of all keys that begin with `prefix`.
     pub(crate) fn read(&self, prefix: Bytes) -> Reading {
         let reader = Arc::new(Reader { unseen: AtomicU64::new(1), changed: Notify::new() });
@@ -118,7 +128,10 @@ impl Recent {
 
     /// Forgets the oldest revisions beyond the limits.
     fn trim(&mut self) {
-        let changes_max = limit("small-buffer", CHANGES_MAX, 8);
+        self.listing_until.take_if(|until| BootClock.now() >= *until);
+        let changes_max =
+            if self.listing_until.is_some() { LISTING_CHANGES_MAX } else { CHANGES_MAX };
+        let changes_max = limit("small-buffer", changes_max, 8);
         while self.changes.len() > changes_max || self.bytes > BYTES_MAX {
             let Some(revision) = self.changes.front().map(|change| change.revision) else { return };
             self.from = revision;
@@ -255,6 +268,11 @@ pub(crate) fn change_size(change: &KeyChange) -> usize {
 
 /// How many changes a node keeps for its readers.
 const CHANGES_MAX: usize = 4_096;
+
+/// How many it keeps during a listing of several pages.
+const LISTING_CHANGES_MAX: usize = 65_536;
+
+const NEXT_PAGE_WITHIN: Duration = Duration::from_secs(5);
 
 /// The size of the changes that a node keeps for its readers, in bytes.
 const BYTES_MAX: usize = 16 << 20;
