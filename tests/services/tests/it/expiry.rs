@@ -173,7 +173,8 @@ fn after_a_long_outage_only_the_keys_of_live_holders_remain() {
         let ttl = Duration::from_secs(10);
         let key = |name| format!("{}/{name}", me.index());
         let _local = state.session(ttl).await?.keep(key("local"), "").await?;
-        let _remote = client_of(&me, 2).await?.session(ttl).await?.keep(key("remote"), "").await?;
+        let client = client_of(&me, (me.index() + 1) % 3).await?;
+        let _remote = client.session(ttl).await?.keep(key("remote"), "").await?;
         drop(state.session(ttl).await?.keep(key("dead"), "").await?);
         at(60_000).await;
         let left = state.list(key("")).await?.items.into_iter().map(|(key, _)| key);
