@@ -280,7 +280,7 @@ impl NodeMachine {
         let Self { raft, peers, leadership, requests, expiry, .. } = self;
         let mut ctx = RequestContext { now, raft, peers, leadership, out };
         while let Some((entry, reply)) = ctx.raft.apply_next(now) {
-            expiry.applied(&entry);
+            expiry.applied(&entry, ctx.raft);
             requests.committed(&entry, reply, &mut ctx);
             ctx.raft.take_snapshot(now, ctx.out);
         }

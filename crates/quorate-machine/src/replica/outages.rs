@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_core::{ClusterTime, Term};
 use quorate_dist_state::Session;
 
-/// The times between the entries of two terms, and this leader's own pauses.
+/// The times between the entries of two terms, and the pauses of leaders.
 #[derive(Debug, Default)]
 pub(crate) struct Outages {
     /// The oldest comes first.
@@ -18,16 +18,23 @@ pub(crate) struct Outages {
 }
 
 impl Outages {
-    /// An entry of `term` with `time` was applied.
-    pub(crate) fn applied(&mut self, term: Term, time: ClusterTime) {
-        match self.last_entry.replace((term, time)) {
-            None => self.known_since = time,
-            Some((last_term, last_time)) if last_term != term => self.add(last_time..time),
-            Some(_) => {}
+    /// An entry of `term` with `time` was applied. A working leader would have left no longer gap than `gap_max`.
+    pub(crate) fn applied(&mut self, term: Term, time: ClusterTime, gap_max: Option<Duration>) {
+        let Some((last_term, last_time)) = self.last_entry.replace((term, time)) else {
+            self.known_since = time;
+            return;
+        };
+        if last_term != term || gap_max.is_some_and(|max| last_time + max < time) {
+            self.add(last_time..time);
         }
     }
 
-    pub(crate) fn add(&mut self, period: Range<ClusterTime>) {
+    pub(crate) fn add(&mut self, mut period: Range<ClusterTime>) {
+        // A leader finds its own pause again in the log.
+        while let Some(last) = self.periods.back().filter(|last| last.end > period.start) {
+            period = period.start.min(last.start)..period.end.max(last.end);
+            self.periods.pop_back();
+        }
         if self.periods.len() == PERIODS_MAX
             && let Some(oldest) = self.periods.pop_front()
         {
@@ -73,7 +80,7 @@ mod tests {
         let at = |second: u64| ClusterTime(second * 1_000_000);
         let session = Session { ttl_ms: ttl * 1_000, deadline: at(ttl), acked: 0 };
         let mut outages = Outages::default();
-        outages.applied(Term(1), at(known_since));
+        outages.applied(Term(1), at(known_since), None);
         for (start, end) in periods {
             outages.add(at(*start)..at(*end));
         }
@@ -85,7 +92,18 @@ mod tests {
         assert_eq!(end(600, 0, &[(10, 290)]), 600);
         assert_eq!(end(600, 0, &[(400, 402), (590, 593)]), 605);
         assert_eq!(end(600, 0, &[(10, 5_000)]), 5_300);
+        assert_eq!(end(600, 0, &[(410, 500), (400, 500)]), 700);
         assert_eq!(end(4, 0, &[(0, 100)]), 104);
+    }
+
+    #[test]
+    fn a_successor_sees_the_pause_of_a_leader_as_a_gap_in_the_log() {
+        let at = |second: u64| ClusterTime(second * 1_000_000);
+        let mut outages = Outages::default();
+        for second in [0, 4, 60, 61] {
+            outages.applied(Term(1), at(second), Some(Duration::from_secs(6)));
+        }
+        assert_eq!(outages.uptime(at(0), at(61)), Duration::from_secs(5));
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub(crate) struct Expiry {
     /// The next look for expired sessions; `None` while another node leads.
     sessions_at: Option<Instant>,
     outages: Outages,
-    /// When this node was last known to be running. The log does not show its pauses.
+    /// When this node was last known to be running. The log does not show its short pauses.
     awake_at: Instant,
     /// When this leader last proposed an entry to let tickets expire.
     locks_expired_at: Instant,
@@ -51,8 +51,10 @@ impl Expiry {
     }
 
     /// This node has applied `entry`, as leader or follower.
-    pub(crate) fn applied(&mut self, entry: &Entry) {
-        self.outages.applied(entry.id.term, entry.time);
+    pub(crate) fn applied(&mut self, entry: &Entry, raft: &RaftReplica) {
+        let has_keys = raft.applier().store().has_session_keys();
+        let gap_max = has_keys.then_some(IDLE_MAX + SESSIONS_EVERY + PAUSE);
+        self.outages.applied(entry.id.term, entry.time, gap_max);
     }
 
     pub(crate) fn deadline(&self, raft: &RaftReplica) -> Option<Instant> {
@@ -121,6 +123,7 @@ fn must_show_uptime(at: ClusterTime, raft: &RaftReplica) -> bool {
     let store = raft.applier().store();
     let is_idle_for = |time| raft.log().tip_time() + time <= at;
     let overdue = store.sessions_due(at).next().and_then(|id| store.session(id));
-    overdue.is_some_and(|session| is_idle_for(Duration::from_millis(session.ttl_ms) / 8))
+    let overdue_ttl = overdue.map(|session| Duration::from_millis(session.ttl_ms));
+    overdue_ttl.is_some_and(|ttl| is_idle_for(SESSIONS_EVERY.min(ttl / 8)))
         || (store.has_session_keys() && is_idle_for(IDLE_MAX))
 }
