@@ -226,8 +226,8 @@ impl ReferenceStore {
                 let had_time = |id: &SessionId| {
                     before.session(*id).is_none_or(|session| {
                         let ttl = session.ttl_ms * 1_000;
-                        // Half of the TTL, but at least the 5 s in which a client reconnects.
-                        let promised = (ttl / 2).max(ttl.min(5_000_000));
+                        // The time to reconnect and retry. A leader grants more only for outages after its snapshot.
+                        let promised = ttl.min(5_000_000 + ttl / 20);
                         self.micros_with_leader(session.deadline.0 - ttl) >= promised
                     })
                 };
