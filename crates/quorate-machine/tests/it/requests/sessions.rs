@@ -76,13 +76,17 @@ fn after_terms(terms: &[(u64, u64)]) -> TestNode {
         time: ClusterTime(second * 1_000_000),
         payload,
     };
-    let entries: Vec<Entry> = (1..).zip(log).map(entry).collect();
+    start_on((1..).zip(log).map(entry).collect())
+}
+
+fn start_on(entries: Vec<Entry>) -> TestNode {
+    let term = entries.last().map_or(Term(0), |entry| entry.id.term);
     let cluster = ClusterId(7);
     let boot = BootEpoch(1);
     let lease = LeaseTiming::NONE;
     let recovered = Recovered {
         identity: Some(Identity { node: id("a"), cluster, boot, disk: DISK, lease }),
-        ballot: Ballot { term: Term(terms.len() as u64), ..Ballot::default() },
+        ballot: Ballot { term, ..Ballot::default() },
         commit: LogIndex(entries.len() as u64),
         entries,
         ..Recovered::default()
@@ -135,13 +139,33 @@ fn repeated_stalls_postpone_the_end_only_by_their_length() {
     assert_eq!(node.node.store().sessions_len(), 0);
 }
 
-#[test]
-fn an_idle_leader_logs_the_time_while_a_key_can_expire() {
+/// A leader whose session has just got a key.
+fn with_session_key() -> TestNode {
     let mut node = after_terms(&[(0, 0)]);
     node.run_until(node.now + 3 * TTL, true);
     let keep = Op::Keep { session: SessionId(2), key: "code".into(), value: "7".into() };
     node.ask(1, node.now + TTL, write(keep, ConsistencyLevel::Quorum));
+    node.run_until(node.now, true);
+    node
+}
+
+#[test]
+fn an_idle_leader_logs_the_time_while_a_key_can_expire() {
+    let mut node = with_session_key();
     node.run_until(node.now + 12 * TTL, true);
     let last_entry = node.node.log().tip_time();
     assert!(last_entry >= ClusterTime(10_000_000), "a restart would continue at {last_entry:?}");
+}
+
+#[test]
+fn the_next_leader_spares_a_key_whose_ttl_passed_during_a_pause() {
+    let mut paused = with_session_key();
+    paused.now += 60 * TTL;
+    paused.run_until(paused.now + TTL, true);
+    let log = paused.node.log();
+    let mut next = start_on(log.entries(LogIndex(1)..=log.tip().index).cloned().collect());
+    next.run_until(next.now + 5 * TTL, true);
+    assert!(next.node.store().get(b"code").is_some());
+    next.run_until(next.now + 6 * TTL, true);
+    assert!(next.node.store().get(b"code").is_none());
 }
