@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use quorate::internal::set_api_served;
 use quorate::{ApiConfig, Node};
 use tokio::sync::Semaphore;
 
@@ -57,7 +58,7 @@ impl Responder for App {
 impl App {
     /// Must be called on a tokio runtime: it starts tasks that record the events and the load of the node.
     pub(crate) fn new(node: Node, address: String, waits_max: usize) -> Self {
-        node.set_api_served();
+        set_api_served(&node);
         let metrics = Arc::new(Metrics::new(&node));
         tokio::spawn(metrics.clone().count_leaders(node.events()));
         let events = Arc::new(Events::new(&node));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::ClusterId;
+use quorate_dist_state::internal::over_own_link;
 use quorate_dist_state::running::Pools;
 use quorate_wire::{CLIENT_VERSIONS, ClientHello, ClientToken};
 use tokio::time::Instant;
@@ -53,14 +54,13 @@ impl ClientBuilder {
         self
     }
 
-    /// For the Python package, whose one timeout also limits the first connection.
-    #[doc(hidden)]
+    /// How long [`connect`](Self::connect) tries to reach a node. Default 5 s.
     pub const fn connect_within(mut self, wait: Duration) -> Self {
         self.wait = wait;
         self
     }
 
-    /// Connects to one of the nodes, within 5 s. `addresses` lists their cluster ports as `host:port`. This is cancel
+    /// Connects to one of the nodes, by default within 5 s. `addresses` lists their cluster ports as `host:port`. This is cancel
     /// safe.
     ///
     /// # Errors
@@ -87,7 +87,7 @@ impl ClientBuilder {
         let reconnector =
             Reconnector::new(addresses, hello, self.tls_ca, pools.lifecycle().clone());
         reconnector.connection(Instant::now() + self.wait).await?;
-        Ok(Client::over_pooled(Remote::new(reconnector, pools)))
+        Ok(over_own_link(Remote::new(reconnector, pools)))
     }
 }
 

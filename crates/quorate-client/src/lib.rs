@@ -89,7 +89,6 @@ mod watch;
 
 pub use builder::ClientBuilder;
 pub use client::{Client, Collection, Remote, Runner, Session};
-#[doc(hidden)]
 pub use deprecated::*;
 pub use error::{DialError, ReadError, Unreachable, WriteError};
 pub use locks::Lock;

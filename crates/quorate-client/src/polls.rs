@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use quorate_core::{Rng, entropy, limit, mutant};
+use quorate_core::internal::limit;
+use quorate_core::{Rng, entropy, mutant};
 use quorate_dist_state::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;

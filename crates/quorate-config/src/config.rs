@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use quorate_replication::ConsistencyLevel;
 use serde::{Deserialize, Serialize};
 
+use crate::derived::ephemeral::temporary_data_dir;
 use crate::error::ConfigError;
 use crate::option_table::KEYS;
 use crate::sections::api::ApiConfig;
@@ -121,16 +122,9 @@ impl Config {
         config.api.advertise =
             config.api.advertise.as_deref().map(|url| without_brackets(&without_scheme(url)));
         config.cluster.advertise = config.cluster.advertise.as_deref().map(without_brackets);
-        config.node.data_dir = config.node.data_dir.take().or_else(|| config.temporary_data_dir());
+        config.node.data_dir = config.node.data_dir.take().or_else(|| temporary_data_dir(&config));
         config.check()?;
         Ok(config)
-    }
-
-    /// The options of the API that are set.
-    #[doc(hidden)]
-    pub fn api_options(&self) -> Vec<&'static str> {
-        let names = KEYS.iter().map(|key| key.name).filter(|name| name.starts_with("api."));
-        names.filter(|name| self.layers.origin(name).is_some()).collect()
     }
 
     /// The default level of multi-master writes: `replication.consistency` if it was set, and otherwise `eventual`, which
@@ -175,6 +169,12 @@ impl Config {
     pub(crate) fn origin(&self, option: &str) -> Option<Origin> {
         self.layers.origin(option)
     }
+}
+
+/// The options of the API that are set.
+pub fn api_options(config: &Config) -> Vec<&'static str> {
+    let names = KEYS.iter().map(|key| key.name).filter(|name| name.starts_with("api."));
+    names.filter(|name| config.layers.origin(name).is_some()).collect()
 }
 
 /// `host:port` of a URL, with its path if it has one.

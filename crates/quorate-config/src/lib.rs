@@ -29,6 +29,7 @@ mod config;
 mod deprecated;
 mod derived;
 mod error;
+pub mod internal;
 mod listing;
 mod option_table;
 mod secret;

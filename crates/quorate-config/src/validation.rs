@@ -6,6 +6,8 @@ use quorate_core::{Durability, bare};
 use quorate_wire::ClientToken;
 
 use crate::config::Config;
+#[cfg(feature = "tokio")]
+use crate::derived::keyring::keyring_of_config;
 use crate::error::ConfigError;
 use crate::sections::api::ApiConfig;
 use crate::sections::cluster::{ClusterConfig, PlainGossip};
@@ -97,7 +99,7 @@ impl Config {
             return Err(ConfigError::TwoKeyrings);
         }
         #[cfg(feature = "tokio")]
-        self.keyring_of_config()?;
+        keyring_of_config(self)?;
         if let Some(token) = &self.cluster.client_token {
             let bytes = bare(token.reveal()).len();
             if !(ClientToken::BYTES_MIN..=ClientToken::BYTES_MAX).contains(&bytes) {

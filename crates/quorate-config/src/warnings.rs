@@ -3,6 +3,8 @@
 use quorate_core::bare;
 
 use crate::config::Config;
+#[cfg(feature = "health")]
+use crate::derived::health_checks::configured_checks;
 use crate::sources::layers::Origin;
 
 impl Config {
@@ -52,7 +54,7 @@ impl Config {
             note("failover is off, so its settings have no effect: set failover.enabled");
         }
         #[cfg(feature = "health")]
-        if let Ok(checks) = self.health_checks() {
+        if let Ok(checks) = configured_checks(self) {
             let checks_primary = checks.iter().any(|check| check.settings().primary_only);
             if checks_primary && !has_failover {
                 note(

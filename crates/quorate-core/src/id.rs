@@ -227,14 +227,16 @@ impl fmt::Debug for LogId {
 pub struct ClusterId(pub u128);
 
 impl ClusterId {
-    /// Serializes an ID as its hexadecimal text, because most JSON readers cannot hold a 128-bit number.
-    #[doc(hidden)]
-    pub fn serialize_as_text<S: Serializer>(id: &Option<Self>, to: S) -> Result<S::Ok, S::Error> {
-        id.map(|id| id.to_string()).serialize(to)
-    }
-
     /// The node belongs to no cluster yet.
     pub const NONE: Self = Self(0);
+}
+
+/// Serializes an ID as its hexadecimal text, because most JSON readers cannot hold a 128-bit number.
+pub fn serialize_cluster_as_text<S: Serializer>(
+    id: &Option<ClusterId>,
+    to: S,
+) -> Result<S::Ok, S::Error> {
+    id.map(|id| id.to_string()).serialize(to)
 }
 
 impl fmt::Display for ClusterId {

@@ -58,11 +58,10 @@ mod deprecated;
 pub mod descriptors;
 mod fault_injection;
 mod id;
+pub mod internal;
 mod panic_message;
 mod release;
 mod renamed;
-#[doc(hidden)]
-pub mod reserved_names;
 mod rng;
 mod sans_io;
 mod storage;
@@ -86,22 +85,13 @@ pub use coordination::lock_lease::{Lease, certain};
 pub use coordination::lock_service::{Asked, Fenced, FencingToken, LockService, Unanswered};
 pub use coordination::master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster};
 pub use coordination::peer_source::{ClusterRecord, DnsPeers, PeerSource};
-#[doc(hidden)]
 pub use deprecated::*;
 pub use fault_injection::buggify::{buggify, should_diverge};
 #[cfg(feature = "rare")]
 pub use fault_injection::buggify::{buggify_counts, enable_buggify, inject_divergence};
-#[doc(hidden)]
-pub use fault_injection::limit::limit;
-#[cfg(feature = "rare")]
-#[doc(hidden)]
-pub use fault_injection::limit::shrink_limits;
 #[cfg(feature = "mutants")]
 pub use fault_injection::mutants::{choose_mutant, chosen_mutant, mutant_active, mutant_reached};
 pub use id::{BootEpoch, ClusterId, DiskId, Epoch, InvalidNodeId, LogId, LogIndex, NodeId, Term};
-pub use panic_message::panic_message;
-#[doc(hidden)]
-pub use release::{DATA_FORMATS, version_text};
 pub use rng::Rng;
 pub use sans_io::contract_check::{ContractViolation, check_contract};
 pub use sans_io::lane::Lane;
@@ -116,12 +106,8 @@ pub use storage::format_version::simulate_newest_format;
 pub use storage::journal_record::{
     Ballot, Durability, Identity, Record, Recovered, RolledBackEntries,
 };
-pub use storage::large_state::{
-    FORMAT_4_STATE_BYTES_MAX, SnapshotPiece, StateEnd, large_state_bytes,
-};
 pub use storage::log_entry::{Entry, Payload, StateDigest};
 pub use storage::snapshot::Snapshot;
-pub use storage::snapshot_source::{LazyState, SnapshotSource};
 #[cfg(feature = "boot-clock")]
 pub use system::boot_clock::BootClock;
 #[cfg(feature = "simulated")]
@@ -131,31 +117,10 @@ pub use system::wall_clock_and_entropy::{entropy, since_1970};
 pub use time::{Clock, ClusterTime, Instant, millis};
 pub use trim_setting::bare;
 
-/// For the other crates of quorate. Not covered by semantic versioning.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::coordination::guard_status::GuardStatus;
-    pub use crate::coordination::job_problem::{FailingJob, JobProblem, NOT_OFFERED};
-    #[cfg(feature = "boot-clock")]
-    pub use crate::system::host_name::host_name;
-}
-
 /// Whether this build contains test switches: seeded bugs, forced rare branches or a simulated clock. They stay off
 /// until a test turns them on, but a production build should not contain them.
 pub const HAS_FAULT_SWITCHES: bool =
     cfg!(any(feature = "mutants", feature = "rare", feature = "simulated"));
-
-/// Whether this thread is running a simulated process.
-#[doc(hidden)]
-#[inline]
-#[must_use]
-#[cfg_attr(not(feature = "simulated"), expect(clippy::missing_const_for_fn))]
-pub fn is_simulated() -> bool {
-    #[cfg(feature = "simulated")]
-    return system::simulated::of_machine(|_| ()).is_some();
-    #[cfg(not(feature = "simulated"))]
-    false
-}
 
 /// Evaluates to `true` only if the `mutants` feature is enabled and the named seeded bug is selected.
 ///

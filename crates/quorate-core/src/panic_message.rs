@@ -3,7 +3,6 @@
 use std::any::Any;
 
 /// The message in the payload of a panic.
-#[doc(hidden)]
 #[must_use]
 pub fn panic_message(payload: &(dyn Any + Send)) -> &str {
     let formatted = payload.downcast_ref::<String>().map(String::as_str);

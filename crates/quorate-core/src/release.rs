@@ -4,11 +4,9 @@ use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
 /// The formats of data directories and backups that this release reads.
-#[doc(hidden)]
 pub const DATA_FORMATS: RangeInclusive<u32> = 2..=5;
 
 /// The version and the data formats, as `--version` prints them after the program's name.
-#[doc(hidden)]
 #[must_use]
 pub fn version_text() -> &'static str {
     static TEXT: LazyLock<String> = LazyLock::new(|| {

@@ -113,6 +113,7 @@
 mod caller;
 mod deprecated;
 mod digest;
+pub mod internal;
 mod protocol;
 mod reserved_keys;
 #[cfg(feature = "tokio")]
@@ -123,14 +124,12 @@ pub use caller::into_key::{BorrowedKey, IntoKey, OwnedKey};
 pub use caller::sequence_numbers::SequenceNumbers;
 pub use caller::transaction::{Committed, Transaction};
 pub use caller::{Commands, lock_calls};
-#[doc(hidden)]
 pub use deprecated::*;
 pub use protocol::answer::{Answer, Found, LockInfo, NotDone, TicketState};
+pub use protocol::client_messages::WAITS_MAX;
 pub use protocol::client_messages::{
     ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall,
 };
-#[doc(hidden)]
-pub use protocol::client_messages::{WAITS_MAX, waits_max};
 pub use protocol::command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use protocol::failure::{Failure, OtherStateMachine, UnknownOutcome};
 pub use protocol::item::{Item, Listing, Page, Revision};
@@ -146,15 +145,9 @@ pub use protocol::request::{Query, ReadLevel, Request, Staleness};
 pub use protocol::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
 pub use protocol::write_result::{Ran, Swapped, Written};
 pub use quorate_core::FencingToken;
-#[doc(hidden)]
-pub use quorate_core::Ticket;
 pub use reserved_keys::is_reserved;
 pub use store::Store;
 pub use store::applied_commands::CommandOutcome;
-#[doc(hidden)]
-pub use store::image_items::{ImageItem, ImageItems, ImageStart};
-#[doc(hidden)]
-pub use store::keys::KeysView;
 pub use store::locks::ticket_calls::CallImage;
 pub use store::locks::{CLAIM, LockImage, Place};
 pub use store::rows::{Rows, SessionRow};

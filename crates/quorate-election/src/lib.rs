@@ -121,7 +121,6 @@ pub use bootstrap::{
     Candidate, Discovery,
 };
 pub use config::{Config, ConfigError};
-#[doc(hidden)]
 pub use deprecated::*;
 pub use message::Message;
 pub use peer_memory::PeerMemory;

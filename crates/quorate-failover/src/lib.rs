@@ -83,6 +83,7 @@
 mod agent;
 mod config;
 mod fitness;
+pub mod internal;
 mod io;
 mod record;
 #[cfg(feature = "tokio")]
@@ -98,11 +99,3 @@ pub use record::{Candidate, Change, ChangeKind, Order, PrimaryFailure, Record};
 pub use running::{Failover, FailoverOptions, MoveError};
 pub use status::{FailoverState, FailoverStatus};
 pub use view::{Holder, View};
-
-/// Connects failover to the health of a quorate node. These items may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::fitness::{Assessment, Fitness};
-    #[cfg(feature = "tokio")]
-    pub use crate::running::{Host, start_on};
-}

@@ -62,8 +62,7 @@ pub struct PrimaryFailure {
 }
 
 impl PrimaryFailure {
-    /// Whether a failure at `now_ms` would continue the row.
-    #[doc(hidden)]
+    /// Whether another failure at `now_ms`, in milliseconds since 1970, would count as consecutive.
     #[must_use]
     pub const fn is_recent(&self, now_ms: u64) -> bool {
         self.at_ms.abs_diff(now_ms) < ROW_ENDS_AFTER_MS

@@ -62,6 +62,7 @@
 //! The default thresholds are those of `haproxy` (`fall 3`, `rise 2`). The server checks follow each protocol's
 //! documentation, which is cited in the files under `running/servers`.
 
+pub mod internal;
 mod monitor;
 mod overall;
 mod probe;
@@ -75,10 +76,6 @@ mod status_transitions;
 pub use monitor::{Input, Monitor, Output, Run};
 pub use overall::{ComponentHealth, Overall, overall_status};
 pub use probe::Probe;
-/// Exported for `quoratectl lock`, which terminates its command in the same way.
-#[cfg(feature = "tokio")]
-#[doc(hidden)]
-pub use running::descendants;
 #[cfg(feature = "tokio")]
 pub use running::{
     Check, CheckResult, Checker, DiskCheck, Health, InvalidCheck, Recovery, check_checker,

@@ -29,7 +29,6 @@ pub struct ComponentHealth {
     #[serde(skip)]
     pub latest: HealthStatus,
     /// The status is unknown only because the component is new.
-    #[doc(hidden)]
     #[serde(skip)]
     pub is_pending: bool,
 }

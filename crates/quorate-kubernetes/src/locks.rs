@@ -7,7 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Config;
-use quorate_core::reserved_names::job_lock;
+use quorate_core::internal::reserved_names::job_lock;
 use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered};
 use tokio::task::JoinSet;
 

@@ -314,7 +314,7 @@ fn overdue_lease(version: usize) -> (&'static str, &'static str) {
 #[test]
 fn a_new_process_tells_a_dead_holder_of_a_job_from_one_with_a_slow_clock() {
     without_stalls(async {
-        let lock = quorate_core::reserved_names::job_lock("report");
+        let lock = quorate_core::internal::reserved_names::job_lock("report");
         let (dead, _) = mock(|_, _| overdue_lease(1)).await;
         assert_eq!(dead.holder(&lock).await, Ok(None));
         let (renewing, _) = mock(|_, number| overdue_lease(number)).await;
@@ -326,7 +326,7 @@ fn a_new_process_tells_a_dead_holder_of_a_job_from_one_with_a_slow_clock() {
 #[test]
 fn a_cancelled_query_does_not_make_the_next_one_name_a_dead_holder() {
     without_stalls(async {
-        let lock = quorate_core::reserved_names::job_lock("report");
+        let lock = quorate_core::internal::reserved_names::job_lock("report");
         let (dead, requests) = mock(|line, _| {
             let path = line.split([' ', '?']).nth(1).unwrap();
             let name = path.rsplit('/').next().unwrap();

@@ -40,7 +40,7 @@ pub struct Lock<S> {
     released: oneshot::Receiver<Result<(), Unanswered>>,
     /// Tells the keeper to release the lock although this guard still exists.
     given_up: Arc<Notify>,
-    /// Tells [`lend`](Self::lend) whether this guard still exists.
+    /// Tells [`lend`] whether this guard still exists.
     lent: Option<Arc<()>>,
 }
 
@@ -101,16 +101,6 @@ impl<S> Lock<S> {
         let lock =
             Self { service, name, ticket, holding, lease: leased, released, given_up, lent: None };
         (lock, keeper)
-    }
-
-    /// Passes the guard to `work`. If that drops it before it returns, the second result holds the lock in its place.
-    #[doc(hidden)]
-    pub fn lend<W>(mut self, work: impl FnOnce(Self) -> W) -> (W, Option<Box<dyn Send>>) {
-        let stand_in: Box<dyn Send> = Box::new((Arc::clone(&self.holding), self.lease.clone()));
-        let guard = Arc::downgrade(self.lent.insert(Arc::new(())));
-        let result = work(self);
-        let is_dropped = guard.strong_count() == 0;
-        (result, is_dropped.then_some(stand_in))
     }
 
     /// The name of the lock.
@@ -219,6 +209,18 @@ impl<S> Lock<S> {
         drop(lease);
         released.await.unwrap_or(Err(Unanswered::Stopped))
     }
+}
+
+/// Passes the guard to `work`. If that drops it before it returns, the second result holds the lock in its place.
+pub fn lend<S, W>(
+    mut lock: Lock<S>,
+    work: impl FnOnce(Lock<S>) -> W,
+) -> (W, Option<Box<dyn Send>>) {
+    let stand_in: Box<dyn Send> = Box::new((Arc::clone(&lock.holding), lock.lease.clone()));
+    let guard = Arc::downgrade(lock.lent.insert(Arc::new(())));
+    let result = work(lock);
+    let is_dropped = guard.strong_count() == 0;
+    (result, is_dropped.then_some(stand_in))
 }
 
 impl<S: LockService> Lock<S> {

@@ -4,9 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_core::internal::reserved_names;
 use quorate_core::{
     BoxFuture, FencingToken, LockService, MasterNomination, MasterSource, NodeId, Unanswered,
-    entropy, reserved_names,
+    entropy,
 };
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

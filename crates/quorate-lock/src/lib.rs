@@ -68,7 +68,9 @@
 
 mod change_hints;
 mod conformance;
+mod deprecated;
 mod guard;
+pub mod internal;
 mod job;
 mod leader_nomination;
 mod memory;
@@ -76,15 +78,6 @@ mod node_discovery;
 mod renewal;
 mod store_id;
 mod work;
-
-/// For the other crates of quorate; not part of the public API.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::change_hints::ChangeHints;
-    pub use crate::job::problems::JobJudge;
-    pub use crate::renewal::extend_lock;
-    pub use crate::work::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};
-}
 
 pub use conformance::lock_service::{check_lock_service, check_lock_service_pair};
 pub use conformance::sources::{check_master_source, check_peer_source};
@@ -99,5 +92,5 @@ pub use memory::MemoryLocks;
 pub use node_discovery::Registry;
 pub use quorate_core::{Lease, certain};
 pub use renewal::{reached, refresh, renew, repeat};
-pub use store_id::{STORE_ID, STORE_ID_PREFIX, store_id};
+pub use store_id::store_id;
 pub use work::RunError;

@@ -1,8 +1,8 @@
 //! [`Registry`]: node discovery through a lock service.
 
+use quorate_core::internal::reserved_names;
 use quorate_core::{
     Asked, ClusterId, ClusterRecord, DiskId, LockService, NodeId, PeerSource, Unanswered,
-    reserved_names,
 };
 
 /// Lets nodes find each other through any [`LockService`], such as PostgreSQL or etcd, instead of a seed list.

@@ -1,13 +1,9 @@
 //! The identity of a lock store. Fencing tokens of different stores cannot be compared.
 
-use quorate_core::{LockService, Unanswered, entropy, reserved_names};
-
-/// The record with the ID of a store.
-#[doc(hidden)]
-pub const STORE_ID: &str = reserved_names::STORE_ID;
+use quorate_core::internal::reserved_names::STORE_ID;
+use quorate_core::{LockService, Unanswered, entropy};
 
 /// How the ID of a store begins. `quorate-failover` recognises it in place of its record.
-#[doc(hidden)]
 pub const STORE_ID_PREFIX: &str = "store ";
 
 /// The random ID of `store`, which the first caller creates.

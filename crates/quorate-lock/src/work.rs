@@ -72,9 +72,10 @@ async fn catch<W: Future>(work: W) -> Result<W::Output, String> {
     std::future::poll_fn(|context| {
         match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
             Ok(polled) => polled.map(Ok),
-            Err(panic) => {
-                Poll::Ready(Err(format!("panicked: {}", quorate_core::panic_message(&*panic))))
-            }
+            Err(panic) => Poll::Ready(Err(format!(
+                "panicked: {}",
+                quorate_core::internal::panic_message(&*panic)
+            ))),
         }
     })
     .await

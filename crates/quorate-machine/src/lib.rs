@@ -33,6 +33,7 @@ mod deprecated;
 mod effect;
 mod ephemeral;
 mod event;
+pub mod internal;
 mod limit_usage;
 mod message;
 mod node;
@@ -58,27 +59,3 @@ pub use request_id::RequestId;
 pub use setup::{AutopilotConfig, NodeError, NodeSetup};
 pub use state_machine::NamedStateMachine;
 pub use status::{GossipStatus, MemberChanges, NodeState, NodeStatus, PeerStatus};
-
-/// Internals used by the runtime and the offline tools of `quorate`. Not covered by semantic versioning.
-#[doc(hidden)]
-pub mod internal {
-    pub use quorate_raft::internal::*;
-
-    pub use crate::applier::disk_task::{DiskTask, StateToLoad};
-    pub use crate::applier::first_state::{Creator, FirstState};
-    pub use crate::applier::loaded_state::LoadedState;
-    pub use crate::applier::split_snapshot::SplitSnapshot;
-    pub use crate::applier::{Applier, SnapshotError};
-    pub use crate::cluster::autopilot::outlasts_autopilot;
-    pub use crate::cluster::gossip_tags::{COPYING, left_to_copy};
-    pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
-    pub use crate::cluster::state_cap::publish_state_cap;
-    pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
-    pub use crate::limit_usage::multi_master_usage;
-    pub use crate::replica::apply_lag::{APPLY_BEHIND, APPLY_SLOW, APPLY_STUCK};
-    pub use crate::replica::witness::is_of_witness;
-    pub use crate::requests::read_view::ReadView;
-    pub use crate::requests::rolled_back_writes::command;
-    pub use crate::state_machine::Unreadable;
-    pub use crate::status::CUT_OFF;
-}

@@ -18,50 +18,42 @@ pub struct LimitUsage {
     texts: [&'static str; 3],
 }
 
-impl LimitUsage {
-    /// The usage of all limits of `store`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(store: &Store) -> [Self; 3] {
-        let row = |name, used, max, texts| Self { name, used, max, texts };
-        [
-            row(
-                "state_bytes",
-                store.bytes(),
-                state_cap(store),
-                ["size of the state", "writes", "Delete keys, or raise `limits.state_bytes`"],
-            ),
-            row(
-                "sessions",
-                store.sessions_len() as u64,
-                store.limits().sessions_max,
-                [
-                    "number of sessions",
-                    "new sessions",
-                    "Close unused sessions, or shorten their TTL",
-                ],
-            ),
-            row(
-                "locks",
-                store.lock_calls_len() as u64,
-                TICKETS_MAX as u64,
-                ["number of locks and waiters", "new locks", "Release locks, or shorten their TTL"],
-            ),
-        ]
-    }
+/// The usage of all limits of `store`.
+#[must_use]
+pub fn limit_usages(store: &Store) -> [LimitUsage; 3] {
+    let row = |name, used, max, texts| LimitUsage { name, used, max, texts };
+    [
+        row(
+            "state_bytes",
+            store.bytes(),
+            state_cap(store),
+            ["size of the state", "writes", "Delete keys, or raise `limits.state_bytes`"],
+        ),
+        row(
+            "sessions",
+            store.sessions_len() as u64,
+            store.limits().sessions_max,
+            ["number of sessions", "new sessions", "Close unused sessions, or shorten their TTL"],
+        ),
+        row(
+            "locks",
+            store.lock_calls_len() as u64,
+            TICKETS_MAX as u64,
+            ["number of locks and waiters", "new locks", "Release locks, or shorten their TTL"],
+        ),
+    ]
+}
 
-    /// A title and the next step, from 80 % of the limit on.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn problem(&self) -> Option<(String, String)> {
-        let Self { used, max, texts: [what, refused, fix], .. } = self;
-        let title = match (used * 100).checked_div(*max)? {
-            ..80 => return None,
-            80..99 => format!("The {what} is close to its limit"),
-            _ => format!("The {what} has reached its limit"),
-        };
-        Some((title, format!("{fix}: the {what} is {used}, and {refused} are refused at {max}.")))
-    }
+/// A title and the next step, from 80 % of the limit on.
+#[must_use]
+pub fn limit_problem(usage: &LimitUsage) -> Option<(String, String)> {
+    let LimitUsage { used, max, texts: [what, refused, fix], .. } = usage;
+    let title = match (used * 100).checked_div(*max)? {
+        ..80 => return None,
+        80..99 => format!("The {what} is close to its limit"),
+        _ => format!("The {what} has reached its limit"),
+    };
+    Some((title, format!("{fix}: the {what} is {used}, and {refused} are refused at {max}.")))
 }
 
 /// The row for the size of the multi-master data.
@@ -89,7 +81,7 @@ mod tests {
             let reply =
                 store.apply(at, Command { tag: None, op: Op::OpenSession { ttl_ms: 5_000 } });
             assert_eq!(matches!(reply, Reply::Rejected(_)), index == 11);
-            LimitUsage::of(&store).iter().filter_map(LimitUsage::problem).map(|it| it.0).collect()
+            limit_usages(&store).iter().filter_map(limit_problem).map(|it| it.0).collect()
         });
         let titles: Vec<String> = titles.collect();
         let close = "The number of sessions is close to its limit";

@@ -8,10 +8,11 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, Instant, LogId, RawStateMachine, RestoreError};
 use quorate_dist_state::{Limits, OtherStateMachine, StateMachineOp};
-use quorate_raft::internal::{DecodedCommand, Supervision, decode_command, with_enough_stack};
-use quorate_raft::{
-    EncodedStateMachine, StateMachine, decode, encode, finalization, split_version,
+use quorate_raft::internal::{
+    DecodedCommand, Supervision, active_version, apply_decoded, decode_command, decode_state,
+    encode_state_and_read_back, finalization, recode_state, split_version, with_enough_stack,
 };
+use quorate_raft::{EncodedStateMachine, StateMachine, decode, encode};
 
 use crate::proposed_commands::{AnyCommand, ProposedCommands};
 
@@ -58,49 +59,20 @@ impl NamedStateMachine {
         }
     }
 
-    /// The same state machine under `supervision`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn supervised(self, supervision: Supervision) -> Self {
-        Self { supervision: Arc::new(supervision), proposed: Arc::default(), ..self }
-    }
-
     /// [`StateMachine::VERSION`].
-    #[doc(hidden)]
     #[must_use]
     pub fn supported_version(&self) -> u32 {
         self.state.supported_version()
     }
 
     /// The name of the Rust type.
-    #[doc(hidden)]
     #[must_use]
     pub fn type_name(&self) -> &'static str {
         self.state.type_name()
     }
 
-    /// Decodes a command and encodes it again.
-    #[doc(hidden)]
-    pub fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError> {
-        self.call("deserialize", || self.state.recode(command))
-    }
-
-    /// Keeps a `command` that was read back from `encoded` without loss, until the result is dropped. Meanwhile, this
-    /// node need not decode the same bytes again.
-    #[doc(hidden)]
-    pub fn keep_decoded(&self, encoded: Bytes, command: AnyCommand) -> impl Send + use<'_> {
-        self.proposed.keep(encoded, command)
-    }
-
     pub(crate) const fn active_version(&self) -> u32 {
         self.version
-    }
-
-    /// Whether this program has dropped a field of the stored data, with only a warning.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_dropped_field(&self) -> bool {
-        self.supervision.has_warned.load(Ordering::Relaxed)
     }
 
     /// The driver's clock, if it has provided one.
@@ -116,30 +88,6 @@ impl NamedStateMachine {
 
     fn call<T>(&self, function: &str, code: impl FnOnce() -> T) -> T {
         self.supervision.call(&self.name, function, None, code)
-    }
-
-    /// Checks the name and the first state.
-    #[doc(hidden)]
-    pub fn check_start(&self) -> Result<(), String> {
-        if self.name.is_empty() || self.name.len() > Self::NAME_MAX {
-            return Err(format!(
-                "the name of a state machine has 1 to {} bytes, not {}",
-                Self::NAME_MAX,
-                self.name.len()
-            ));
-        }
-        let state = self.initial_state(self.supported_version());
-        let state = state.map_err(|error| format!("in its initial state, {}", error.0))?;
-        let max = Limits::default().value_bytes_max;
-        if state.len() as u64 > max {
-            return Err(format!(
-                "the initial state of `{}` has {} bytes, and the limit is {max}: begin with a small one \
-                 and fill it with commands",
-                self.name,
-                state.len()
-            ));
-        }
-        Ok(())
     }
 
     /// The name.
@@ -270,6 +218,56 @@ impl NamedStateMachine {
     }
 }
 
+/// The same state machine under `supervision`.
+#[must_use]
+pub fn supervised(named: NamedStateMachine, supervision: Supervision) -> NamedStateMachine {
+    NamedStateMachine { supervision: Arc::new(supervision), proposed: Arc::default(), ..named }
+}
+
+/// Decodes a command and encodes it again.
+pub fn recode_command(named: &NamedStateMachine, command: &[u8]) -> Result<Bytes, RestoreError> {
+    named.call("deserialize", || named.state.recode(command))
+}
+
+/// Keeps a `command` that was read back from `encoded` without loss, until the result is dropped. Meanwhile, this
+/// node need not decode the same bytes again.
+pub fn keep_decoded(
+    named: &NamedStateMachine,
+    encoded: Bytes,
+    command: AnyCommand,
+) -> impl Send + use<'_> {
+    named.proposed.keep(encoded, command)
+}
+
+/// Whether this program has dropped a field of the stored data, with only a warning.
+#[must_use]
+pub fn has_dropped_field(named: &NamedStateMachine) -> bool {
+    named.supervision.has_warned.load(Ordering::Relaxed)
+}
+
+/// Checks the name and the first state.
+pub fn check_start(named: &NamedStateMachine) -> Result<(), String> {
+    if named.name.is_empty() || named.name.len() > NamedStateMachine::NAME_MAX {
+        return Err(format!(
+            "the name of a state machine has 1 to {} bytes, not {}",
+            NamedStateMachine::NAME_MAX,
+            named.name.len()
+        ));
+    }
+    let state = named.initial_state(named.supported_version());
+    let state = state.map_err(|error| format!("in its initial state, {}", error.0))?;
+    let max = Limits::default().value_bytes_max;
+    if state.len() as u64 > max {
+        return Err(format!(
+            "the initial state of `{}` has {} bytes, and the limit is {max}: begin with a small one \
+             and fill it with commands",
+            named.name,
+            state.len()
+        ));
+    }
+    Ok(())
+}
+
 impl fmt::Debug for NamedStateMachine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NamedStateMachine").field("name", &self.name).finish_non_exhaustive()
@@ -343,7 +341,7 @@ impl<S: StateMachine> Erased for EncodedStateMachine<S> {
     }
 
     fn active_version(&self) -> u32 {
-        Self::active_version(self)
+        active_version(self)
     }
 
     fn recode(&self, command: &[u8]) -> Result<Bytes, RestoreError> {
@@ -357,7 +355,7 @@ impl<S: StateMachine> Erased for EncodedStateMachine<S> {
 
     fn apply(&mut self, at: Applied, command: AnyCommand) -> Bytes {
         let command = command.downcast().expect("a node has only one type of state machine");
-        Self::apply_decoded(self, at, *command)
+        apply_decoded(self, at, *command)
     }
 
     fn upgrade(&mut self, at: Applied, version: u32) -> Bytes {
@@ -365,15 +363,15 @@ impl<S: StateMachine> Erased for EncodedStateMachine<S> {
     }
 
     fn recode_state(&self, stored: &[u8]) -> Result<Bytes, RestoreError> {
-        Self::recode_state(self, stored)
+        recode_state(self, stored)
     }
 
     fn encode_checked(&self) -> Result<Bytes, RestoreError> {
-        Self::encode_and_read_back(self)
+        encode_state_and_read_back(self)
     }
 
     fn decode(&self, state: &[u8]) -> Result<Arc<dyn Erased>, RestoreError> {
-        Ok(Arc::new(Self::decode_state(state)?))
+        Ok(Arc::new(decode_state::<S>(state)?))
     }
 
     fn digest(&self) -> u64 {

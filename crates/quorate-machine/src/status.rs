@@ -19,7 +19,7 @@ pub struct NodeStatus {
     /// The node.
     pub node: NodeId,
     /// The node's cluster; `None` until it has one.
-    #[serde(serialize_with = "ClusterId::serialize_as_text")]
+    #[serde(serialize_with = "quorate_core::internal::serialize_cluster_as_text")]
     pub cluster: Option<ClusterId>,
     /// Its role in the election.
     pub role: Role,

@@ -98,7 +98,6 @@ pub use config::{Config, ConfigError};
 pub use coordinate::Coordinate;
 pub use counters::Counters;
 #[cfg(feature = "tokio")]
-#[doc(hidden)]
 pub use deprecated::*;
 pub use io::{Channel, Event, Input, Output};
 pub use join_leave::seed_list::Seed;

@@ -98,6 +98,8 @@
 mod crdt_store;
 mod early_writes;
 mod hybrid_clock;
+#[cfg(feature = "tokio")]
+pub mod internal;
 mod io;
 mod limits;
 mod lww_cell;
@@ -120,10 +122,3 @@ pub use message::{Body, Message, Ticket};
 #[cfg(feature = "tokio")]
 pub use running::{End, Link, Merged, Options, StartError};
 pub use version_vector::{Actor, VersionVector, WriteId};
-
-/// Internals used by the runtime of `quorate`. Not covered by semantic versioning.
-#[cfg(feature = "tokio")]
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::running::backup::{back_up, restore};
-}

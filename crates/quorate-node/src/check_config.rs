@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 
+use quorate::internal::with_supervised_command;
 use quorate::{ConfigOption, Node, NodeBuilder};
 
 use crate::error_chain::chain;
@@ -27,7 +28,7 @@ pub(crate) async fn checked_builder(
     config: quorate::Config,
     purpose: Purpose,
 ) -> Result<NodeBuilder, Failure> {
-    let node = Node::builder(config).runs_command(cfg!(target_os = "linux"));
+    let node = with_supervised_command(Node::builder(config), cfg!(target_os = "linux"));
     let node = external_store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
     node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
     Ok(node)

@@ -18,7 +18,7 @@ use crate::logging::LogForm;
 ///   (the same for b with 7002 and 8002, for c with 7003 and 8003)
 ///   curl -X PUT localhost:8001/v1/kv/greeting -d '{"value":"hello"}'
 #[derive(Debug, Parser)]
-#[command(name = "quorated", version = quorate_core::version_text(), verbatim_doc_comment)]
+#[command(name = "quorated", version = quorate_core::internal::version_text(), verbatim_doc_comment)]
 pub(crate) struct Cli {
     /// A TOML file with the sections [ha] [node] [cluster] [election] [state] [failover] [health]
     /// [replication] [arbiter] [store] [limits] [storage] [api].

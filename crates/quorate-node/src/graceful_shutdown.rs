@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use quorate::internal::stop_without_drain;
 use quorate::{Node, StopReason};
 use quorate_tokio::StopSignals;
 
@@ -73,7 +74,7 @@ async fn shut_down(
         reason = &mut graceful => return reason,
         () = signals.next() => tracing::info!("second signal: no longer waiting for clients"),
     }
-    node.stop_without_drain();
+    stop_without_drain(node);
     if node.config().ephemeral.enabled {
         tracing::info!("still leaving the cluster; a third signal stops this node at once");
         tokio::select! {

@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
 
 use bytes::Bytes;
-use quorate_core::{ClusterId, ClusterTime, Configuration, LogId, Snapshot, SnapshotSource};
+use quorate_core::internal::{SnapshotSource, detached_state};
+use quorate_core::{ClusterId, ClusterTime, Configuration, LogId, Snapshot};
 use quorate_dist_state::Revision;
 use quorate_machine::internal::SplitSnapshot;
 use serde::{Deserialize, Serialize};
@@ -70,13 +71,6 @@ const HEADER_2: &[u8] = b"quorate backup 2\n";
 const PIECE: usize = 256 << 10;
 
 impl Backup {
-    /// The backup of `cluster` with this snapshot.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn new(cluster: ClusterId, revision: Revision, snapshot: impl Into<SplitSnapshot>) -> Self {
-        Self { cluster, revision, snapshot: snapshot.into(), multi_master: None }
-    }
-
     /// Whether the backup has multi-master data.
     #[must_use]
     pub const fn has_multi_master_data(&self) -> bool {
@@ -93,20 +87,13 @@ impl Backup {
         self.cluster
     }
 
-    /// The state.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn snapshot(&self) -> &SplitSnapshot {
-        &self.snapshot
-    }
-
     /// Writes the backup as a file, without a copy of the state in memory. Blocks.
     ///
     /// # Errors
     ///
     /// Those of `output`.
     pub fn write_to(&self, mut output: impl Write) -> io::Result<()> {
-        self.file().try_for_each(|piece| output.write_all(&piece))?;
+        backup_file(self).try_for_each(|piece| output.write_all(&piece))?;
         output.flush()
     }
 
@@ -126,7 +113,6 @@ impl Backup {
 
     /// Checks the file of a backup without keeping its state, and returns its revision. Fails as
     /// [`read_from`](Self::read_from) does.
-    #[doc(hidden)]
     pub fn check(input: impl Read) -> io::Result<Revision> {
         read(input, io::sink(), |_, _| ()).map(|(head, ())| head.revision)
     }
@@ -137,7 +123,7 @@ impl Backup {
     ///
     /// [`OfflineError::TooLarge`] if there is not enough memory.
     pub fn to_bytes(&self) -> Result<Vec<u8>, OfflineError> {
-        let file = self.file();
+        let file = backup_file(self);
         let mut bytes = Vec::new();
         bytes.try_reserve_exact(file.size()).map_err(|_| OfflineError::TooLarge)?;
         file.for_each(|piece| bytes.extend_from_slice(&piece));
@@ -148,38 +134,53 @@ impl Backup {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, InvalidBackup> {
         Self::read_from(bytes).map_err(|error| error.downcast().unwrap_or(InvalidBackup::Format))
     }
+}
 
-    /// The pieces of the file. O(state).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn file(&self) -> BackupFile {
-        let state = self.snapshot.clone().into_source(drop);
-        let head = Head {
-            cluster: self.cluster,
-            revision: self.revision,
-            last: state.last(),
-            time: state.time(),
-            configuration: state.configuration().clone(),
-            state_bytes: state.state_len() as u64,
-        };
-        let (header, end) = match &self.multi_master {
-            None => (HEADER, VecDeque::new()),
-            Some(data) => {
-                let length = Bytes::copy_from_slice(&(data.len() as u64).to_le_bytes());
-                let pieces = data.chunks(PIECE).map(|piece| data.slice_ref(piece));
-                (HEADER_2, std::iter::once(length).chain(pieces).collect())
-            }
-        };
-        let mut start = header.to_vec();
-        quorate_wire::encode_into(&head, &mut start).expect("a head can be encoded");
-        let end_bytes: usize = end.iter().map(Bytes::len).sum();
-        let size = start.len() + state.state_len() + end_bytes + size_of::<u32>();
-        BackupFile { start: start.into(), state, end, size, position: 0, checksum: 0 }
-    }
+/// The backup of `cluster` with this snapshot.
+#[must_use]
+pub fn new_backup(
+    cluster: ClusterId,
+    revision: Revision,
+    snapshot: impl Into<SplitSnapshot>,
+) -> Backup {
+    Backup { cluster, revision, snapshot: snapshot.into(), multi_master: None }
+}
+
+/// The state.
+#[must_use]
+pub const fn backup_snapshot(backup: &Backup) -> &SplitSnapshot {
+    &backup.snapshot
+}
+
+/// The pieces of the file. O(state).
+#[must_use]
+#[expect(clippy::missing_panics_doc, reason = "the head can always be encoded")]
+pub fn backup_file(backup: &Backup) -> BackupFile {
+    let state = backup.snapshot.clone().into_source(drop);
+    let head = Head {
+        cluster: backup.cluster,
+        revision: backup.revision,
+        last: state.last(),
+        time: state.time(),
+        configuration: state.configuration().clone(),
+        state_bytes: state.state_len() as u64,
+    };
+    let (header, end) = match &backup.multi_master {
+        None => (HEADER, VecDeque::new()),
+        Some(data) => {
+            let length = Bytes::copy_from_slice(&(data.len() as u64).to_le_bytes());
+            let pieces = data.chunks(PIECE).map(|piece| data.slice_ref(piece));
+            (HEADER_2, std::iter::once(length).chain(pieces).collect())
+        }
+    };
+    let mut start = header.to_vec();
+    quorate_wire::encode_into(&head, &mut start).expect("a head can be encoded");
+    let end_bytes: usize = end.iter().map(Bytes::len).sum();
+    let size = start.len() + state.state_len() + end_bytes + size_of::<u32>();
+    BackupFile { start: start.into(), state, end, size, position: 0, checksum: 0 }
 }
 
 /// The file of a [`Backup`], as an iterator over its pieces.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct BackupFile {
     /// What precedes the state.
@@ -240,7 +241,7 @@ fn read<T>(
         last: head.last,
         time: head.time,
         configuration: head.configuration.clone(),
-        state: Snapshot::detached_state(head.state_bytes, 2),
+        state: detached_state(head.state_bytes, 2),
     };
     let value = read_state(&detached, &mut state);
     let mut checksum = state.finish(io::sink())?;
@@ -308,7 +309,7 @@ impl<R: Read> Read for Summed<R> {
 impl From<Backup> for Encoded {
     fn from(backup: Backup) -> Self {
         let snapshot = if backup.has_multi_master_data() {
-            let state = backup.file().collect::<Vec<_>>().concat().into();
+            let state = backup_file(&backup).collect::<Vec<_>>().concat().into();
             Snapshot { state, ..backup.snapshot.metadata().clone() }
         } else {
             backup.snapshot.into_source(drop).encode()
@@ -324,7 +325,7 @@ impl TryFrom<Encoded> for Backup {
         if snapshot.state.starts_with(HEADER_2) {
             return Self::from_bytes(&snapshot.state);
         }
-        Ok(Self::new(cluster, revision, snapshot))
+        Ok(new_backup(cluster, revision, snapshot))
     }
 }
 

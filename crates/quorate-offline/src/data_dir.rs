@@ -5,7 +5,8 @@ use std::path::Path;
 use quorate_core::{Disk, Identity, Instant, Recovered};
 use quorate_machine::internal::SplitSnapshot;
 use quorate_replication::{self as replication, Replicator};
-use quorate_storage::{DataDirView, DetachedState, FileDisk, Journal, Torn};
+use quorate_storage::internal::{DetachedState, examine_with};
+use quorate_storage::{DataDirView, FileDisk, Torn};
 
 use crate::error::OfflineError;
 use crate::load_state::streaming;
@@ -42,7 +43,7 @@ pub(crate) enum StateSource {
 
 /// Reads the directory. Fails if it is damaged, or if no node has run on it.
 pub(crate) fn read(disk: &mut dyn Disk) -> Result<Contents, OfflineError> {
-    let examined = Journal::examine_with(disk, &streaming());
+    let examined = examine_with(disk, &streaming());
     if let Some(damage) = examined.damage {
         return Err(damage.into());
     }
@@ -52,7 +53,6 @@ pub(crate) fn read(disk: &mut dyn Disk) -> Result<Contents, OfflineError> {
 }
 
 /// The log with which the node would start.
-#[doc(hidden)]
 #[must_use]
 pub fn log_of(identity: &Identity, recovered: &Recovered) -> Replicator {
     let config = replication::Config::default();

@@ -4,20 +4,22 @@ use std::io;
 
 use quorate_machine::DecodedState;
 use quorate_machine::internal::{DiskTask, StateToLoad};
-use quorate_storage::{Journal, OpenError, SnapshotReader, WriteError};
+use quorate_storage::internal::{
+    SnapshotReader, compact, open_snapshot, receive_piece, receive_whole,
+};
+use quorate_storage::{Journal, OpenError, WriteError};
 
 /// Does the part of `task` that must keep its order with the journal's records. Returns the rest, if there is any.
-#[doc(hidden)]
 pub fn run_disk_task(
     journal: &mut Journal,
     task: DiskTask,
 ) -> Result<Option<OpenedState>, WriteError> {
     match task {
-        DiskTask::Store(snapshot) => journal.compact(&snapshot)?,
-        DiskTask::Receive(piece) => journal.receive(&piece)?,
-        DiskTask::ReceiveWhole(snapshot) => journal.receive_whole(&snapshot)?,
+        DiskTask::Store(snapshot) => compact(journal, &snapshot)?,
+        DiskTask::Receive(piece) => receive_piece(journal, &piece)?,
+        DiskTask::ReceiveWhole(snapshot) => receive_whole(journal, &snapshot)?,
         DiskTask::Load(state) => {
-            let file = journal.open_snapshot(state.snapshot().last);
+            let file = open_snapshot(journal, state.snapshot().last);
             return Ok(Some(OpenedState { state, file }));
         }
     }
@@ -25,7 +27,6 @@ pub fn run_disk_task(
 }
 
 /// A leader's snapshot whose file is open, so that another thread can load it.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct OpenedState {
     state: Box<StateToLoad>,

@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
+use quorate_core::internal::state_bytes_of;
 use quorate_core::{
     Ballot, BootstrapPromise, Configuration, Disk, Identity, LogId, LogIndex, LogView as _,
     Recovered,
 };
-use quorate_storage::{DataDirView, Journal, OpenError, Torn};
+use quorate_storage::internal::{examine_aside_with, examine_with};
+use quorate_storage::{DataDirView, OpenError, Torn};
 
 use crate::data_dir::log_of;
 use crate::error::OfflineError;
@@ -88,12 +90,12 @@ const ATTEMPTS_MAX: usize = 10;
 
 impl Inspection {
     fn of(disk: &mut dyn Disk, in_use: bool) -> Self {
-        let examined = Journal::examine_with(disk, &streaming());
+        let examined = examine_with(disk, &streaming());
         let recovered = examined.recovered;
         let LogSummary { tip, commit, configuration } = LogSummary::of(&recovered);
         let snapshot = match &examined.opened.detached {
             Some(detached) => detached.file(),
-            None => recovered.snapshot.as_ref().map(|it| (it.last, it.state_bytes())),
+            None => recovered.snapshot.as_ref().map(|it| (it.last, state_bytes_of(it))),
         };
         Self {
             in_use,
@@ -116,7 +118,7 @@ impl Inspection {
 
 fn aside(disk: &mut dyn Disk) -> Vec<Aside> {
     // If not even the file names can be read, another field reports that already.
-    let examined = Journal::examine_aside_with(disk, &streaming()).unwrap_or_default().into_iter();
+    let examined = examine_aside_with(disk, &streaming()).unwrap_or_default().into_iter();
     let all = examined.map(|(prefix, examined)| {
         let LogSummary { tip, commit, .. } = LogSummary::of(&examined.recovered);
         Aside { prefix, damage: examined.damage, tip, commit }

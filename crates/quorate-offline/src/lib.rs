@@ -47,6 +47,7 @@ mod data_dir;
 mod disk_tasks;
 mod error;
 mod inspection;
+pub mod internal;
 mod load_state;
 mod multi_master;
 mod numbering;
@@ -54,22 +55,11 @@ mod recovery;
 mod recovery_report;
 mod restore;
 
-pub use backup_format::{Backup, BackupFile, InvalidBackup};
+pub use backup_format::{Backup, InvalidBackup};
 pub use bootstrap_abort::BootstrapAbort;
-pub use data_dir::{lock, log_of};
-pub use disk_tasks::{OpenedState, run_disk_task};
+pub use data_dir::lock;
 pub use error::OfflineError;
 pub use inspection::{Aside, Inspection, inspect};
-pub use load_state::{LoadError, load_state};
-pub use recovery::{Recovery, is_recovered};
+pub use recovery::Recovery;
 pub use recovery_report::Statement;
 pub use restore::{restore, restore_to, restore_with};
-
-/// Internals used by the runtime of `quorate`. Not covered by semantic versioning.
-#[doc(hidden)]
-pub mod internal {
-    /// The multi-master data of a backup.
-    pub mod multi_master {
-        pub use crate::multi_master::{add_to, is_pending, read, remove};
-    }
-}

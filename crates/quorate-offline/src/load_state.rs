@@ -1,11 +1,12 @@
 //! Loads a large state from the disk as a stream, for a starting node and for the offline tools.
 
-use quorate_core::{Disk, large_state_bytes};
+use quorate_core::Disk;
+use quorate_core::internal::large_state_bytes;
 use quorate_machine::internal::{LoadedState, Unreadable};
-use quorate_storage::{DetachedState, OpenError, Options};
+use quorate_storage::internal::{DetachedState, detach_above};
+use quorate_storage::{OpenError, Options};
 
 /// Why a state was not loaded.
-#[doc(hidden)]
 #[derive(Debug)]
 pub enum LoadError {
     /// The disk has failed.
@@ -22,11 +23,10 @@ impl From<OpenError> for LoadError {
 
 /// The options with which the offline tools read a journal.
 pub(crate) fn streaming() -> Options {
-    Options::default().detach_above(large_state_bytes())
+    detach_above(Options::default(), large_state_bytes())
 }
 
 /// Loads `detached` into `state`. `report` is called often, with what is being read, how much of it is done, and its total.
-#[doc(hidden)]
 pub fn load_state(
     disk: &mut dyn Disk,
     detached: &DetachedState,

@@ -4,15 +4,19 @@
 use std::fmt;
 
 use bytes::Bytes;
+use quorate_core::internal::SnapshotSource;
 use quorate_core::{
     Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId,
-    LogView as _, Member, MemberKind, Payload, Recovered, RestoreError, SnapshotSource, Term,
-    entropy, since_1970,
+    LogView as _, Member, MemberKind, Payload, Recovered, RestoreError, Term, entropy, since_1970,
 };
 use quorate_dist_state::{Limits, Revision};
 use quorate_machine::NamedStateMachine;
-use quorate_machine::internal::{Applier, CHECKED, LoadedState, Supervision, is_of_witness};
+use quorate_machine::internal::{
+    Applier, CHECKED, LoadedState, Supervision, has_dropped_field, is_of_witness, split_snapshot,
+    supervised,
+};
 use quorate_storage::Journal;
+use quorate_storage::internal::{finish_restore_from, replace_from};
 
 use crate::data_dir::{Contents, StateSource, log_of, read};
 use crate::error::OfflineError;
@@ -21,7 +25,6 @@ use crate::numbering::{CLOCK_MIN, INDEX_STRIDE, Numbering, TERM_STRIDE};
 use crate::recovery_report::{Statement, record_statement};
 
 /// Whether a cluster with this term began with a recovery, or with a restored backup.
-#[doc(hidden)]
 #[must_use]
 pub const fn is_recovered(term: Term) -> bool {
     term.0 >= TERM_STRIDE
@@ -64,26 +67,16 @@ impl Recovery {
     ) -> Result<Self, OfflineError> {
         let contents = read(&mut *disk)?;
         let is_checked = disk.names()?.iter().any(|name| name == CHECKED);
-        let state_machine = state_machine.map(|own| own.supervised(Supervision::default()));
+        let state_machine = state_machine.map(|own| supervised(own, Supervision::default()));
         let recovery =
             Self::of(disk, contents, Numbering::Persistent { earlier }, state_machine.clone())?;
-        if is_checked && state_machine.is_some_and(|own| own.has_dropped_field()) {
+        if is_checked && state_machine.is_some_and(|own| has_dropped_field(&own)) {
             return Err(OfflineError::State(RestoreError(format!(
                 "this program would drop a field of its state machine; if that is intended, first delete the file \
                  `{CHECKED}` from the data directory"
             ))));
         }
         Ok(recovery)
-    }
-
-    /// Like [`prepare_with`](Self::prepare_with), for an ephemeral node.
-    #[doc(hidden)]
-    pub fn prepare_ephemeral(
-        mut disk: Box<dyn Disk>,
-        state_machine: Option<NamedStateMachine>,
-    ) -> Result<Self, OfflineError> {
-        let contents = read(&mut *disk)?;
-        Self::of(disk, contents, Numbering::Ephemeral, state_machine)
     }
 
     /// Prepares a recovery from `contents`. The journal on `disk` may be empty.
@@ -150,7 +143,7 @@ impl Recovery {
             torn,
         };
         applier.begin_anew(last, next_revision, sole_member(members, &identity));
-        let snapshot = applier.image().split().map_err(|why| RestoreError(why.to_string()));
+        let snapshot = split_snapshot(applier.image()).map_err(|why| RestoreError(why.to_string()));
         let snapshot = snapshot.map_err(OfflineError::Unsaved)?.into_source(drop);
         let ballot = Ballot { term: next_term, vote: None };
         // Keep the promised round, and drop the accepted proposal of the old cluster's bootstrap.
@@ -209,15 +202,24 @@ impl Recovery {
                     Ok(record_statement(&mut *disk, &statement)?)
                 })
                 .and_then(|()| {
-                    Journal::finish_restore_from(&mut *disk, identity, ballot, pledge, &snapshot)
+                    finish_restore_from(&mut *disk, identity, ballot, pledge, &snapshot)
                 });
             return restored.map(|()| statement).map_err(OfflineError::Restore);
         }
         record_statement(&mut *disk, &statement)?;
         let (journal, _) = Journal::open(disk, streaming())?;
-        journal.replace_from(identity, ballot, pledge, &snapshot)?;
+        replace_from(journal, identity, ballot, pledge, &snapshot)?;
         Ok(statement)
     }
+}
+
+/// Like [`prepare_with`](Recovery::prepare_with), for an ephemeral node.
+pub fn prepare_ephemeral_recovery(
+    mut disk: Box<dyn Disk>,
+    state_machine: Option<NamedStateMachine>,
+) -> Result<Recovery, OfflineError> {
+    let contents = read(&mut *disk)?;
+    Recovery::of(disk, contents, Numbering::Ephemeral, state_machine)
 }
 
 impl fmt::Debug for Recovery {

@@ -6,9 +6,10 @@ use quorate_core::{
     Ballot, BootEpoch, Disk, DiskId, Identity, LeaseTiming, NodeId, Recovered, entropy,
 };
 use quorate_machine::NamedStateMachine;
-use quorate_storage::{Examined, FileDisk, Journal, OpenError};
+use quorate_storage::internal::examine_with;
+use quorate_storage::{Examined, FileDisk, OpenError};
 
-use crate::backup_format::Backup;
+use crate::backup_format::{Backup, backup_snapshot};
 use crate::data_dir::{Contents, StateSource};
 use crate::error::OfflineError;
 use crate::load_state::streaming;
@@ -53,7 +54,7 @@ pub fn restore_to(
     earlier: u32,
     state_machine: Option<NamedStateMachine>,
 ) -> Result<Recovery, OfflineError> {
-    let Examined { damage, recovered, .. } = Journal::examine_with(&mut *disk, &streaming());
+    let Examined { damage, recovered, .. } = examine_with(&mut *disk, &streaming());
     match damage {
         // The restore removes all journal files.
         None if recovered != Recovered::default() => return Err(OfflineError::Used),
@@ -67,14 +68,14 @@ pub fn restore_to(
         disk: DiskId(entropy().max(1)),
         lease: LeaseTiming::default(),
     };
-    let snapshot = backup.snapshot().metadata();
+    let snapshot = backup_snapshot(backup).metadata();
     let recovered = Recovered {
         ballot: Ballot { term: snapshot.last.term, vote: None },
         commit: snapshot.last.index,
         snapshot: Some(snapshot.clone()),
         ..Recovered::default()
     };
-    let state = StateSource::Backup(backup.snapshot().clone());
+    let state = StateSource::Backup(backup_snapshot(backup).clone());
     let contents = Contents { identity, recovered, state, torn: None };
     let recovery = Recovery::of(disk, contents, Numbering::Persistent { earlier }, state_machine)?;
     Ok(recovery.on_new_disk(backup.multi_master.clone()))

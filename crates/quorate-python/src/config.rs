@@ -2,6 +2,7 @@
 
 use pyo3::prelude::*;
 use quorate::ConfigError;
+use quorate::internal::{api_options, claim_drain_grace, set_api_served};
 
 use crate::bridge::Call;
 use crate::fork_safety::Process;
@@ -62,7 +63,7 @@ impl Config {
 
     /// Starts the node, and its API if that has an address or a port.
     fn start(&self, timeout: f64) -> Call {
-        let api_options = self.0.api_options();
+        let api_options = api_options(&self.0);
         let has_api = api_options.iter().any(|name| ["api.address", "api.port"].contains(name));
         let builder = quorate::Node::builder(self.0.clone());
         Call::new(async move {
@@ -80,8 +81,8 @@ impl Config {
 
 /// Replaces the node's own warnings, whose advice is for Rust programs.
 fn warn_of_unserved_api(node: &quorate::Node, api_options: &[&str]) {
-    node.set_api_served();
-    let _ = node.drain_grace();
+    set_api_served(node);
+    let _ = claim_drain_grace(node);
     if !api_options.is_empty() {
         let options = api_options.join(", ");
         tracing::warn!(

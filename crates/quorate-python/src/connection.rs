@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use pyo3::prelude::*;
 use quorate::ConsistencyLevel;
+use quorate::internal::{current_config, stop_without_drain};
 use quorate_dist_state::running::Link as _;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -77,7 +78,7 @@ impl Connection {
 
     pub(crate) fn state(&self) -> quorate::State {
         let is_eventual = |node: &quorate::Node| {
-            node.current_config().replication.consistency == ConsistencyLevel::Eventual
+            current_config(node).replication.consistency == ConsistencyLevel::Eventual
         };
         let state = self.state.clone();
         // A retried write needs a quorum.
@@ -139,7 +140,7 @@ impl Connection {
         if let Some(node) = &self.node
             && !self.left_behind.is_closed()
         {
-            node.stop_without_drain();
+            stop_without_drain(node);
         }
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use pyo3::prelude::*;
+use quorate_lock::internal::when_ready;
 
 use crate::bridge::Call;
 use crate::connection::Connection;
@@ -54,7 +55,7 @@ async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrowe
         job = job.attempts(attempts);
     }
     let function = borrower.clone();
-    let job = job.until(borrower.winds_down()).when_ready(move || {
+    let job = when_ready(job.until(borrower.winds_down()), move || {
         let function = function.clone();
         Box::pin(async move { drop(function.turn().await) })
     });

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pyo3::prelude::*;
+use quorate::internal::{reconfigure, set_primary_optional};
 use quorate::{Check, FailoverError, NodeId, NotReady, Origin};
 use quorate_dist_state::running::Link as _;
 use quorate_health::{ComponentType, Recovery};
@@ -32,7 +33,7 @@ impl Node {
     pub(crate) fn new(node: quorate::Node, timeout: f64) -> Self {
         let failover = node.config().options().find(|option| option.name == "failover.enabled");
         if failover.is_some_and(|option| option.origin == Some(Origin::Builder)) {
-            node.set_primary_optional();
+            set_primary_optional(&node);
         }
         let timeout = seconds(timeout);
         let connection = Connection::open(node.state().within(timeout), Some(node.clone()));
@@ -68,7 +69,7 @@ impl Node {
         let node = self.node.get()?.clone();
         let config = config.0.clone();
         Ok(Call::new(async move {
-            node.reconfigure(config).await.map_err(|error| Raise::failed(&error))?;
+            reconfigure(&node, config).await.map_err(|error| Raise::failed(&error))?;
             Ok(Value::NONE)
         }))
     }

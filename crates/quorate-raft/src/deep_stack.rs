@@ -47,6 +47,7 @@ mod tests {
     use quorate_core::Applied;
     use serde::{Deserialize, Serialize};
 
+    use crate::encoded_state_machine::encode_state_and_read_back;
     use crate::state_machine::encode_command;
     use crate::{EncodedStateMachine, StateMachine};
 
@@ -71,7 +72,7 @@ mod tests {
         let extend = |next, _| Chain { next: Some(Box::new(next)), ..Chain::default() };
         let chain = (0..250).fold(Chain::default(), extend);
         let command = encode_command::<Chain>(&chain, &[]).unwrap();
-        let state = EncodedStateMachine::encode_and_read_back(&EncodedStateMachine::new(chain));
+        let state = encode_state_and_read_back(&EncodedStateMachine::new(chain));
         assert!(state.unwrap() == command);
     }
 }

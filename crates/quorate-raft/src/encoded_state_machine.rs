@@ -20,14 +20,12 @@ use crate::watched_encoding::{DEPTH_MAX, Encoded, SOME_NIL, encode_watched};
 const VERSION_MARK: u8 = 0xc1;
 
 /// The command that activates `version`.
-#[doc(hidden)]
 #[must_use]
 pub fn finalization(version: u32) -> Bytes {
     std::iter::once(VERSION_MARK).chain(version.to_be_bytes()).collect()
 }
 
 /// The version prefix of a state or command, if it has one, and the rest.
-#[doc(hidden)]
 #[must_use]
 pub const fn split_version(bytes: &[u8]) -> (Option<u32>, &[u8]) {
     match bytes {
@@ -65,25 +63,9 @@ impl<S: StateMachine> EncodedStateMachine<S> {
         encode(command).expect("the command has an encoding").into()
     }
 
-    /// The active version.
-    #[doc(hidden)]
-    pub const fn active_version(this: &Self) -> u32 {
-        this.version
-    }
-
     /// Encodes the state with its version.
-    #[doc(hidden)]
-    pub fn encode_state(this: &Self) -> Result<Bytes, RestoreError> {
+    fn encode_state(this: &Self) -> Result<Bytes, RestoreError> {
         Ok(Self::encode_state_into(this, Vec::new(), usize::MAX)?.bytes.into())
-    }
-
-    /// As [`encode_state`](Self::encode_state), for a state that was decoded from `stored`. Knowing the size saves the
-    /// memory of a buffer that grows by doubling.
-    #[doc(hidden)]
-    pub fn recode_state(this: &Self, stored: &[u8]) -> Result<Bytes, RestoreError> {
-        Ok(Self::encode_state_into(this, Vec::with_capacity(stored.len()), usize::MAX)?
-            .bytes
-            .into())
     }
 
     fn encode_state_into(
@@ -95,33 +77,6 @@ impl<S: StateMachine> EncodedStateMachine<S> {
             buffer.extend(finalization(this.version));
         }
         encode_watched(&this.state, buffer, depth_max)
-    }
-
-    /// Encodes the state, and makes sure that it can be decoded again.
-    #[doc(hidden)]
-    pub fn encode_and_read_back(this: &Self) -> Result<Bytes, RestoreError> {
-        let state = Bytes::from(Self::encode_state_into(this, Vec::new(), DEPTH_MAX)?.exact()?);
-        let recoded = Self::recode_state(&Self::decode_state(&state)?, &state)?;
-        if state == recoded || has_same_hash(&state, &recoded) {
-            return Ok(state);
-        }
-        let Skipped { on_purpose, misspelled } =
-            with_enough_stack(split_version(&state).1, skipped_fields::<S>)?;
-        if let Some(field) = misspelled.or_else(|| lost_field(&state, &recoded, &on_purpose)) {
-            return Err(RestoreError(format!(
-                "it loses the field `{field}` when it is decoded again; if that is intended, use `#[serde(skip)]`"
-            )));
-        }
-        // What this build skips on purpose, such as a cache, is left out, so that it doesn't look like data of a newer one.
-        Ok(if lost_field(&state, &recoded, &[]).is_some() { recoded } else { state })
-    }
-
-    /// Decodes a state with its version.
-    #[doc(hidden)]
-    pub fn decode_state(bytes: &[u8]) -> Result<Self, RestoreError> {
-        let (version, state) = split_version(bytes);
-        let version = Self::supported(version.unwrap_or(1))?;
-        Ok(Self { state: with_enough_stack(state, decode)?, version, supervision: None })
     }
 
     fn supported(version: u32) -> Result<u32, RestoreError> {
@@ -143,30 +98,13 @@ impl<S: StateMachine> EncodedStateMachine<S> {
         supervision.check_loss(std::any::type_name::<S>(), stored, &recode()?)
     }
 
-    /// Applies a command, and encodes its reply.
-    #[doc(hidden)]
-    pub fn apply_decoded(this: &mut Self, at: Applied, command: S::Command) -> Bytes {
-        let reply = this.state.apply(at, command);
-        // A reply that cannot be encoded becomes an empty one, which the caller reports as unreadable.
-        let Ok(reply) = encode_watched(&reply, Vec::new(), usize::MAX) else { return Bytes::new() };
-        // Replicas compare their replies, so this one must be sent as other releases send it.
-        if reply.has_some_nil {
-            static REPORTED: Once = Once::new();
-            REPORTED.call_once(|| {
-                let name = std::any::type_name::<S>();
-                tracing::error!("a reply of `{name}` doesn't reach its caller intact: {SOME_NIL}");
-            });
-        }
-        reply.bytes.into()
-    }
-
     fn try_apply(&mut self, at: Applied, command: &[u8]) -> Result<Bytes, RestoreError> {
         let (Some(to), []) = split_version(command) else {
             let DecodedCommand { command: decoded, recoded } = decode_command(command)?;
             if let Some(recoded) = recoded {
                 self.check_loss(command, || Ok(recoded))?;
             }
-            return Ok(Self::apply_decoded(self, at, decoded));
+            return Ok(apply_decoded(self, at, decoded));
         };
         while self.version < Self::supported(to)? {
             self.version += 1;
@@ -174,6 +112,70 @@ impl<S: StateMachine> EncodedStateMachine<S> {
         }
         encode(&self.version)
     }
+}
+
+/// The active version.
+pub const fn active_version<S: StateMachine>(this: &EncodedStateMachine<S>) -> u32 {
+    this.version
+}
+
+/// Encodes a state that was decoded from `stored`. Knowing the size saves the
+/// memory of a buffer that grows by doubling.
+pub fn recode_state<S: StateMachine>(
+    this: &EncodedStateMachine<S>,
+    stored: &[u8],
+) -> Result<Bytes, RestoreError> {
+    Ok(EncodedStateMachine::encode_state_into(this, Vec::with_capacity(stored.len()), usize::MAX)?
+        .bytes
+        .into())
+}
+
+/// Encodes the state, and makes sure that it can be decoded again.
+pub fn encode_state_and_read_back<S: StateMachine>(
+    this: &EncodedStateMachine<S>,
+) -> Result<Bytes, RestoreError> {
+    let state =
+        Bytes::from(EncodedStateMachine::encode_state_into(this, Vec::new(), DEPTH_MAX)?.exact()?);
+    let recoded = recode_state(&decode_state::<S>(&state)?, &state)?;
+    if state == recoded || has_same_hash(&state, &recoded) {
+        return Ok(state);
+    }
+    let Skipped { on_purpose, misspelled } =
+        with_enough_stack(split_version(&state).1, skipped_fields::<S>)?;
+    if let Some(field) = misspelled.or_else(|| lost_field(&state, &recoded, &on_purpose)) {
+        return Err(RestoreError(format!(
+            "it loses the field `{field}` when it is decoded again; if that is intended, use `#[serde(skip)]`"
+        )));
+    }
+    // What this build skips on purpose, such as a cache, is left out, so that it doesn't look like data of a newer one.
+    Ok(if lost_field(&state, &recoded, &[]).is_some() { recoded } else { state })
+}
+
+/// Decodes a state with its version.
+pub fn decode_state<S: StateMachine>(bytes: &[u8]) -> Result<EncodedStateMachine<S>, RestoreError> {
+    let (version, state) = split_version(bytes);
+    let version = EncodedStateMachine::<S>::supported(version.unwrap_or(1))?;
+    Ok(EncodedStateMachine { state: with_enough_stack(state, decode)?, version, supervision: None })
+}
+
+/// Applies a command, and encodes its reply.
+pub fn apply_decoded<S: StateMachine>(
+    this: &mut EncodedStateMachine<S>,
+    at: Applied,
+    command: S::Command,
+) -> Bytes {
+    let reply = this.state.apply(at, command);
+    // A reply that cannot be encoded becomes an empty one, which the caller reports as unreadable.
+    let Ok(reply) = encode_watched(&reply, Vec::new(), usize::MAX) else { return Bytes::new() };
+    // Replicas compare their replies, so this one must be sent as other releases send it.
+    if reply.has_some_nil {
+        static REPORTED: Once = Once::new();
+        REPORTED.call_once(|| {
+            let name = std::any::type_name::<S>();
+            tracing::error!("a reply of `{name}` doesn't reach its caller intact: {SOME_NIL}");
+        });
+    }
+    reply.bytes.into()
 }
 
 impl<S> Deref for EncodedStateMachine<S> {
@@ -214,12 +216,12 @@ impl<S: StateMachine> quorate_core::RawStateMachine for EncodedStateMachine<S> {
                  serde attributes"
             );
         };
-        Self::encode_and_read_back(self).inspect_err(report).ok()
+        encode_state_and_read_back(self).inspect_err(report).ok()
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), RestoreError> {
-        let restored = Self::decode_state(snapshot)?;
-        self.check_loss(snapshot, || Self::recode_state(&restored, snapshot))?;
+        let restored = decode_state(snapshot)?;
+        self.check_loss(snapshot, || recode_state(&restored, snapshot))?;
         self.state = restored.state;
         self.version = restored.version;
         Ok(())

@@ -65,6 +65,7 @@ mod deep_stack;
 mod dropped_fields;
 mod election_adapter;
 mod encoded_state_machine;
+pub mod internal;
 #[cfg(feature = "tokio")]
 mod running;
 mod state_machine;
@@ -74,7 +75,7 @@ mod watched_decoding;
 mod watched_encoding;
 
 pub use election_adapter::Elected;
-pub use encoded_state_machine::{EncodedStateMachine, finalization, split_version};
+pub use encoded_state_machine::EncodedStateMachine;
 pub use quorate_core::{Applied, Change, DiskId, Member, MemberKind, NodeId};
 pub use quorate_election::Config as ElectionConfig;
 #[cfg(feature = "tokio")]
@@ -84,14 +85,3 @@ pub use state_machine::{StateMachine, decode, encode};
 /// The errors of a running node, and the reason why it stopped.
 #[cfg(feature = "tokio")]
 pub use quorate_replication::{End, ProposeError, ReadError, StartError};
-
-/// Internals used by `quorate-machine`. Not covered by semantic versioning.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::deep_stack::with_enough_stack;
-    pub use crate::dropped_fields::{is_same_data, lost_field};
-    pub use crate::state_machine::{
-        DecodedCommand, decode_command, encode_and_read_back, encode_command,
-    };
-    pub use crate::supervision::{CHECKED, CallTimer, StateMachinePanic, Supervision};
-}

@@ -5,7 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use quorate_core::{Instant, LogIndex, RestoreError, panic_message};
+use quorate_core::internal::panic_message;
+use quorate_core::{Instant, LogIndex, RestoreError};
 
 use crate::dropped_fields::lost_field;
 

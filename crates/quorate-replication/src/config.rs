@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::limit;
+use quorate_core::internal::limit;
 
 /// Limits and timeouts of the replicated log.
 ///

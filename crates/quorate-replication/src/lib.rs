@@ -127,6 +127,7 @@
 mod config;
 mod consensus;
 mod deprecated;
+pub mod internal;
 mod io;
 mod log;
 mod message;

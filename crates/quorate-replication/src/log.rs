@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
+use quorate_core::internal::is_detached;
 use quorate_core::{
     ClusterTime, Configuration, DiskId, DiskLossRisk, Entry, LogId, LogIndex, LogView, NodeId,
     Payload, Recovered, Snapshot, Term, mutant,
@@ -275,11 +276,10 @@ impl Log {
 
     /// Whether the newest snapshot is [detached](Snapshot::is_detached), so that it cannot be sent.
     pub(crate) fn is_detached(&self) -> bool {
-        self.snapshot.as_ref().is_some_and(Snapshot::is_detached)
+        self.snapshot.as_ref().is_some_and(is_detached)
     }
 
     /// The index of the last entry in the newest snapshot.
-    #[doc(hidden)]
     #[must_use]
     pub fn snapshot_index(&self) -> LogIndex {
         self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.last.index)

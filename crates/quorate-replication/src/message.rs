@@ -1,8 +1,9 @@
 //! The messages between replicas: append, probe, snapshot chunk, and their replies.
 
 use bytes::Bytes;
+use quorate_core::internal::SnapshotSource;
 use quorate_core::{
-    ClusterTime, Configuration, Entry, LogId, LogIndex, Snapshot, SnapshotSource, StateDigest, Term,
+    ClusterTime, Configuration, Entry, LogId, LogIndex, Snapshot, StateDigest, Term,
 };
 use serde::{Deserialize, Serialize};
 
@@ -153,20 +154,7 @@ impl SnapshotHead {
     /// The metadata of `snapshot`. `O(state)`.
     #[must_use]
     pub fn of(snapshot: &Snapshot) -> Self {
-        Self::of_source(&snapshot.clone().into())
-    }
-
-    /// The metadata of `snapshot`. `O(state)`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_source(snapshot: &SnapshotSource) -> Self {
-        Self {
-            last: snapshot.last(),
-            time: snapshot.time(),
-            configuration: snapshot.configuration().clone(),
-            state_bytes: snapshot.state_len() as u64,
-            state_sum: checksum(snapshot.state_len(), |range| snapshot.read(range)),
-        }
+        head_of_source(&snapshot.clone().into())
     }
 
     /// The `state_bytes` of a snapshot whose state is not sent.
@@ -175,6 +163,18 @@ impl SnapshotHead {
     /// The metadata that a witness gets: without the length of the state.
     pub(crate) fn without_state(&self) -> Self {
         Self { state_bytes: Self::WITHHELD, ..self.clone() }
+    }
+}
+
+/// The metadata of `snapshot`. `O(state)`.
+#[must_use]
+pub fn head_of_source(snapshot: &SnapshotSource) -> SnapshotHead {
+    SnapshotHead {
+        last: snapshot.last(),
+        time: snapshot.time(),
+        configuration: snapshot.configuration().clone(),
+        state_bytes: snapshot.state_len() as u64,
+        state_sum: checksum(snapshot.state_len(), |range| snapshot.read(range)),
     }
 }
 

@@ -175,21 +175,6 @@ impl<R> Context<R> {
         self.timers.push((self.time.saturating_add(nanos), token));
     }
 
-    /// Has the engine carry out `order` after the current event.
-    #[doc(hidden)]
-    pub fn order(&mut self, order: Order) {
-        self.orders.push_back(order);
-    }
-
-    /// Takes no more rare branches in this run.
-    #[doc(hidden)]
-    pub fn end_rare_branches(&mut self) {
-        for (branch, taken) in buggify_counts().into_iter().filter(|(_, taken)| *taken > 0) {
-            *self.tally.rare.entry(branch).or_default() += taken;
-        }
-        enable_buggify(None);
-    }
-
     /// Counts the start of an operation; `operation` is its kind, as an index into
     /// [`crate::World::OPERATIONS`].
     pub fn began(&mut self, operation: usize) {
@@ -226,6 +211,19 @@ impl<R> Context<R> {
             }
         }
     }
+}
+
+/// Has the engine carry out `order` after the current event.
+pub fn give_order<R>(context: &mut Context<R>, order: Order) {
+    context.orders.push_back(order);
+}
+
+/// Takes no more rare branches in this run.
+pub fn end_rare_branches<R>(context: &mut Context<R>) {
+    for (branch, taken) in buggify_counts().into_iter().filter(|(_, taken)| *taken > 0) {
+        *context.tally.rare.entry(branch).or_default() += taken;
+    }
+    enable_buggify(None);
 }
 
 #[cfg(test)]

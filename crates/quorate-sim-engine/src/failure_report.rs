@@ -47,7 +47,6 @@ impl<O> fmt::Display for Found<O> {
 impl<O> Found<O> {
     /// Writes the whole run as text and as a page for the browser, and `plan` if there is one. The report then names
     /// these files.
-    #[doc(hidden)]
     pub fn save(&self, plan: Option<&str>) -> io::Result<()> {
         let text = Timeline::new(&self.small.plan, &self.trace).to_text();
         fs::create_dir_all(folder())?;

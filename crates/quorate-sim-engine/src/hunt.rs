@@ -143,7 +143,6 @@ impl<O> Default for Hunt<O> {
 
 impl<O> Hunt<O> {
     /// Counts a run.
-    #[doc(hidden)]
     pub fn add(&mut self, report: &Report) {
         self.runs += 1;
         self.events += report.events;

@@ -44,6 +44,7 @@ pub mod exhaust;
 mod failure_report;
 mod fault_kind;
 mod hunt;
+pub mod internal;
 pub mod machine;
 mod minimise;
 mod network;
@@ -80,14 +81,3 @@ pub use trace::event::{
     to_ndjson,
 };
 pub use world::{Answer, Boot, BootRefused, Halt, Input, Program, Request, Violation, World};
-
-/// Internals used by the other simulator crates. Not covered by semantic versioning.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::clock::LocalClock;
-    pub use crate::order::Order;
-    pub use crate::plan::STOP_LASTING;
-    pub use crate::trace::hash::digest;
-    pub use crate::trace::recorder::shorten;
-    pub use crate::world::random_majority;
-}

@@ -173,7 +173,6 @@ pub trait World {
     }
 
     /// How many nanoseconds a process gets to shut down.
-    #[doc(hidden)]
     fn stop_within(&self) -> u64 {
         STOP_LASTING
     }

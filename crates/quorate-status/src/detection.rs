@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{MemberKind, NodeId, mutant};
-use quorate_machine::internal::left_to_copy;
+use quorate_machine::internal::{left_to_copy, limit_problem};
 use quorate_machine::{NodeState, Remedy};
 
 use crate::advice::certificates::renewals;
@@ -190,7 +190,7 @@ impl Detector<'_> {
         };
         self.on(Problem::MultiMasterBehind, view.data_members().filter(is_copying));
         self.on(Problem::NotMultiMaster, view.data_members().filter(|id| view.has_other_mode(id)));
-        if view.facts.limits.iter().any(|limit| limit.problem().is_some()) {
+        if view.facts.limits.iter().any(|limit| limit_problem(limit).is_some()) {
             self.in_cluster(Problem::LimitNear);
         }
         if view.status.has_single_copy {

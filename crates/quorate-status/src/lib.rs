@@ -38,6 +38,7 @@ mod availability;
 mod can_stop;
 mod detection;
 mod facts;
+pub mod internal;
 mod problem;
 mod readiness;
 mod summary;
@@ -52,17 +53,3 @@ pub use can_stop::StopGuard;
 pub use problem::Problem;
 pub use readiness::NotReady;
 pub use summary::{Level, ReportedProblem, Verdict};
-
-/// Internals used by the runtime of `quorate`. Not covered by semantic versioning.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::advice::size::size_advice;
-    pub use crate::can_stop::stop_guards;
-    pub use crate::facts::{Discovery, Facts, Failover, RecentRefusal};
-    pub use crate::readiness::{MultiMasterState, Readiness, StoreCheck};
-    pub use crate::summary::{advice, summarize};
-    pub use crate::summary_log::VerdictLog;
-    pub use crate::tags::{
-        Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, has_masters, shared_facts,
-    };
-}

@@ -83,9 +83,9 @@ mod deprecated;
 mod disk;
 mod error;
 mod format;
+pub mod internal;
 mod journal;
 
-#[doc(hidden)]
 pub use deprecated::*;
 pub use disk::conformance::check_disk;
 pub use disk::data_dir_view::DataDirView;
@@ -95,11 +95,7 @@ pub use disk::file_disk::directory_lock::DataDirError;
 pub use disk::free_space::is_almost_full;
 pub use disk::sim_disk::{BitPlace, CrashMode, DiskCounters, DiskImage, Fault, SimDisk};
 pub use error::{Damage, OpenError, WriteError};
-#[doc(hidden)]
-pub use format::snapshot::reader::SnapshotReader;
 pub use journal::Journal;
-#[doc(hidden)]
-pub use journal::detached_state::DetachedState;
 pub use journal::examine::Examined;
 pub use journal::options::Options;
 pub use journal::put_aside::PutAside;

@@ -35,7 +35,6 @@ impl ServerTls {
     }
 
     /// Whether the latest reload has failed, so that older files are still in use.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_unusable_files(&self) -> bool {
         self.0.has_unusable_files()

@@ -50,7 +50,6 @@ impl PeerTls {
     }
 
     /// Whether the latest reload has failed, so that older files are still in use.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_unusable_files(&self) -> bool {
         self.0.has_unusable_files()

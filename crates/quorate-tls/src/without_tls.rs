@@ -30,7 +30,6 @@ impl PeerTls {
     }
 
     /// Never called.
-    #[doc(hidden)]
     #[must_use]
     pub const fn has_unusable_files(&self) -> bool {
         match self.0 {}
@@ -69,7 +68,6 @@ impl ServerTls {
     }
 
     /// Never called.
-    #[doc(hidden)]
     #[must_use]
     pub const fn has_unusable_files(&self) -> bool {
         match self.0 {}

@@ -41,7 +41,6 @@ fn simulated_duration() -> Option<std::time::Duration> {
 
 /// The disk of the simulated process that this thread runs; `None` on a real machine.
 #[must_use]
-#[doc(hidden)]
 #[cfg_attr(not(feature = "simulated"), expect(clippy::missing_const_for_fn))]
 pub fn simulated_disk() -> Option<quorate_storage::SimDisk> {
     #[cfg(feature = "simulated")]

@@ -78,11 +78,11 @@ mod blocking;
 mod boot_epoch;
 mod boxed_future;
 mod deprecated;
-#[doc(hidden)]
-pub mod driver;
+mod driver;
 mod ended;
 mod event_loop;
 mod histogram;
+pub mod internal;
 mod keyring;
 mod peer_events;
 mod platform;
@@ -105,15 +105,12 @@ mod net {
     pub(crate) use tokio::net::{TcpListener, TcpStream, UdpSocket};
 }
 
-pub use blocking::{blocking, simulated_disk};
+pub use blocking::blocking;
 pub use boot_epoch::boot_by_clock;
 pub use boxed_future::BoxedFuture;
-#[doc(hidden)]
 pub use deprecated::*;
 pub use ended::Ended;
 pub use event_loop::{DriveEnd, IDLE_MAX, Perform, Pulse, WithPermit, drive, run};
-#[doc(hidden)]
-pub use histogram::DurationHistogram;
 pub use keyring::encryption::{OpenError, SealError};
 pub use keyring::{Key, KeyError, KeyId, Keyring, KeyringError, Plain};
 pub use peer_events::{PeerEvent, PeerEvents};
@@ -139,7 +136,3 @@ pub use transport::{
     PACKET_BYTES_MAX, SendError, Transport, TransportConfig, TransportEvent, TransportLimits,
     TransportStats, decode_packet, encode_packet,
 };
-#[doc(hidden)]
-pub use transport::{Joinable, QueryError, QueryResponse};
-#[doc(hidden)]
-pub use view_slots::ViewSlots;

@@ -84,7 +84,6 @@ where
 }
 
 /// The length that the encoding of `value` would have, without a limit. It doesn't read byte strings.
-#[doc(hidden)]
 pub fn encoded_len<T: Serialize + ?Sized>(value: &T) -> Result<usize, EncodeError> {
     let mut size = SizeWriter::default();
     match bincode::serde::encode_into_writer(value, &mut size, CONFIG) {

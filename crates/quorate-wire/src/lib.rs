@@ -67,11 +67,9 @@ pub use client_handshake::{
     ClientAdmission, ClientGreeting, ClientHello, ClientRefusal, ClientWelcome,
 };
 pub use client_token::ClientToken;
-#[doc(hidden)]
 pub use codec::encoded_len;
 pub use codec::{DecodeError, EncodeError, decode, decode_first, encode, encode_into};
 pub use datagram::{DATAGRAM_HEADER_BYTES, decode_datagram, encode_datagram, encode_datagram_raw};
-#[doc(hidden)]
 pub use deprecated::*;
 pub use frame::{
     ClusterTag, Frame, FrameError, FrameHeader, FrameKind, HEADER_BYTES, decode_frame, encode_frame,

@@ -139,6 +139,8 @@ pub mod config;
 mod deprecated;
 #[cfg(feature = "tokio")]
 pub mod errors;
+#[cfg(feature = "tokio")]
+pub mod internal;
 /// Health checks for databases, queues and disks; see [`Node::health`].
 #[cfg(feature = "health")]
 pub mod health {
@@ -147,7 +149,6 @@ pub mod health {
         HealthStatus, InvalidCheck, Overall, Probe, Recovery,
     };
 }
-#[doc(hidden)]
 pub mod machine;
 /// The types of [jobs](Job): their runs, and the commands and status for operators.
 #[cfg(feature = "tokio")]
@@ -167,7 +168,6 @@ pub mod merged {
 }
 #[cfg(feature = "tokio")]
 pub mod offline;
-mod old_paths;
 #[cfg(feature = "tokio")]
 pub mod parts;
 #[cfg(feature = "tokio")]
@@ -194,11 +194,7 @@ pub use runtime::{
     connect,
 };
 
-#[cfg(feature = "tokio")]
-#[doc(hidden)]
-pub use runtime::LoadProgress;
-
 // Programs may still use the root paths of the following items. rustdoc ignores `doc(hidden)` on a glob import from a
-// private module, so each item in `deprecated` and `old_paths` has that attribute too.
+// private module, so each item in `deprecated` has that attribute too.
 #[doc(hidden)]
-pub use {config::*, deprecated::*, machine::*, old_paths::*, state::*, status::*};
+pub use {config::*, deprecated::*, machine::*, state::*, status::*};

@@ -20,11 +20,5 @@ pub use quorate_lock::{
 };
 pub use quorate_storage::check_disk;
 
-pub use crate::runtime::{DiskLease, adopt};
-
-// These are documented in other modules.
-#[doc(hidden)]
-pub use quorate_core::Unanswered;
-#[cfg(feature = "health")]
-#[doc(hidden)]
-pub use quorate_health::ComponentType;
+pub use crate::deprecated::old_paths::in_parts::*;
+pub use crate::runtime::{DiskLease, Local, adopt};

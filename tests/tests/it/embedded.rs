@@ -1,5 +1,6 @@
 //! Nodes in the process of the test, with the API of the crate `quorate-api` on a port of its own and inside of a web
 //! server.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::net::SocketAddr;
 use std::process::{Command, Output};
@@ -92,7 +93,7 @@ async fn one_of_three_nodes_is_not_ready_in_any_answer() {
     state.set("color", "blue").await.expect_err("there is no cluster yet");
     let (is_ready, text) = node.health().answer(Probe::Ready);
     assert!(!is_ready && text.contains("no leader"), "{text}");
-    assert!(!node.is_ready());
+    assert!(node.readiness().is_err());
     node.shutdown().await;
 }
 

@@ -5,6 +5,7 @@ use std::error::Error;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use quorate::jobs::RunError;
 use quorate::{Config, Lock, Node};
 use tokio::time::{Instant, sleep};
 
@@ -55,26 +56,26 @@ async fn serve(arguments: &[String]) -> Result<(), Box<dyn Error>> {
         .enable_failover();
     let node = start(config, api).await?;
     crate::platform::stop_when_asked(&node);
-    let job = node.job("demo").takeover(TAKEOVER);
-    let job = job.run(async |lock| act(&lock, JOB, id).await);
+    let job = node.state().job("demo").takeover(TAKEOVER);
+    let job = job.try_run(async |lock| act(&lock, JOB, id).await);
     let failover = node.failover();
-    let primary = failover.run(async |role| act(&role, PRIMARY, id).await);
+    let primary = failover.try_run(async |role| act(&role, PRIMARY, id).await);
     // A stopping node lets its primary finish, so these go on until it has stopped.
     let works = async { tokio::join!(job, primary, report(&node, id)) };
     tokio::select! {
-        stopped = node.run_until_signal() => stopped?,
+        stopped = node.state().runner().run_until_signal() => stopped?,
         _ = works => {}
     }
     Ok(())
 }
 
 /// Writes the name of this node under `key` again and again, until `lock` should end.
-async fn act(lock: &Lock, key: &'static str, id: &str) {
+async fn act(lock: &Lock, key: &'static str, id: &str) -> Result<(), RunError> {
     loop {
         // A write that fails is repeated.
         drop(lock.state().set(key, id.to_owned()).await);
         tokio::select! {
-            () = lock.ends() => return,
+            () = lock.ends() => return Ok(()),
             () = sleep(Duration::from_millis(20)) => {}
         }
     }
@@ -99,7 +100,7 @@ async fn report(node: &Node, id: &str) {
     let mut leads = false;
     let mut is_late = false;
     loop {
-        if !is_ready && node.is_ready() {
+        if !is_ready && node.readiness().is_ok() {
             is_ready = state.set(ready(id), std::process::id().to_string()).await.is_ok();
         }
         let is_leader = node.cluster().leader_node().is_some_and(|it| it.node_id.as_str() == id);

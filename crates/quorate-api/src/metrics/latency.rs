@@ -6,18 +6,18 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use quorate::Node;
-use quorate::status::DurationHistogram;
+use quorate::internal::{DurationHistogram, request_durations, sync_durations};
 
 pub(super) fn register(node: &Node, registry: &mut Registry) {
     registry.register(
         "quorate_disk_sync_duration_seconds",
         "time to write and sync a batch of the log",
-        Syncs(node.sync_durations()),
+        Syncs(sync_durations(node)),
     );
     registry.register(
         "quorate_request_duration_seconds",
         "time of operations on the shared state by kind, without reads that are answered at once",
-        Requests(node.request_durations()),
+        Requests(request_durations(node)),
     );
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate::{Instant, Node, NodeId, OperationStats, Revision};
+use quorate_core::{BootClock, Clock as _};
 use serde::Serialize;
 use tokio::time::sleep;
 
@@ -46,7 +47,7 @@ impl Counters {
         let status = node.status();
         let revision = (status.applied.index.0 > 0).then_some(status.revision);
         let merged_writes = node.merged().map(|data| data.writes());
-        Self { at: node.now(), revision, merged_writes, operations }
+        Self { at: BootClock.now(), revision, merged_writes, operations }
     }
 }
 

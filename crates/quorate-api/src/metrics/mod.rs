@@ -29,8 +29,11 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
+use quorate::internal::{failing_jobs, time_stalled};
 use quorate::status::Level;
 use quorate::{Answer, Node, NodeEvent, OperationKindStats, OperationStats, Replica, Request};
+use quorate_core::{BootClock, Clock as _};
+use quorate_dist_state::internal::jobs_as_known_here;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -216,7 +219,7 @@ impl Metrics {
         gauge(&self.own.repairing, u64::from(status.is_repairing));
         gauge(&self.own.states_differ, status.states_differ);
         gauge(&self.own.single_copy, u64::from(status.has_single_copy));
-        let stalled = node.time_stalled().as_secs_f64();
+        let stalled = time_stalled(node).as_secs_f64();
         self.own.stalled.inner().store(stalled.to_bits(), Ordering::Relaxed);
         // A leader may have been elected before we subscribed to the events.
         if status.leader.is_some() {
@@ -244,7 +247,7 @@ impl Metrics {
                 counter.inner().store(count, Ordering::Relaxed);
             }
         }
-        self.gossip.observe(&status, node.now());
+        self.gossip.observe(&status, BootClock.now());
         self.locks.observe(node);
         self.certificates.observe(node);
         self.merged.observe(node);
@@ -264,13 +267,13 @@ impl Metrics {
         let replicas = replicas(node).await;
         let failover = node.failover().last_status().await;
         // The jobs as this node knows them.
-        let jobs = node.state().jobs_as_known_here().list().await;
+        let jobs = jobs_as_known_here(&node.state()).list().await;
         // Locked before `observe` clears the families. Otherwise a concurrent request could write a
         // page without them.
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         self.observe(node, &replicas);
         match &jobs {
-            Ok(jobs) => self.jobs.observe(jobs, &node.cluster().failing_jobs()),
+            Ok(jobs) => self.jobs.observe(jobs, &failing_jobs(&node.cluster())),
             // Such a node has no jobs to list.
             Err(_) if !node.config().state.enabled || node.config().cluster.witness => {}
             Err(_) => self.jobs.listing_failed(),

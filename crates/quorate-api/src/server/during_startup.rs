@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use hyper::Request;
 use hyper::body::Incoming;
-use quorate::LoadProgress;
+use quorate::internal::LoadProgress;
 use tokio::sync::watch;
 
 use super::accept_loop::Answer;

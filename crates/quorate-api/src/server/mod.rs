@@ -21,7 +21,11 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use quorate::{Config, LoadProgress, Node, NodeBuilder};
+use quorate::internal::{
+    LoadProgress, claim_drain_grace, hold_port, set_api_certificate, with_load_progress,
+};
+use quorate::parts::Link as _;
+use quorate::{Config, Node, NodeBuilder};
 use quorate_tls::ServerTls;
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
@@ -119,7 +123,7 @@ impl Server {
     /// [`StartError::Node`].
     pub async fn start<S>(self, node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
         let published = node.config().api_address(self.address);
-        let node = node.api_address(published).load_progress(self.progress.clone());
+        let node = with_load_progress(node.api_address(published), self.progress.clone());
         let node = match node.start().await {
             Ok(node) => node,
             Err(error) => {
@@ -129,7 +133,7 @@ impl Server {
             }
         };
         if let Some(tls) = &self.tls {
-            node.set_api_certificate(tls.clone());
+            set_api_certificate(&node, tls.clone());
         }
         let advertised = node.config().api.advertise.clone();
         let address = advertised.unwrap_or_else(|| self.address.to_string());
@@ -137,16 +141,16 @@ impl Server {
         let waits_max = connections_max() / 4 * 3;
         let api = Api::new(App::new(node.untyped(), address, waits_max));
         self.started.send_replace(Some(api));
-        tokio::spawn(self.end_with(node.untyped(), node.hold_port()));
+        tokio::spawn(self.end_with(node.untyped(), hold_port(&node)));
         Ok(node)
     }
 
     /// Ends the server when the node stops. The node answers the open requests first.
     async fn end_with(self, node: Node, mut port: watch::Receiver<bool>) {
-        let grace = node.drain_grace();
-        let delay = node.delay_stop(grace.saturating_add(self.drain_max));
+        let grace = claim_drain_grace(&node);
+        let delay = node.state().link().delay_stop(grace.saturating_add(self.drain_max));
         let drained = async {
-            delay.stopping().await;
+            node.stopping().await;
             // Load balancers still send requests until they have read `/readyz` again.
             sleep(grace).await;
         };

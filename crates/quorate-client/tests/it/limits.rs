@@ -1,4 +1,5 @@
 //! The limits on the work that a client can cause in a node.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

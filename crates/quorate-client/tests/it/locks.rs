@@ -1,4 +1,5 @@
 //! Locks, transactions and watches of a remote client, with a real node.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::task::{Context, Waker};
 use std::time::Duration;

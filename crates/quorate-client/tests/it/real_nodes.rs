@@ -1,4 +1,5 @@
 //! All client calls, with a single real node in this process.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::{pending, ready};
 use std::time::Duration;

@@ -9,50 +9,6 @@ use crate::sections::cluster::ClusterConfig;
 use crate::sections::replication::ReplicationMode;
 
 impl Config {
-    /// How long this node may be unreachable before it is replaced; `None` unless it is ephemeral.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn ephemeral_replace_after(&self) -> Option<Duration> {
-        if !self.ephemeral.enabled {
-            return None;
-        }
-        let ClusterConfig { replace_after, stabilisation, .. } = self.cluster;
-        let is_set = self.origin("cluster.replace_after").is_some()
-            || replace_after != ClusterConfig::default().replace_after;
-        Some(if is_set { replace_after } else { stabilisation.max(Duration::from_secs(5)) })
-    }
-
-    /// How many empty ephemeral nodes must see each other before their peer discovery lets them create a cluster.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn ephemeral_min_nodes(&self) -> u32 {
-        // A node with seeds may be the first one of a rollout that adds the discovery.
-        self.cluster.min_nodes.unwrap_or(if self.cluster.seeds.is_empty() { 1 } else { 3 })
-    }
-
-    /// The data directory of an ephemeral node that has no other.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn temporary_data_dir(&self) -> Option<PathBuf> {
-        if !self.ephemeral.enabled {
-            return None;
-        }
-        let is_plain = |c: char| c.is_alphanumeric() || matches!(c, '.' | '_' | '-');
-        let name: String =
-            self.cluster.name.chars().take(48).map(|c| if is_plain(c) { c } else { '_' }).collect();
-        Some(std::env::temp_dir().join(format!("quorate-{name}-{}", self.cluster.port)))
-    }
-
-    /// Checks that an ephemeral node can find its cluster. A program may plug in its discovery after `build`.
-    #[doc(hidden)]
-    pub fn check_ephemeral_peers(&self) -> Result<(), ConfigError> {
-        let fix = "`cluster.ephemeral` needs seeds or peer discovery to find the other nodes";
-        if self.ephemeral.enabled && !self.finds_peers() {
-            return Err(ConfigError::Missing { key: "cluster.seeds", fix });
-        }
-        Ok(())
-    }
-
     pub(crate) fn check_ephemeral(&self) -> Result<(), ConfigError> {
         if !self.ephemeral.enabled {
             return Ok(());
@@ -84,6 +40,46 @@ impl Config {
     }
 }
 
+/// How long this node may be unreachable before it is replaced; `None` unless it is ephemeral.
+#[must_use]
+pub fn ephemeral_replace_after(config: &Config) -> Option<Duration> {
+    if !config.ephemeral.enabled {
+        return None;
+    }
+    let ClusterConfig { replace_after, stabilisation, .. } = config.cluster;
+    let is_set = config.origin("cluster.replace_after").is_some()
+        || replace_after != ClusterConfig::default().replace_after;
+    Some(if is_set { replace_after } else { stabilisation.max(Duration::from_secs(5)) })
+}
+
+/// How many empty ephemeral nodes must see each other before their peer discovery lets them create a cluster.
+#[must_use]
+pub fn ephemeral_min_nodes(config: &Config) -> u32 {
+    // A node with seeds may be the first one of a rollout that adds the discovery.
+    config.cluster.min_nodes.unwrap_or(if config.cluster.seeds.is_empty() { 1 } else { 3 })
+}
+
+/// The data directory of an ephemeral node that has no other.
+#[must_use]
+pub fn temporary_data_dir(config: &Config) -> Option<PathBuf> {
+    if !config.ephemeral.enabled {
+        return None;
+    }
+    let is_plain = |c: char| c.is_alphanumeric() || matches!(c, '.' | '_' | '-');
+    let name: String =
+        config.cluster.name.chars().take(48).map(|c| if is_plain(c) { c } else { '_' }).collect();
+    Some(std::env::temp_dir().join(format!("quorate-{name}-{}", config.cluster.port)))
+}
+
+/// Checks that an ephemeral node can find its cluster. A program may plug in its discovery after `build`.
+pub fn check_ephemeral_peers(config: &Config) -> Result<(), ConfigError> {
+    let fix = "`cluster.ephemeral` needs seeds or peer discovery to find the other nodes";
+    if config.ephemeral.enabled && !config.finds_peers() {
+        return Err(ConfigError::Missing { key: "cluster.seeds", fix });
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -96,7 +92,7 @@ mod tests {
         let config = build("name = '../shop'\nleave_timeout = '9s'").unwrap();
         assert_eq!(config.node.data_dir, Some(std::env::temp_dir().join("quorate-.._shop-7946")));
         assert_eq!(
-            (config.ephemeral.leave_timeout.as_secs(), config.ephemeral_replace_after()),
+            (config.ephemeral.leave_timeout.as_secs(), ephemeral_replace_after(&config)),
             (9, Some(Duration::from_secs(5)))
         );
         assert!(
@@ -105,14 +101,13 @@ mod tests {
                 .any(|option| option.name == "cluster.ephemeral" && option.value == "true")
         );
         assert!(
-            config
-                .check_ephemeral_peers()
+            check_ephemeral_peers(&config)
                 .unwrap_err()
                 .to_string()
                 .contains("needs seeds or peer discovery")
         );
         assert_eq!(
-            build("replace_after = '60s'").unwrap().ephemeral_replace_after(),
+            ephemeral_replace_after(&build("replace_after = '60s'").unwrap()),
             Some(Duration::from_secs(60))
         );
         for (text, option) in [

@@ -1,6 +1,8 @@
 //! Parses and validates the option `health.checks`.
 
 #[cfg(feature = "health")]
+use quorate_health::internal::with_failover_interval;
+#[cfg(feature = "health")]
 use {super::check_table::CheckTable, quorate_health::Check, std::time::Duration};
 
 use crate::config::Config;
@@ -21,24 +23,12 @@ impl Config {
     #[cfg(feature = "health")]
     pub(crate) fn check_health(&self) -> Result<(), ConfigError> {
         let mut names = std::collections::BTreeSet::new();
-        for (check, text) in self.health_checks()?.iter().zip(&self.health.checks) {
+        for (check, text) in configured_checks(self)?.iter().zip(&self.health.checks) {
             if !names.insert(check.name().to_owned()) {
                 return Err(refused(text, "another check has this name: choose a new one"));
             }
         }
         Ok(())
-    }
-
-    /// All checks of the configuration.
-    #[cfg(feature = "health")]
-    #[doc(hidden)]
-    pub fn health_checks(&self) -> Result<Vec<Check>, ConfigError> {
-        let read = |text: &String| {
-            let check = self.parse_check(text).map_err(|why| refused(text, why))?;
-            let recovers = self.health.recovery != Some(false);
-            Ok(if recovers { check } else { check.without_recovery() })
-        };
-        self.health.checks.iter().map(read).collect()
     }
 
     /// Parses `NAME={ .. }`, or else the string form.
@@ -49,19 +39,33 @@ impl Config {
             return text.parse::<Check>().map_err(|why| why.to_string());
         }
         let check = CheckTable::parse(table.trim())?.to_check(name.trim())?;
-        Ok(if self.failover.enabled { check.with_failover_interval(CRITICAL_EVERY) } else { check })
+        Ok(if self.failover.enabled {
+            with_failover_interval(check, CRITICAL_EVERY)
+        } else {
+            check
+        })
     }
+}
 
-    /// Lets a critical check from any source follow a failover interval that the user has set.
-    #[cfg(feature = "health")]
-    #[doc(hidden)]
-    pub fn with_check_defaults(&self, check: Check) -> Check {
-        match self.failover.health_check_interval {
-            Some(interval) if self.failover.enabled => {
-                check.with_failover_interval(interval.max(CRITICAL_EVERY))
-            }
-            _ => check,
+/// All checks of the configuration.
+#[cfg(feature = "health")]
+pub fn configured_checks(config: &Config) -> Result<Vec<Check>, ConfigError> {
+    let read = |text: &String| {
+        let check = config.parse_check(text).map_err(|why| refused(text, why))?;
+        let recovers = config.health.recovery != Some(false);
+        Ok(if recovers { check } else { check.without_recovery() })
+    };
+    config.health.checks.iter().map(read).collect()
+}
+
+/// Lets a critical check from any source follow a failover interval that the user has set.
+#[cfg(feature = "health")]
+pub fn with_check_defaults(config: &Config, check: Check) -> Check {
+    match config.failover.health_check_interval {
+        Some(interval) if config.failover.enabled => {
+            with_failover_interval(check, interval.max(CRITICAL_EVERY))
         }
+        _ => check,
     }
 }
 
@@ -98,7 +102,9 @@ mod tests {
             Config::builder().flag("check", &inline),
             Config::builder().environment([("QUORATE__HEALTH__CHECKS".to_owned(), inline.clone())]),
         ] {
-            let [check] = &builder.build().unwrap().health_checks().unwrap()[..] else { panic!() };
+            let [check] = &configured_checks(&builder.build().unwrap()).unwrap()[..] else {
+                panic!()
+            };
             let settings = check.settings();
             assert_eq!((check.name(), settings.recovery.as_deref()), ("Web-1", Some("a\n\"b\"")));
             assert_eq!((settings.interval.as_millis(), settings.timeout.as_secs()), (500, 60));
@@ -121,9 +127,9 @@ mod tests {
         ] {
             let builder = Config::builder().file(&format!("[failover]\n{failover}"));
             let config = builder.flag("check", checks).build().unwrap();
-            let seconds = |check| config.with_check_defaults(check).settings().interval.as_secs();
+            let seconds = |check| with_check_defaults(&config, check).settings().interval.as_secs();
             let found: Vec<u64> =
-                config.health_checks().unwrap().into_iter().map(seconds).collect();
+                configured_checks(&config).unwrap().into_iter().map(seconds).collect();
             assert_eq!(found, expected, "{failover}");
         }
     }

@@ -4,9 +4,9 @@
 mod addresses;
 #[cfg(feature = "health")]
 mod check_table;
-mod ephemeral;
+pub(crate) mod ephemeral;
 mod failover_policy;
-mod health_checks;
+pub(crate) mod health_checks;
 #[cfg(feature = "tokio")]
-mod keyring;
+pub(crate) mod keyring;
 mod protocol_configs;

@@ -4,7 +4,6 @@
 ///
 /// Unlike [`buggify`](crate::buggify()), the result is the same on all nodes and throughout a run. Without the `rare`
 /// feature it is always `real`.
-#[doc(hidden)]
 #[inline]
 #[must_use]
 #[cfg_attr(not(feature = "rare"), expect(unused_variables, clippy::missing_const_for_fn))]
@@ -18,7 +17,6 @@ pub fn limit<T: Copy>(name: &str, real: T, small: T) -> T {
 
 /// Shrinks the limits with these names on this thread, and restores all others.
 #[cfg(feature = "rare")]
-#[doc(hidden)]
 pub fn shrink_limits(names: Vec<&'static str>) {
     SHRUNK.set(names);
 }

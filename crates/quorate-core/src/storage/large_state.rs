@@ -10,55 +10,49 @@ use crate::fault_injection::limit::limit;
 use crate::storage::snapshot::Snapshot;
 
 /// A state above this size, in bytes, is streamed instead of being encoded as a whole.
-#[doc(hidden)]
 #[must_use]
 pub fn large_state_bytes() -> u64 {
     limit("small-snapshots", 16 << 20, 300)
 }
 
 /// The largest state, in bytes, that releases up to format 4 can read from a snapshot.
-#[doc(hidden)]
 pub const FORMAT_4_STATE_BYTES_MAX: u64 = 1 << 30;
 
 /// The first bytes of the `state` of a detached snapshot. The length and the format marker follow.
 const DETACHED: &[u8] = b"\xffquorate: the state is detached\xff";
 
 impl Snapshot {
-    /// The `state` of a detached snapshot, whose real state has `length` bytes in `format`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn detached_state(length: u64, format: u32) -> Bytes {
-        let marker: &[u8] = match format {
-            ..3 => &[],
-            3 => &Self::FORMAT_3,
-            _ => &Self::FORMAT_4,
-        };
-        [DETACHED, &length.to_le_bytes(), marker].concat().into()
-    }
-
-    /// Whether this snapshot only describes its state.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_detached(&self) -> bool {
-        self.detached_len().is_some()
-    }
-
-    /// The length of the encoded state in bytes, even if the snapshot is detached.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn state_bytes(&self) -> u64 {
-        self.detached_len().unwrap_or(self.state.len() as u64)
-    }
-
     fn detached_len(&self) -> Option<u64> {
         let length = self.state.strip_prefix(DETACHED)?.first_chunk()?;
         Some(u64::from_le_bytes(*length))
     }
 }
 
+/// The `state` of a detached snapshot, whose real state has `length` bytes in `format`.
+#[must_use]
+pub fn detached_state(length: u64, format: u32) -> Bytes {
+    let marker: &[u8] = match format {
+        ..3 => &[],
+        3 => &Snapshot::FORMAT_3,
+        _ => &Snapshot::FORMAT_4,
+    };
+    [DETACHED, &length.to_le_bytes(), marker].concat().into()
+}
+
+/// Whether this snapshot only describes its state.
+#[must_use]
+pub fn is_detached(snapshot: &Snapshot) -> bool {
+    snapshot.detached_len().is_some()
+}
+
+/// The length of the encoded state in bytes, even if the snapshot is detached.
+#[must_use]
+pub fn state_bytes_of(snapshot: &Snapshot) -> u64 {
+    snapshot.detached_len().unwrap_or(snapshot.state.len() as u64)
+}
+
 /// A piece of a large snapshot on its way from the leader to the disk. Pieces follow each other without a gap, and one
 /// at offset 0 begins a new file.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotPiece {
     /// The detached snapshot. Its format is unknown until the last piece.
@@ -70,7 +64,6 @@ pub struct SnapshotPiece {
 }
 
 /// The last bytes of a state that passes in pieces. They name its format.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct StateEnd([u8; Snapshot::FORMAT_4.len()]);
 
@@ -103,12 +96,12 @@ mod tests {
     #[test]
     fn a_detached_snapshot_has_the_length_and_the_format_of_its_state() {
         for format in 2..=4 {
-            let snapshot = with_state(Snapshot::detached_state(9 << 30, format));
-            assert!(snapshot.is_detached() && !snapshot.is_without_state());
-            assert_eq!((snapshot.state_bytes(), snapshot.format()), (9 << 30, format));
+            let snapshot = with_state(detached_state(9 << 30, format));
+            assert!(is_detached(&snapshot) && !snapshot.is_without_state());
+            assert_eq!((state_bytes_of(&snapshot), snapshot.format()), (9 << 30, format));
         }
         let whole = with_state(Bytes::from_static(b"a state"));
-        assert_eq!((whole.is_detached(), whole.state_bytes()), (false, 7));
+        assert_eq!((is_detached(&whole), state_bytes_of(&whole)), (false, 7));
     }
 
     #[test]

@@ -10,11 +10,11 @@ use bytes::Bytes;
 
 use crate::consensus::configuration::Configuration;
 use crate::id::LogId;
+use crate::storage::large_state::{detached_state, is_detached};
 use crate::storage::snapshot::Snapshot;
 use crate::time::ClusterTime;
 
 /// A state that encodes parts of itself on demand.
-#[doc(hidden)]
 pub trait LazyState: Send + Sync + RefUnwindSafe {
     /// The length of the whole encoding, in bytes.
     fn encoded_len(&self) -> usize;
@@ -24,7 +24,6 @@ pub trait LazyState: Send + Sync + RefUnwindSafe {
 }
 
 /// A snapshot whose state is either encoded or a [`LazyState`]. Cloning is cheap.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct SnapshotSource {
     /// Its state is empty if `lazy` is set.
@@ -69,10 +68,10 @@ impl SnapshotSource {
         self.lazy.is_some()
     }
 
-    /// See [`Snapshot::is_detached`].
+    /// See [`is_detached`](crate::internal::is_detached).
     #[must_use]
     pub fn is_detached(&self) -> bool {
-        self.snapshot.is_detached()
+        is_detached(&self.snapshot)
     }
 
     /// The length of the encoded state, in bytes.
@@ -100,7 +99,7 @@ impl SnapshotSource {
     /// The detached snapshot that describes this one.
     #[must_use]
     pub fn detached(&self) -> Snapshot {
-        let state = Snapshot::detached_state(self.state_len() as u64, self.format());
+        let state = detached_state(self.state_len() as u64, self.format());
         Snapshot { state, ..self.snapshot.clone() }
     }
 

@@ -97,13 +97,6 @@ impl<S: Commands> Transaction<S> {
             other => Err(S::unexpected(&other)),
         }
     }
-
-    /// As [`commit`](Self::commit), but returns only whether all conditions were true.
-    #[doc(hidden)]
-    #[deprecated(note = "use `commit`, whose result cannot be ignored by accident")]
-    pub async fn run(self) -> Result<bool, S::Error> {
-        Ok(self.commit().await?.succeeded)
-    }
 }
 
 /// The result of a transaction.

@@ -6,8 +6,12 @@ mod array_elements;
 pub(crate) mod field_inference;
 mod idle_sessions;
 
+#[doc(hidden)]
+pub use quorate_core::Ticket;
 use quorate_core::{LogId, renamed};
 
+use crate::caller::Commands;
+use crate::caller::transaction::Transaction;
 use crate::protocol::command::{Op, SessionId, Tag};
 use crate::protocol::failure::{Failure, UnknownOutcome};
 use crate::protocol::item::Revision;
@@ -71,4 +75,13 @@ impl Failure {
 
 impl UnknownOutcome {
     renamed!(const HeirTold = TransferPending);
+}
+
+#[doc(hidden)]
+impl<S: Commands> Transaction<S> {
+    /// As [`commit`](Self::commit), but returns only whether all conditions were true.
+    #[deprecated(note = "use `commit`, whose result cannot be ignored by accident")]
+    pub async fn run(self) -> Result<bool, S::Error> {
+        Ok(self.commit().await?.succeeded)
+    }
 }

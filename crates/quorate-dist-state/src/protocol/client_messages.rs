@@ -1,7 +1,8 @@
 //! The client protocol on the cluster port: messages between clients and nodes after the handshake.
 
 use bytes::Bytes;
-use quorate_core::{ConsistencyLevel, FencingToken, LogId, limit};
+use quorate_core::internal::limit;
+use quorate_core::{ConsistencyLevel, FencingToken, LogId};
 use serde::{Deserialize, Serialize};
 
 use super::answer::Answer;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::limit;
+use quorate_core::internal::limit;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Condition, Expected, KeyWrite, Op};

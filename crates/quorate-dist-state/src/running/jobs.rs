@@ -20,10 +20,9 @@ impl<L: Link> State<L> {
     pub fn jobs(&self) -> Jobs<Self> {
         Jobs::new(Self { under: None, ..self.clone() })
     }
+}
 
-    /// As [`jobs`](Self::jobs), but it reads the local replica, so that metrics work without a leader.
-    #[doc(hidden)]
-    pub fn jobs_as_known_here(&self) -> Jobs<Self> {
-        Self { finds_locally: true, ..self.clone() }.jobs()
-    }
+/// As [`jobs`](State::jobs), but it reads the local replica, so that metrics work without a leader.
+pub fn jobs_as_known_here<L: Link>(state: &State<L>) -> Jobs<State<L>> {
+    State { finds_locally: true, ..state.clone() }.jobs()
 }

@@ -9,13 +9,14 @@
 mod collection;
 mod compare_and_swap;
 mod conformance;
+mod deprecated;
 mod error;
 mod feed;
-mod jobs;
+pub(crate) mod jobs;
 mod lifecycle;
 mod link;
 mod listing;
-mod locks;
+pub(crate) mod locks;
 mod outage_checks;
 mod platform;
 mod pools;
@@ -41,7 +42,6 @@ pub use self::collection::events::{Event, Events};
 pub use self::collection::mirror::Mirror;
 pub use self::conformance::check_link;
 pub use self::error::{Error, ErrorKind};
-#[doc(hidden)]
 pub use self::lifecycle::{InUse, Lifecycle};
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::call_number::new_call;
@@ -56,15 +56,12 @@ pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::sessions::Session;
 pub use self::sessions::ephemeral_keys::Entry;
 pub use self::watch::{ChangeSource, Changes};
-use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::NotDone;
 use crate::protocol::command::Op;
-use crate::protocol::failure::{Failure, UnknownOutcome};
+use crate::protocol::failure::UnknownOutcome;
 use crate::protocol::item::Revision;
-use crate::protocol::key_change::Seen;
 use crate::protocol::lock_op::DEFAULT_CALL;
 use crate::protocol::reply::Reply;
-use crate::protocol::request::{Query, ReadLevel};
 
 /// A handle to the shared state. It is cheap to clone.
 ///
@@ -122,18 +119,7 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// As [`over`](Self::over), but if `link` has pools, clones of the handle allocate no spare ones.
-    #[doc(hidden)]
-    pub fn over_pooled(link: L) -> Self {
-        let mut state = Self::over(link);
-        if state.link.pools().is_some() {
-            state.spare_pools = None;
-        }
-        state
-    }
-
     /// The same handle with all its settings, over a link that forwards every call to this one.
-    #[doc(hidden)]
     pub fn map_link<M>(self, wrap: impl FnOnce(L) -> M) -> State<M> {
         State {
             link: wrap(self.link),
@@ -245,35 +231,22 @@ impl<L: Link> State<L> {
             other => Err(unexpected(&other)),
         }
     }
+}
 
-    /// Watches all keys that begin with `prefix`: every change that is committed after this call began. To
-    /// follow keys from their current values on, begin the watch first, then read them.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get); [`Behind`](Failure::Behind) on a witness, which never sees a change.
-    #[doc(hidden)]
-    pub async fn watch<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<L::Watch, L::ReadError> {
-        if !self.link.sees_changes() {
-            return Err(NotDone::Failed(Failure::Behind).into());
-        }
-        let (_, seen) = self.read_at(Query::Revision, ReadLevel::Linearizable).await?;
-        Ok(self.watch_since(prefix, seen))
+/// As [`over`](State::over), but if `link` has pools, clones of the handle allocate no spare ones.
+pub fn over_own_link<L: Link>(link: L) -> State<L> {
+    let mut state = State::over(link);
+    if state.link.pools().is_some() {
+        state.spare_pools = None;
     }
-
-    /// Watches all keys that begin with `prefix`, from the first change after `seen`. `seen` is a revision, or
-    /// the position that a watch returned at any node.
-    #[doc(hidden)]
-    pub fn watch_since<M>(&self, prefix: impl IntoKey<M>, seen: impl Into<Seen>) -> L::Watch {
-        self.link.watch(prefix.into_key(), seen.into())
-    }
+    state
 }
 
 impl<L: CopyState> State<L> {
     /// A backup of the shared state, with its locks and sessions, as it was at one moment. It contains every write
     /// acknowledged before the call. Writes continue meanwhile.
     ///
-    /// Multi-master data is not included. Without a node in this process, it fails as [`Unsupported`](Failure::Unsupported).
+    /// Multi-master data is not included. Without a node in this process, it fails as [`Unsupported`](crate::Failure::Unsupported).
     pub async fn backup(&self) -> L::Backup {
         self.link.backup(self.wait).await
     }

@@ -26,14 +26,12 @@ impl RefUnwindSafe for Pools {}
 
 impl Pools {
     /// For a store in which a session gets slower with each write: none is used for more than `writes`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_session_writes_max(writes: u64) -> Self {
         Self { sessions: Arc::new(SessionPool::new(writes)), ..Self::default() }
     }
 
     /// For quorate's own links: the progress of the shutdown.
-    #[doc(hidden)]
     pub const fn lifecycle(&self) -> &Lifecycle {
         &self.lifecycle
     }

@@ -57,14 +57,12 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// Runs a read at any level.
-    #[doc(hidden)]
+    /// Sends a raw query at any level. The other reads are built on it, and are easier to use.
     pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, L::ReadError> {
         self.read_at(query, level).await.map(|(found, _)| found)
     }
 
     /// As [`read`](Self::read), with the revision of the state that was read.
-    #[doc(hidden)]
     pub async fn read_at(
         &self,
         query: Query,

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{BootClock, Clock as _, Instant, limit, mutant};
+use quorate_core::internal::limit;
+use quorate_core::{BootClock, Clock as _, Instant, mutant};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::protocol::command::{SessionId, Tag};

@@ -16,7 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant, limit, mutant};
+use quorate_core::internal::limit;
+use quorate_core::{BootClock, Clock as _, Instant, mutant};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tokio::time::sleep;
 

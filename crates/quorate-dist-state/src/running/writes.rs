@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::is_simulated;
+use quorate_core::internal::is_simulated;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
@@ -47,8 +47,7 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// Runs a command; the other writes are built on it.
-    #[doc(hidden)]
+    /// Sends a raw command. The other writes are built on it, and are easier to use.
     pub async fn write(&self, command: Command) -> Result<Ran, L::WriteError> {
         check_reserved(&command.op)?;
         self.write_any(command).await

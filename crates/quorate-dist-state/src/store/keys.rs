@@ -31,7 +31,6 @@ pub(crate) struct Keys {
 }
 
 /// The keys of a store at one revision, without its locks and sessions. It shares their memory.
-#[doc(hidden)]
 pub struct KeysView(pub(crate) Keys);
 
 impl KeysView {

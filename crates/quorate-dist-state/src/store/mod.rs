@@ -263,13 +263,6 @@ impl Store {
         self.keys.get(key).cloned()
     }
 
-    /// A copy of only the keys. O(1).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn keys_view(&self) -> KeysView {
-        KeysView(self.keys.clone())
-    }
-
     /// The first keys with `prefix`, ordered by their bytes, and after the key `after` if it is
     /// given. The page has at least one key, if there is one, and at most `limit` keys within the
     /// page limits. [Reserved](crate::is_reserved) keys are left out. O(log keys + page + reserved keys).
@@ -404,6 +397,12 @@ impl Store {
     pub const fn lock_digest(&self) -> u64 {
         self.locks.sum()
     }
+}
+
+/// A copy of only the keys. O(1).
+#[must_use]
+pub fn keys_view(store: &Store) -> KeysView {
+    KeysView(store.keys.clone())
 }
 
 impl fmt::Debug for Store {

@@ -54,12 +54,6 @@ impl Image {
         self.digest
     }
 
-    /// Exchanges the items of this image for `items`, and returns the former ones.
-    #[doc(hidden)]
-    pub fn replace_items(&mut self, items: ImageItems) -> ImageItems {
-        ImageItems(std::mem::replace(&mut self.items, items.0))
-    }
-
     /// Checks that the parts of the image are consistent. O(state).
     pub(crate) fn check(&self) -> Result<(), RestoreError> {
         let wrong = |what| Err(RestoreError::Inconsistent { what });
@@ -88,6 +82,11 @@ impl Image {
         }
         Ok(())
     }
+}
+
+/// Exchanges the items of this image for `items`, and returns the former ones.
+pub fn replace_items(image: &mut Image, items: ImageItems) -> ImageItems {
+    ImageItems(std::mem::replace(&mut image.items, items.0))
 }
 
 /// The parts of a state that an [`Image`] does not contain, because early formats did not have them. Like an
@@ -163,19 +162,6 @@ impl Store {
             past_digest: self.past.digest(),
             digest: self.digest(),
         }
-    }
-
-    /// Removes all keys, to make room for a newer state. Until that state replaces this store, only its revision, digest,
-    /// sessions and locks may be read.
-    #[doc(hidden)]
-    pub fn take_items(&mut self) -> ImageItems {
-        ImageItems(self.keys.take_map())
-    }
-
-    /// Damages a value as faulty memory would, for simulations. Only restoring an image reveals that.
-    #[doc(hidden)]
-    pub fn flip_a_byte(&mut self) {
-        self.keys.flip_a_byte();
     }
 
     /// What [`image`](Self::image) does not contain. O(1).
@@ -278,4 +264,15 @@ impl Store {
             format: 2,
         }
     }
+}
+
+/// Removes all keys, to make room for a newer state. Until that state replaces this store, only its revision, digest,
+/// sessions and locks may be read.
+pub fn take_items(store: &mut Store) -> ImageItems {
+    ImageItems(store.keys.take_map())
+}
+
+/// Damages a value as faulty memory would, for simulations. Only restoring an image reveals that.
+pub fn flip_a_byte(store: &mut Store) {
+    store.keys.flip_a_byte();
 }

@@ -347,7 +347,7 @@ fn a_full_store_accepts_only_commands_that_do_not_make_it_larger() {
     ] {
         assert_eq!(log.store.has_room_for(&op, MAX), answer, "{op:?}");
     }
-    let record = put(&quorate_core::reserved_names::failover_record(""), "{}");
+    let record = put(&quorate_core::internal::reserved_names::failover_record(""), "{}");
     let large = 1_000;
     let mut full_log = Log::new();
     full_log.apply(None, put("a", &"x".repeat(large - 49)));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{Clock as _, DiskId, Instant, Lane, NodeId, Outbox, Rng, Term, Token};
-use quorate_tokio::driver::{EndGuard, Listeners, MainLoop, StopHandle};
+use quorate_tokio::internal::{EndGuard, Listeners, MainLoop, StopHandle};
 use quorate_tokio::{
     BootClock, BoxedFuture, Ended, MemoryPermit, PeerEvent, PeerEvents, Perform, Pulse, Transport,
     TransportConfig, WithPermit, drive, entropy,

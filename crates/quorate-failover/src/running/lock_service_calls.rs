@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_core::{
-    FencingToken, LockService, NodeId, Unanswered, millis, reserved_names, since_1970,
-};
+use quorate_core::internal::reserved_names;
+use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
 use quorate_lock::internal::{ChangeHints, extend_lock};
 use tokio::time::Instant;
 

@@ -3,10 +3,11 @@
 //! The handle sends commands to a `task`, which drives the agent and performs its `lock_service_calls`. The commands of
 //! operators are in `switchover`, and `work_loop` runs the primary's work.
 
+mod deprecated;
 mod host;
 mod lock_service_calls;
 mod role;
-mod switchover;
+pub(crate) mod switchover;
 mod task;
 mod work_loop;
 
@@ -14,9 +15,8 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use quorate_core::{
-    BootClock, Clock as _, LockService, NodeId, Unanswered, entropy, reserved_names,
-};
+use quorate_core::internal::reserved_names;
+use quorate_core::{BootClock, Clock as _, LockService, NodeId, Unanswered, entropy};
 use quorate_lock::Lock;
 use tokio::sync::{mpsc, oneshot};
 
@@ -65,14 +65,11 @@ impl Default for FailoverOptions {
     }
 }
 
-impl FailoverOptions {
-    /// The key of the group's record in the lock service. No agent becomes primary unless it can read and write this
-    /// record, so a group that has moved to another store leaves the ID of that store here.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn record_key(&self) -> String {
-        reserved_names::failover_record(&self.group)
-    }
+/// The key of the group's record in the lock service. No agent becomes primary unless it can read and write this
+/// record, so a group that has moved to another store leaves the ID of that store here.
+#[must_use]
+pub fn record_key(options: &FailoverOptions) -> String {
+    reserved_names::failover_record(&options.group)
 }
 
 impl<S> Clone for Failover<S> {

@@ -144,28 +144,6 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         self.edit(BootClock.now() + self.patience(), edit).await
     }
 
-    /// As [`stop`](Self::stop), for a node that starts another agent right away. If it is the primary, the other nodes
-    /// leave the role to it for one lease.
-    #[doc(hidden)]
-    pub async fn stop_for_restart(&self) {
-        if let Ok(status) = self.last_status().await
-            && status.is_primary
-        {
-            let reserve = |view: &View, record: &mut Record| {
-                if let Some(me) = holder(view)
-                    && status.primary_node.as_ref() == Some(&me)
-                    && record.order.is_none()
-                {
-                    record.order(view.version, me, ChangeKind::Restart, "its settings changed");
-                }
-                Ok(())
-            };
-            // Without the reservation, the role moves as it does at any other stop.
-            let _ = self.edit(BootClock.now() + self.lease, reserve).await;
-        }
-        self.stop().await;
-    }
-
     /// As [`switch_over`](Self::switch_over) and the others, with a reason for the history.
     ///
     /// # Cancel safety
@@ -294,6 +272,27 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         }
         Err(MoveError::Unknown { waited: self.patience(), cause })
     }
+}
+
+/// As [`stop`](Failover::stop), for a node that starts another agent right away. If it is the primary, the other nodes
+/// leave the role to it for one lease.
+pub async fn stop_for_restart<S: LockService + Clone + 'static>(failover: &Failover<S>) {
+    if let Ok(status) = failover.last_status().await
+        && status.is_primary
+    {
+        let reserve = |view: &View, record: &mut Record| {
+            if let Some(me) = holder(view)
+                && status.primary_node.as_ref() == Some(&me)
+                && record.order.is_none()
+            {
+                record.order(view.version, me, ChangeKind::Restart, "its settings changed");
+            }
+            Ok(())
+        };
+        // Without the reservation, the role moves as it does at any other stop.
+        let _ = failover.edit(BootClock.now() + failover.lease, reserve).await;
+    }
+    failover.stop().await;
 }
 
 const fn is_permanent(error: &Unanswered) -> bool {

@@ -1,12 +1,11 @@
 //! Runs the work of the primary each time this node has the role, with pauses after its failures.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
-use quorate_lock::internal::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};
+use quorate_lock::internal::{Ending, FORGIVE_AFTER, described, run_attempt};
 use quorate_lock::{Lock, RunError, repeat};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
@@ -78,47 +77,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         Ok(())
     }
 
-    /// Like [`try_run`](Self::try_run), but an error of `work` doesn't lengthen the pause, and a panic reaches the caller.
-    /// `work` owns the guard, so its future gives up the role by dropping or releasing it. If the guard never gets into that future,
-    /// the node has the role until the future ends.
-    #[doc(hidden)]
-    pub fn run<F, W>(
-        &self,
-        mut work: F,
-    ) -> impl Future<Output = Result<(), Unanswered>> + Send + use<S, F, W>
-    where
-        F: FnMut(Lock<S>) -> W + Send,
-        W: Future + Send,
-        W::Output: fmt::Debug + Send,
-    {
-        let failover = self.clone();
-        async move {
-            let mut pauses = Pauses::new();
-            while let Some(Granted { guard, role, node, group, .. }) = failover.next_turn().await? {
-                let began = Instant::now();
-                let epoch = guard.token();
-                let (program, stand_in) = guard.lend(&mut work);
-                let outcome = while_primary(&role, program).await.map(|it| format!("{it:?}"));
-                drop(stand_in);
-                let was_asked_to_end = role.borrow().is_taken_away();
-                let restart = pauses.after_return(began, was_asked_to_end);
-                if let Some(outcome) = outcome {
-                    tracing::info!(%outcome, "the primary's task has exited");
-                    if let Some(error) = error_in(&outcome)
-                        && !was_asked_to_end
-                        && group.service.stopping().now_or_never().is_none()
-                    {
-                        record_failure(&group, node, epoch, error).await;
-                    }
-                }
-                failover.pause_until(restart).await;
-            }
-            Ok(())
-        }
-    }
-
     /// Waits for the role. Returns `None` after a requested stop, once the role is released.
-    async fn next_turn(&self) -> Result<Option<Granted<S>>, Unanswered> {
+    pub(super) async fn next_turn(&self) -> Result<Option<Granted<S>>, Unanswered> {
         match self.granted().await {
             Err(Unanswered::Stopped) => {
                 self.released().await;
@@ -128,7 +88,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         }
     }
 
-    async fn pause_until(&self, restart: Instant) {
+    pub(super) async fn pause_until(&self, restart: Instant) {
         tokio::select! {
             biased;
             () = sleep_until(restart) => {}
@@ -137,13 +97,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     }
 }
 
-/// The error in the debug text of a `Result`. [`Failover::run`] accepts any type of result, so it has nothing else to go by.
-fn error_in(outcome: &str) -> Option<String> {
-    let error = outcome.strip_prefix("Err(")?.strip_suffix(')')?;
-    Some(error.chars().take(ERROR_MAX).collect())
-}
-
-async fn record_failure(
+pub(super) async fn record_failure(
     group: &Group<impl LockService>,
     node: NodeId,
     epoch: FencingToken,
@@ -169,12 +123,12 @@ impl Drop for RevokeOnDrop {
 
 /// Decides when this node competes for the role again. The last primary ranks first, so it must stay away until another
 /// node has had its chance. Work that fails on every node must not keep the role moving either.
-struct Pauses {
+pub(super) struct Pauses {
     next: Duration,
 }
 
 impl Pauses {
-    const fn new() -> Self {
+    pub(super) const fn new() -> Self {
         Self { next: RESTART_MIN }
     }
 
@@ -184,7 +138,7 @@ impl Pauses {
         Instant::now() + pause
     }
 
-    fn after_return(&mut self, began: Instant, was_asked_to_end: bool) -> Instant {
+    pub(super) fn after_return(&mut self, began: Instant, was_asked_to_end: bool) -> Instant {
         if !was_asked_to_end && began.elapsed() < RESTART_MIN {
             return self.after_failure(began);
         }

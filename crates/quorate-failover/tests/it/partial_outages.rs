@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use quorate_core::{Asked, FencingToken, LockService, NodeId, Unanswered};
+use quorate_failover::internal::record_key;
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use quorate_lock::MemoryLocks;
 use tokio::time::{sleep, timeout};
@@ -152,7 +153,7 @@ fn a_node_that_stops_is_no_longer_a_candidate() {
         };
         let candidates = async || {
             sleep(Duration::from_secs(2)).await;
-            let (text, _) = locks.get(&options.record_key()).await.unwrap().unwrap();
+            let (text, _) = locks.get(&record_key(&options)).await.unwrap().unwrap();
             let record: quorate_failover::Record = serde_json::from_slice(&text).unwrap();
             record.candidates.keys().map(NodeId::as_str).collect::<String>()
         };

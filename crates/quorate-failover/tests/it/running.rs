@@ -1,4 +1,5 @@
 //! `Failover` over a lock service in memory, in simulated time.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::pending;
 use std::sync::Arc;

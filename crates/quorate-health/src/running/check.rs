@@ -80,18 +80,6 @@ impl Check {
         Self::new(name, kind, check)
     }
 
-    /// Like [`from_fn`](Self::from_fn), but any `Ok` is healthy, whatever it contains.
-    #[deprecated(
-        note = "use `from_fn`, with which `Ok(false)` and `Ok(Err(..))` can't pass as healthy"
-    )]
-    pub fn call<F, R>(name: impl Into<Arc<str>>, kind: ComponentType, check: F) -> Self
-    where
-        F: Fn() -> R + Send + Sync + 'static,
-        R: Future<Output: Into<Finding>> + Send + 'static,
-    {
-        Self::new(name, kind, check)
-    }
-
     /// Connects to `address` (`host:port`), and closes the connection. Not for MariaDB and MySQL,
     /// which block a host after 100 such connections: use [`mariadb`](Self::mariadb).
     pub fn tcp(name: impl Into<Arc<str>>, address: impl Into<String>) -> Self {
@@ -203,16 +191,6 @@ impl Check {
         self
     }
 
-    /// Sets the interval of a critical check that has none of its own.
-    #[doc(hidden)]
-    pub const fn with_failover_interval(mut self, interval: Duration) -> Self {
-        if self.settings.critical && !self.has_own_interval {
-            self.settings.interval = interval;
-            self.settings.is_interval_implied = true;
-        }
-        self
-    }
-
     /// How long a run may take. A longer one is stopped and counts as a failure. Default 2 s.
     pub const fn timeout(mut self, timeout: Duration) -> Self {
         self.settings.timeout = timeout;
@@ -259,4 +237,13 @@ impl Check {
     pub fn name(&self) -> &str {
         &self.name
     }
+}
+
+/// Sets the interval of a critical check that has none of its own.
+pub const fn with_failover_interval(mut check: Check, interval: Duration) -> Check {
+    if check.settings.critical && !check.has_own_interval {
+        check.settings.interval = interval;
+        check.settings.is_interval_implied = true;
+    }
+    check
 }

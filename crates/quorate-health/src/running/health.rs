@@ -70,17 +70,6 @@ impl Health {
         self
     }
 
-    /// Lets a node apply its configuration to each check that is added.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_defaults(
-        mut self,
-        defaults: impl Fn(Check) -> Check + Send + Sync + 'static,
-    ) -> Self {
-        self.defaults = Arc::new(defaults);
-        self
-    }
-
     /// Starts a check. It replaces the check of the same name, together with its results.
     pub fn add(&self, check: Check) {
         self.driver.add((self.defaults)(check));
@@ -154,4 +143,14 @@ impl Health {
     pub fn changes(&self) -> watch::Receiver<()> {
         self.driver.changes()
     }
+}
+
+/// Lets a node apply its configuration to each check that is added.
+#[must_use]
+pub fn with_defaults(
+    mut health: Health,
+    defaults: impl Fn(Check) -> Check + Send + Sync + 'static,
+) -> Health {
+    health.defaults = Arc::new(defaults);
+    health
 }

@@ -1,15 +1,16 @@
 //! Runs checks and recoveries on tokio.
 
 mod blocking;
-mod check;
+pub(crate) mod check;
 mod check_result;
 mod command;
 mod command_output;
 mod conformance;
+mod deprecated;
 mod descendants;
 mod disk_space;
 mod driver;
-mod health;
+pub(crate) mod health;
 mod parse;
 mod platform;
 mod process_group;

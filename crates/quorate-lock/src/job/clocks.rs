@@ -3,9 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quorate_core::{
-    BootClock, Clock as _, Instant, LockService, millis, reserved_names, since_1970,
-};
+use quorate_core::internal::reserved_names;
+use quorate_core::{BootClock, Clock as _, Instant, LockService, millis, since_1970};
 
 use super::commands::Commands;
 use super::record::Record;

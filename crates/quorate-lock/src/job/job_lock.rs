@@ -4,9 +4,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{
-    BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered, reserved_names,
-};
+use quorate_core::internal::reserved_names;
+use quorate_core::{BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 

@@ -5,7 +5,8 @@ use std::future::pending;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use quorate_core::{LockService, Unanswered, entropy, mutant, reserved_names};
+use quorate_core::internal::reserved_names;
+use quorate_core::{LockService, Unanswered, entropy, mutant};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::Instrument as _;

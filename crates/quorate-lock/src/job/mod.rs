@@ -141,33 +141,6 @@ impl<S: LockService + Clone + 'static> Job<S> {
         self
     }
 
-    /// Competes for the lock only after the future of `ready` has completed, each time. It is for work that may outlast
-    /// its dropped future, and would otherwise use up attempts without being called.
-    #[doc(hidden)]
-    pub fn when_ready(
-        mut self,
-        ready: impl FnMut() -> BoxFuture<'static, ()> + Send + 'static,
-    ) -> Self {
-        self.ready = Mutex::new(Box::new(ready));
-        self
-    }
-
-    /// Like [`try_run`](Self::try_run), for work that returns no `Result`.
-    #[doc(hidden)]
-    pub fn run<F, W>(self, mut work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
-    where
-        F: FnMut(Arc<Lock<S>>) -> W + Send,
-        W: Future<Output = ()> + Send,
-    {
-        self.try_run(move |lock| {
-            let work = work(lock);
-            async move {
-                work.await;
-                Ok(())
-            }
-        })
-    }
-
     /// Offers to run the job until it is shut down. Whenever it is this node's turn, `work` is called with the job's
     /// lock: once per [period](Self::every), or else one second after it has returned.
     ///
@@ -214,6 +187,16 @@ impl<S: LockService + Clone + 'static> Job<S> {
         let rules = Rules { schedule, attempts: self.attempts };
         main_loop::offer(self, rules, work).await
     }
+}
+
+/// Competes for the lock only after the future of `ready` has completed, each time. It is for work that may outlast
+/// its dropped future, and would otherwise use up attempts without being called.
+pub fn when_ready<S: LockService + Clone + 'static>(
+    mut job: Job<S>,
+    ready: impl FnMut() -> BoxFuture<'static, ()> + Send + 'static,
+) -> Job<S> {
+    job.ready = Mutex::new(Box::new(ready));
+    job
 }
 
 /// The default TTL of a job's lock.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use quorate_core::is_simulated;
+use quorate_core::internal::is_simulated;
 
 /// The name of a job and of its node. A test may run several nodes in one process.
 type Key = (String, Option<String>);

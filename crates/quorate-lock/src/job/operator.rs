@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use quorate_core::{LockService, Unanswered, entropy, reserved_names};
+use quorate_core::internal::reserved_names;
+use quorate_core::{LockService, Unanswered, entropy};
 
 use super::clocks::wall_clock;
 use super::commands::Commands;

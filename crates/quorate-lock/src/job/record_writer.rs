@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use quorate_core::{LockService, Unanswered, reserved_names};
+use quorate_core::internal::reserved_names;
+use quorate_core::{LockService, Unanswered};
 use tokio::sync::Mutex;
 
 use super::record::{Record, to_json};

@@ -44,13 +44,11 @@ pub struct JobStatus {
     pub ignores_commands: bool,
     /// The last ten runs, the newest first. A continuous job lists only those that did not succeed.
     pub history: Vec<PastRun>,
-    /// For the health summary: when the first run that has not begun is due. Unlike `next_ms`, it moves on as soon as the
+    /// When the first run that has not begun is due. Unlike `next_ms`, it moves on as soon as the
     /// run of a periodic job begins.
-    #[doc(hidden)]
     #[serde(skip)]
     pub upcoming_ms: Option<u64>,
-    /// For the health summary: whether the last run that has ended was given up, whatever the job is doing now.
-    #[doc(hidden)]
+    /// Whether the last run that has ended was given up, whatever the job is doing now.
     #[serde(skip)]
     pub has_given_up: bool,
 }

@@ -1,4 +1,5 @@
 //! Commands and limits that depend on the holder's loop. The rules behind them have a model test of their own.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::pending;
 use std::time::Duration;
@@ -41,7 +42,7 @@ fn z6_a_rollout_does_not_spend_a_request_on_the_run_that_it_resumes() {
         let jobs = Jobs::new(store.clone());
         let job = || Job::new(store.clone(), "report").cron(YEARLY, "UTC").finish_within(SECOND);
         let (stop, stopped) = oneshot::channel::<()>();
-        let old = tokio::spawn(job().until(stopped).run(|_| pending()));
+        let old = tokio::spawn(job().until(stopped).try_run(|_| pending()));
         for _ in 0..2 {
             sleep(SECOND).await;
             jobs.run_now("report").await.unwrap();
@@ -49,7 +50,7 @@ fn z6_a_rollout_does_not_spend_a_request_on_the_run_that_it_resumes() {
         drop(stop);
         old.await.unwrap().unwrap();
 
-        tokio::spawn(job().run(|_| async { Ok(()) }));
+        tokio::spawn(job().try_run(|_| async { Ok(()) }));
         sleep(5 * SECOND).await;
         let history = jobs.get("report").await.unwrap().history;
         let runs: Vec<_> = history.iter().map(|past| (past.outcome, past.attempts)).collect();
@@ -66,7 +67,7 @@ fn a_step_that_could_not_be_recorded_does_not_run() {
         let store = MemoryLocks::new();
         let (report, mut reported) = mpsc::channel(1);
         let job = Job::new(store.clone(), "pay").cron("* * * * * *", "UTC");
-        tokio::spawn(job.run(move |run| {
+        tokio::spawn(job.try_run(move |run| {
             let report = report.clone();
             async move {
                 let mut ran = 0;
@@ -97,7 +98,7 @@ fn concurrent_steps_do_not_outgrow_the_record_and_are_not_repeated() {
     in_simulated_time(async {
         let (report, mut reported) = mpsc::unbounded_channel();
         let job = Job::new(MemoryLocks::new(), "pay").cron("* * * * * *", "UTC");
-        tokio::spawn(job.run(move |run| {
+        tokio::spawn(job.try_run(move |run| {
             let report = report.clone();
             async move {
                 let mut steps = tokio::task::JoinSet::new();

@@ -1,3 +1,4 @@
+#![allow(deprecated, reason = "superseded calls must keep working")]
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

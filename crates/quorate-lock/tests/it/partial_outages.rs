@@ -1,11 +1,13 @@
 //! Jobs over a store that fails some calls and serves the others.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::cell::{Cell, RefCell};
 use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, Lease, LockService as _, Unanswered, reserved_names};
+use quorate_core::internal::reserved_names;
+use quorate_core::{BootClock, Clock as _, Lease, LockService as _, Unanswered};
 use quorate_lock::{Job, Jobs, MemoryLocks, renew};
 use tokio::time::{sleep, timeout};
 

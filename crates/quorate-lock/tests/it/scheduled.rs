@@ -28,7 +28,7 @@ fn z5_a_run_is_tried_again_without_its_finished_steps() {
             let job = Job::new(service.clone(), "pay").takeover(Duration::from_millis(300));
             // Each second: with a sixth field for seconds.
             let job = job.cron("* * * * * *", "Europe/Berlin").missed(Missed::Once);
-            tokio::spawn(job.run(move |run| {
+            tokio::spawn(job.try_run(move |run| {
                 let done = done.clone();
                 let report = report.clone();
                 async move {
@@ -73,7 +73,7 @@ fn a_wrong_schedule_is_refused_before_the_lock_is_taken() {
     in_simulated_time(async {
         let service = MemoryLocks::new();
         let job = Job::new(service.clone(), "pay").cron("at night", "UTC");
-        let refused = job.run(|_| async { Ok(()) }).await.unwrap_err();
+        let refused = job.try_run(|_| async { Ok(()) }).await.unwrap_err();
         assert!(
             matches!(&refused, Unanswered::Refused(why) if why.contains("at night")),
             "{refused}"
@@ -92,7 +92,7 @@ fn a_record_that_this_release_would_write_in_another_way_is_continued() {
             "steps":{"rate":122.416294033786585e-1}}}"#;
         assert!(service.compare_and_swap(RECORD, 0, stored.to_vec()).await.unwrap());
         let (report, mut reported) = mpsc::channel(64);
-        let job = Job::new(service, "pay").cron("0 0 1 1 *", "UTC").run(move |run| {
+        let job = Job::new(service, "pay").cron("0 0 1 1 *", "UTC").try_run(move |run| {
             let report = report.clone();
             async move {
                 let rate = run.step("rate", || async { Ok::<_, std::io::Error>(0.0) }).await?;
@@ -133,7 +133,7 @@ where
     // The next due time is far ahead, so no other run follows.
     let job = Job::new(service.clone(), "pay").cron("0 0 0 1 1 * 2999", "UTC");
     tokio::select! {
-        ended = job.run(work) => panic!("the job ended: {ended:?}"),
+        ended = job.try_run(work) => panic!("the job ended: {ended:?}"),
         error = outcome => error,
     }
 }
@@ -186,7 +186,7 @@ fn a_job_can_be_awaited_in_a_spawned_task() {
     in_simulated_time(async {
         let task = tokio::spawn(async {
             let job = Job::new(MemoryLocks::new(), "pay").cron("at night", "UTC");
-            job.run(|run| async move {
+            job.try_run(|run| async move {
                 run.step("export", pay).await?;
                 run.step("pay", || async { Ok::<_, std::io::Error>(run.key("pay")) }).await?;
                 Ok(())
@@ -202,7 +202,7 @@ fn a_step_that_is_not_polled_does_not_block_the_others() {
     in_simulated_time(async {
         let store = FaultyStore { write_time: SECOND, ..FaultyStore::new(MemoryLocks::new()) };
         let (report, mut stored) = mpsc::unbounded_channel();
-        tokio::spawn(Job::new(store, "copy").cron("*/2 * * * *", "UTC").run(move |run| {
+        tokio::spawn(Job::new(store, "copy").cron("*/2 * * * *", "UTC").try_run(move |run| {
             let report = report.clone();
             async move {
                 let step =

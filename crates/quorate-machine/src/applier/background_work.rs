@@ -40,17 +40,6 @@ impl EncodedState {
         Self(Work::Disk(task))
     }
 
-    /// The task, if this is one for a driver that [streams large states](crate::NodeMachine::stream_large_states).
-    /// Otherwise the work to [`decode`](Self::decode).
-    #[doc(hidden)]
-    #[expect(clippy::result_large_err, reason = "the error is the usual case")]
-    pub fn into_disk_task(self) -> Result<DiskTask, Self> {
-        match self.0 {
-            Work::Disk(task) => Ok(task),
-            Work::Snapshot(..) | Work::Batch(_) => Err(self),
-        }
-    }
-
     /// Does the work. O(state).
     #[must_use]
     pub fn decode(self) -> DecodedState {
@@ -65,6 +54,16 @@ impl EncodedState {
             Work::Batch(batch) => Done::Batch(Box::new(batch.run())),
             Work::Disk(_) => unreachable!("a driver that asked for disk tasks carries them out"),
         })
+    }
+}
+
+/// The task, if this is one for a driver that [streams large states](crate::internal::stream_large_states).
+/// Otherwise the work to [`decode`](EncodedState::decode).
+#[expect(clippy::result_large_err, reason = "the error is the usual case")]
+pub fn into_disk_task(work: EncodedState) -> Result<DiskTask, EncodedState> {
+    match work.0 {
+        Work::Disk(task) => Ok(task),
+        Work::Snapshot(..) | Work::Batch(_) => Err(work),
     }
 }
 
@@ -86,18 +85,15 @@ impl Eq for EncodedState {}
 #[doc(alias = "WorkResult")]
 pub struct DecodedState(pub(crate) Done);
 
-impl DecodedState {
-    /// Tells the node that encoding its state has failed with [`SnapshotError::Damaged`](super::SnapshotError::Damaged).
-    #[doc(hidden)]
-    pub const DAMAGED: Self = Self(Done::Damaged);
-}
+/// Tells the node that encoding its state has failed with [`SnapshotError::Damaged`](super::SnapshotError::Damaged).
+pub const STATE_DAMAGED: DecodedState = DecodedState(Done::Damaged);
 
 #[derive(Debug, Clone)]
 pub(crate) enum Done {
     /// With the last entry that the state includes.
     Snapshot(LogId, Result<Box<Applier>, Unreadable>),
     Batch(Box<FinishedBatch>),
-    /// The result of [`StateImage::encode_lazily`](super::StateImage::encode_lazily).
+    /// The result of [`StateImage::encode_lazily`](crate::internal::encode_lazily).
     Lazy(Box<LazySnapshot>),
     /// The state of a cluster that the node is to create.
     First(Box<FirstState>),

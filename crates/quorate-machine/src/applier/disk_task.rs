@@ -1,10 +1,12 @@
 //! Work with the snapshot file of a large state, for a driver that
-//! [streams such states](crate::NodeMachine::stream_large_states).
+//! [streams such states](crate::internal::stream_large_states).
 
 use std::io::{self, Read};
 
-use quorate_core::{RestoreError, Snapshot, SnapshotPiece, SnapshotSource};
-use quorate_dist_state::{ImageItems, Limits};
+use quorate_core::internal::{SnapshotPiece, SnapshotSource};
+use quorate_core::{RestoreError, Snapshot};
+use quorate_dist_state::Limits;
+use quorate_dist_state::internal::ImageItems;
 
 use super::Applier;
 use super::background_work::{DecodedState, Done};

@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
-use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, SnapshotSource, mutant};
+use quorate_core::internal::SnapshotSource;
+use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, mutant};
 use quorate_dist_state::{Limits, Revision};
 
 use super::Applier;
 use super::split_snapshot::SplitSnapshot;
+use crate::applier::lazy_snapshot::is_large;
+use crate::applier::snapshot_format::try_encode;
+use crate::applier::split_snapshot::split_snapshot;
 use crate::state_machine::NamedStateMachine;
 use crate::status::NodeStatus;
 
@@ -85,10 +89,10 @@ impl FirstState {
         let revision = now.max(state.store().revision().0 + 1);
         state.begin_anew(LogId::new(0, index), Revision(revision), members);
         let image = state.image();
-        let snapshot = if image.is_large() {
-            image.split().map_err(|why| why.to_string())?.into_source(drop)
+        let snapshot = if is_large(&image) {
+            split_snapshot(image).map_err(|why| why.to_string())?.into_source(drop)
         } else {
-            image.try_encode().map_err(|why| why.to_string())?.into()
+            try_encode(image).map_err(|why| why.to_string())?.into()
         };
         Ok(Self { cluster, snapshot })
     }

@@ -1,6 +1,7 @@
 //! [`JournalSize`]: decides when a large state is written to the disk.
 
-use quorate_core::{Entry, large_state_bytes};
+use quorate_core::Entry;
+use quorate_core::internal::large_state_bytes;
 use quorate_dist_state::Store;
 
 /// Replaying an entry takes about as long as decoding this many bytes of a snapshot, apart from its command.

@@ -8,17 +8,21 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::{LazyState, RestoreError, Snapshot, SnapshotSource, large_state_bytes, limit};
-use quorate_dist_state::{ImageItems, ImageStart};
+use quorate_core::internal::{LazyState, SnapshotSource, large_state_bytes, limit};
+use quorate_core::{RestoreError, Snapshot};
+use quorate_dist_state::internal::{ImageItems, ImageStart};
 use quorate_replication::SnapshotHead;
+use quorate_replication::internal::head_of_source;
 use quorate_wire::{decode_first, encode_into, encoded_len};
 
-use super::background_work::{DecodedState, Done};
+use super::background_work::{DecodedState, Done, STATE_DAMAGED};
 use super::snapshot_format::{SnapshotError, StateImage};
 use super::split_snapshot::SplitSnapshot;
+use crate::applier::snapshot_format::try_encode;
+use crate::applier::split_snapshot::split_snapshot;
 use crate::effect::NodeInput;
 
-/// The result of [`StateImage::encode_lazily`].
+/// The result of [`encode_lazily`].
 #[derive(Debug, Clone)]
 pub(crate) struct LazySnapshot {
     pub(crate) source: SnapshotSource,
@@ -29,53 +33,48 @@ pub(crate) struct LazySnapshot {
     pub(crate) other_bytes: u64,
 }
 
-impl StateImage {
-    /// Whether the state is so large that [`encode_lazily`](Self::encode_lazily) is worth its extra work.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_large(&self) -> bool {
-        self.image_bytes as u64 > large_state_bytes()
-    }
+/// Whether the state is so large that [`encode_lazily`] is worth its extra work.
+#[must_use]
+pub fn is_large(state: &StateImage) -> bool {
+    state.image_bytes as u64 > large_state_bytes()
+}
 
-    /// Carries out [`Effect::Encode`](crate::Effect::Encode) for a node that streams large states, and returns the inputs
-    /// for that node. `free` is as for [`encode_lazily`](Self::encode_lazily).
-    #[doc(hidden)]
-    pub fn encode_for_node(
-        self,
-        free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
-    ) -> Result<Vec<NodeInput>, RestoreError> {
-        let inputs = if self.is_large() {
-            self.encode_lazily(free).map(|lazy| vec![NodeInput::Decoded(lazy)])
-        } else {
-            self.try_encode().map(|snapshot| {
-                let head = SnapshotHead::of(&snapshot);
-                vec![NodeInput::Encoded(snapshot), NodeInput::Described(head)]
-            })
-        };
-        match inputs {
-            Ok(inputs) => Ok(inputs),
-            Err(SnapshotError::Damaged) => Ok(vec![NodeInput::Decoded(DecodedState::DAMAGED)]),
-            Err(SnapshotError::Unencodable(error)) => Err(error),
-        }
+/// Carries out [`Effect::Encode`](crate::Effect::Encode) for a node that streams large states, and returns the inputs
+/// for that node. `free` is as for [`encode_lazily`].
+pub fn encode_for_node(
+    state: StateImage,
+    free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
+) -> Result<Vec<NodeInput>, RestoreError> {
+    let inputs = if is_large(&state) {
+        encode_lazily(state, free).map(|lazy| vec![NodeInput::Decoded(lazy)])
+    } else {
+        try_encode(state).map(|snapshot| {
+            let head = SnapshotHead::of(&snapshot);
+            vec![NodeInput::Encoded(snapshot), NodeInput::Described(head)]
+        })
+    };
+    match inputs {
+        Ok(inputs) => Ok(inputs),
+        Err(SnapshotError::Damaged) => Ok(vec![NodeInput::Decoded(STATE_DAMAGED)]),
+        Err(SnapshotError::Unencodable(error)) => Err(error),
     }
+}
 
-    /// Like [`try_encode`](Self::try_encode), without a copy of the keys and values. Pass the result to a node that
-    /// [streams large states](crate::NodeMachine::stream_large_states). O(state).
-    ///
-    /// `free` is called in place of dropping the snapshot, which can take long.
-    #[doc(hidden)]
-    pub fn encode_lazily(
-        self,
-        free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
-    ) -> Result<DecodedState, SnapshotError> {
-        let Self { is_for_journal, is_for_followers, .. } = self;
-        let split = self.split()?;
-        let other_bytes = split.rest.state.len() as u64;
-        let source = split.into_source(free);
-        let head = is_for_followers.then(|| SnapshotHead::of_source(&source));
-        let lazy = LazySnapshot { source, head, is_for_journal, other_bytes };
-        Ok(DecodedState(Done::Lazy(Box::new(lazy))))
-    }
+/// Like [`try_encode`](crate::internal::try_encode), without a copy of the keys and values. Pass the result to a node that
+/// [streams large states](crate::internal::stream_large_states). O(state).
+///
+/// `free` is called in place of dropping the snapshot, which can take long.
+pub fn encode_lazily(
+    state: StateImage,
+    free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
+) -> Result<DecodedState, SnapshotError> {
+    let StateImage { is_for_journal, is_for_followers, .. } = state;
+    let split = split_snapshot(state)?;
+    let other_bytes = split.rest.state.len() as u64;
+    let source = split.into_source(free);
+    let head = is_for_followers.then(|| head_of_source(&source));
+    let lazy = LazySnapshot { source, head, is_for_journal, other_bytes };
+    Ok(DecodedState(Done::Lazy(Box::new(lazy))))
 }
 
 impl SplitSnapshot {
@@ -210,8 +209,8 @@ mod tests {
             for (key, length) in &items {
                 put(&mut applier, key, *length);
             }
-            let whole = applier.image().try_encode().unwrap();
-            let Done::Lazy(lazy) = applier.image().encode_lazily(drop).unwrap().0 else { unreachable!() };
+            let whole = try_encode(applier.image()).unwrap();
+            let Done::Lazy(lazy) = encode_lazily(applier.image(), drop).unwrap().0 else { unreachable!() };
             for (key, length) in &items {
                 put(&mut applier, key, length / 2);
             }

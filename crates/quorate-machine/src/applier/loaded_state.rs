@@ -2,6 +2,7 @@
 
 use std::io::Read;
 
+use quorate_core::internal::state_bytes_of;
 use quorate_core::{Entry, Payload, Snapshot, mutant};
 use quorate_dist_state::Limits;
 
@@ -37,7 +38,7 @@ impl LoadedState {
         detached: &Snapshot,
         file: impl Read,
     ) -> Result<(), Unreadable> {
-        self.install(SplitSnapshot::read(detached, file)?, detached.state_bytes())
+        self.install(SplitSnapshot::read(detached, file)?, state_bytes_of(detached))
     }
 
     /// Installs the snapshot on the disk, whose encoded state has `bytes`.

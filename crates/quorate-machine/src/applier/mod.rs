@@ -11,14 +11,16 @@ pub(crate) mod journal_size;
 pub(crate) mod lazy_snapshot;
 pub(crate) mod loaded_state;
 mod queries;
-mod snapshot_format;
+pub(crate) mod snapshot_format;
 pub(crate) mod split_snapshot;
 
+use quorate_core::internal::limit;
 use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
-    limit, should_diverge,
+    should_diverge,
 };
-use quorate_dist_state::{Command, ImageItems, KeyChange, Limits, Reply, StateMachineOp, Store};
+use quorate_dist_state::internal::{ImageItems, flip_a_byte, replace_items, take_items};
+use quorate_dist_state::{Command, KeyChange, Limits, Reply, StateMachineOp, Store};
 
 pub(crate) use self::batch::Batch;
 use self::batch::Mode;
@@ -186,7 +188,7 @@ impl Applier {
 
     fn simulate_faulty_memory(&mut self) {
         if limit("flipped-values", false, true) {
-            self.store.flip_a_byte();
+            flip_a_byte(&mut self.store);
         } else {
             self.store.advance_revision_to(self.store.revision().next());
         }
@@ -270,7 +272,7 @@ impl Applier {
         let SplitSnapshot { items, rest: snapshot } = snapshot;
         let Decoded { mut image, parts, state } = decode(&snapshot)?;
         if !items.is_empty() {
-            image.replace_items(items);
+            replace_items(&mut image, items);
         }
         let own = match &parts.state_machine {
             Some(record) => Some(named(self.own.as_ref(), record.name())?.restored(&state)?),
@@ -287,7 +289,7 @@ impl Applier {
     /// Gives up the keys, because a snapshot is about to replace the state. Nothing can be applied until then.
     pub(crate) fn unload(&mut self) -> ImageItems {
         self.mode = Mode::Unloaded;
-        self.store.take_items()
+        take_items(&mut self.store)
     }
 
     /// A preview of the state after `tail`, which must be the next entries.

@@ -1,6 +1,7 @@
 //! The snapshot format: how the shared state is encoded and decoded.
 
 use bytes::Bytes;
+use quorate_core::internal::detached_state;
 use quorate_core::{
     ClusterTime, Configuration, LogId, RestoreError, Snapshot, mutant, newest_format,
 };
@@ -64,14 +65,7 @@ impl StateImage {
     /// read its own encoding. O(state).
     #[must_use]
     pub fn encode(self) -> Option<Snapshot> {
-        self.try_encode().ok()
-    }
-
-    /// Like [`encode`](Self::encode), with the reason for a failure.
-    #[doc(hidden)]
-    pub fn try_encode(self) -> Result<Snapshot, SnapshotError> {
-        self.verify()?;
-        Ok(self.encode_verified()?)
+        try_encode(self).ok()
     }
 
     /// Runs the checks of a restore, so that a damaged state never replaces a good copy. Writes update the digest
@@ -94,7 +88,7 @@ impl StateImage {
 
     /// The detached snapshot of this state. Its length is an estimate that leaves out the program's state machine.
     pub(crate) fn detached(&self) -> Snapshot {
-        let state = Snapshot::detached_state(self.image_bytes as u64, self.parts.format);
+        let state = detached_state(self.image_bytes as u64, self.parts.format);
         let configuration = self.configuration.clone();
         Snapshot { last: self.last, time: self.time, configuration, state }
     }
@@ -133,6 +127,12 @@ impl StateImage {
         }
         Some(())
     }
+}
+
+/// Like [`encode`](StateImage::encode), with the reason for a failure.
+pub fn try_encode(state: StateImage) -> Result<Snapshot, SnapshotError> {
+    state.verify()?;
+    Ok(state.encode_verified()?)
 }
 
 pub(super) fn too_large() -> RestoreError {

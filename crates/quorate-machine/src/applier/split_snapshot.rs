@@ -3,8 +3,9 @@
 use std::io::Read;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
-use quorate_core::{RestoreError, Snapshot, limit};
-use quorate_dist_state::{ImageItems, ImageStart};
+use quorate_core::internal::{limit, state_bytes_of};
+use quorate_core::{RestoreError, Snapshot};
+use quorate_dist_state::internal::{ImageItems, ImageStart, replace_items};
 use quorate_wire::{DecodeError, Limit, decode_first};
 use serde::de::DeserializeOwned;
 
@@ -26,7 +27,7 @@ impl SplitSnapshot {
     ///
     /// `input` has failed, or doesn't hold a state.
     pub fn read(of: &Snapshot, input: impl Read) -> Result<Self, RestoreError> {
-        let mut window = Window { input: input.take(of.state_bytes()), bytes: Vec::new(), at: 0 };
+        let mut window = Window { input: input.take(state_bytes_of(of)), bytes: Vec::new(), at: 0 };
         let (start, count): (ImageStart, u64) = window.decode()?;
         let mut items = ImageItems::default();
         for _ in 0..count {
@@ -55,19 +56,16 @@ impl From<Snapshot> for SplitSnapshot {
     }
 }
 
-impl StateImage {
-    /// Encodes all but the keys and values.
-    ///
-    /// # Errors
-    ///
-    /// As [`try_encode`](Self::try_encode).
-    #[doc(hidden)]
-    pub fn split(mut self) -> Result<SplitSnapshot, SnapshotError> {
-        self.verify()?;
-        let items = self.image.replace_items(ImageItems::default());
-        self.image_bytes = 0;
-        Ok(SplitSnapshot { items, rest: self.encode_verified()? })
-    }
+/// Encodes all but the keys and values.
+///
+/// # Errors
+///
+/// As [`try_encode`](crate::internal::try_encode).
+pub fn split_snapshot(mut state: StateImage) -> Result<SplitSnapshot, SnapshotError> {
+    state.verify()?;
+    let items = replace_items(&mut state.image, ImageItems::default());
+    state.image_bytes = 0;
+    Ok(SplitSnapshot { items, rest: state.encode_verified()? })
 }
 
 /// Decodes one value after the other from a stream, and holds little more than the next one in memory.

@@ -5,7 +5,7 @@
 //! cluster, or recover one.
 
 mod lifecycle;
-mod operator_advice;
+pub(crate) mod operator_advice;
 mod survey;
 pub(crate) mod voter_set;
 

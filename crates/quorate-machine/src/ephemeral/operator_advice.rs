@@ -39,23 +39,6 @@ pub(super) fn last_log(tags: &Tags) -> Option<LogId> {
 }
 
 impl NodeStatus {
-    /// The input that updates the tag on which [`remedy`](Self::remedy) depends; `None` if the tag is current.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn remedy_tag(
-        &self,
-        leaderless_for: Duration,
-        remedy: Option<&Remedy>,
-    ) -> Option<NodeInput> {
-        let is_due = self.cluster.is_some() && leaderless_for >= LEADERLESS_MIN;
-        let value = match remedy {
-            Some(Remedy::Replace) => Some(SUPERSEDED.to_owned()),
-            _ => is_due.then(|| self.tip.to_string()),
-        };
-        (self.own_tag(LAST_LOG) != value.as_deref())
-            .then(|| NodeInput::Tag { name: LAST_LOG.to_owned(), value })
-    }
-
     fn own_tag(&self, name: &str) -> Option<&str> {
         self.neighbours.get(&self.node)?.tags.extra.get(name).map(String::as_str)
     }
@@ -95,4 +78,20 @@ impl NodeStatus {
         self.committed_configuration().member(&self.node).is_some()
             && !self.another_disk.contains_key(&self.node)
     }
+}
+
+/// The input that updates the tag on which [`remedy`](NodeStatus::remedy) depends; `None` if the tag is current.
+#[must_use]
+pub fn remedy_tag(
+    status: &NodeStatus,
+    leaderless_for: Duration,
+    remedy: Option<&Remedy>,
+) -> Option<NodeInput> {
+    let is_due = status.cluster.is_some() && leaderless_for >= LEADERLESS_MIN;
+    let value = match remedy {
+        Some(Remedy::Replace) => Some(SUPERSEDED.to_owned()),
+        _ => is_due.then(|| status.tip.to_string()),
+    };
+    (status.own_tag(LAST_LOG) != value.as_deref())
+        .then(|| NodeInput::Tag { name: LAST_LOG.to_owned(), value })
 }

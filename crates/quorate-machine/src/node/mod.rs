@@ -3,8 +3,8 @@
 
 mod collect_status;
 mod shutdown;
-mod startup;
-mod view;
+pub(crate) mod startup;
+pub(crate) mod view;
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
 //! Creates a node from the state on its disk, and replays the committed entries.
 
-use quorate_core::{ClusterId, Instant, LogView as _, Outbox, Recovered, Rng, Snapshot, mutant};
+use quorate_core::internal::is_detached;
+use quorate_core::{ClusterId, Instant, LogView as _, Outbox, Recovered, Rng, mutant};
 use quorate_membership::{Membership, Tags};
 
 use crate::applier::loaded_state::LoadedState;
@@ -17,7 +18,7 @@ use crate::replica::raft::RaftReplica;
 use crate::replica::session_and_lock_expiry::Expiry;
 use crate::requests::Requests;
 use crate::setup::{NodeError, NodeSetup};
-use crate::state_machine::NamedStateMachine;
+use crate::state_machine::{NamedStateMachine, has_dropped_field};
 
 impl NodeMachine {
     /// Creates a node from the state that its disk holds. `seed` makes its timers random.
@@ -49,61 +50,7 @@ impl NodeMachine {
         out: &mut Outbox<Effect>,
     ) -> Result<Self, NodeError> {
         let state = LoadedState::new(setup.limits.clone(), own);
-        Self::with_initial_format(setup, state, 2, recovered, seed, now, out)
-    }
-
-    /// Like [`with_state_machine`](Self::with_state_machine), if all first members are known to read `initial_format`.
-    /// If the recovered snapshot is detached, `state` must hold its state.
-    #[doc(hidden)]
-    pub fn with_initial_format(
-        setup: NodeSetup,
-        state: LoadedState,
-        initial_format: u32,
-        recovered: &Recovered,
-        seed: u64,
-        now: Instant,
-        out: &mut Outbox<Effect>,
-    ) -> Result<Self, NodeError> {
-        let mut tags = setup.tags.clone();
-        publish_state_machine(state.applier.own(), &mut tags);
-        let raft = RaftReplica::recover(&setup, state, recovered, seed, now)?;
-        let tags = Tags { cluster: raft.cluster().unwrap_or(ClusterId::NONE), ..tags };
-        let (bootstrapping, proposal) =
-            Bootstrapping::recover(&setup, initial_format, recovered, &raft, seed, now);
-        let rng = Rng::stream(seed, "membership");
-        let boot = setup.boot;
-        let instance = setup.instance;
-        let membership =
-            Membership::new(setup.me, boot, instance, setup.membership, tags.clone(), rng, now);
-        // 48 bits leave room to count and are short on the wire.
-        let random = Rng::stream(seed, "forwards").next_u64() >> 16;
-        let first_forward = if mutant!("forward-numbers-restart") { 0 } else { random };
-        // Held writes have the same limit as uncommitted ones.
-        let held_bytes_max = setup.replication.uncommitted_bytes;
-        let mut requests =
-            Requests::new(setup.limits, held_bytes_max, &recovered.rejected, first_forward);
-        let lifecycle =
-            is_ephemeral(&tags).then(|| Lifecycle::new(seed, requests.reserve_number()));
-        let is_managed = setup.autopilot.is_some() && lifecycle.is_none();
-        let mut node = Self {
-            raft,
-            peers: Peers::new(membership, tags),
-            bootstrapping,
-            leadership: LeadershipTransfer::new(now, is_managed),
-            autopilot: Autopilot::new(setup.autopilot),
-            requests,
-            expiry: Expiry::new(),
-            cap: CapAgreement::default(),
-            lifecycle,
-        };
-        if let Some(proposal) = proposal {
-            node.bootstrapping.create(now, proposal, &mut node.raft, &mut node.peers, out);
-        }
-        node.replay_log(now, out)?;
-        node.update_peers(now, out);
-        node.settle(now, out);
-        node.raft.wake_rollback_check(now, out);
-        Ok(node)
+        start_with_format(setup, state, 2, recovered, seed, now, out)
     }
 
     /// Applies the committed entries that were on the disk, and checks that this program can read the uncommitted ones.
@@ -117,14 +64,65 @@ impl NodeMachine {
         }
         self.raft.check_tail()?;
         // New nodes refuse data with an unknown field, so they need a snapshot without it.
-        let has_dropped_field =
-            self.raft.applier().own().is_some_and(NamedStateMachine::has_dropped_field);
+        let has_dropped_field = self.raft.applier().own().is_some_and(has_dropped_field);
         // The log counts from a detached snapshot, so a node that restarts often might never find the next one due.
-        let is_detached = self.log().snapshot().is_some_and(Snapshot::is_detached);
+        let is_detached = self.log().snapshot().is_some_and(is_detached);
         if has_dropped_field || (is_detached && self.raft.state().has_long_journal()) {
             self.raft.store_next_snapshot();
             self.raft.snapshot_wanted(now, self.log().tip().index.next(), out);
         }
         Ok(())
     }
+}
+
+/// Like [`with_state_machine`](NodeMachine::with_state_machine), if all first members are known to read `initial_format`.
+/// If the recovered snapshot is detached, `state` must hold its state.
+pub fn start_with_format(
+    setup: NodeSetup,
+    state: LoadedState,
+    initial_format: u32,
+    recovered: &Recovered,
+    seed: u64,
+    now: Instant,
+    out: &mut Outbox<Effect>,
+) -> Result<NodeMachine, NodeError> {
+    let mut tags = setup.tags.clone();
+    publish_state_machine(state.applier.own(), &mut tags);
+    let raft = RaftReplica::recover(&setup, state, recovered, seed, now)?;
+    let tags = Tags { cluster: raft.cluster().unwrap_or(ClusterId::NONE), ..tags };
+    let (bootstrapping, proposal) =
+        Bootstrapping::recover(&setup, initial_format, recovered, &raft, seed, now);
+    let rng = Rng::stream(seed, "membership");
+    let boot = setup.boot;
+    let instance = setup.instance;
+    let membership =
+        Membership::new(setup.me, boot, instance, setup.membership, tags.clone(), rng, now);
+    // 48 bits leave room to count and are short on the wire.
+    let random = Rng::stream(seed, "forwards").next_u64() >> 16;
+    let first_forward = if mutant!("forward-numbers-restart") { 0 } else { random };
+    // Held writes have the same limit as uncommitted ones.
+    let held_bytes_max = setup.replication.uncommitted_bytes;
+    let mut requests =
+        Requests::new(setup.limits, held_bytes_max, &recovered.rejected, first_forward);
+    let lifecycle = is_ephemeral(&tags).then(|| Lifecycle::new(seed, requests.reserve_number()));
+    let is_managed = setup.autopilot.is_some() && lifecycle.is_none();
+    let mut node = NodeMachine {
+        raft,
+        peers: Peers::new(membership, tags),
+        bootstrapping,
+        leadership: LeadershipTransfer::new(now, is_managed),
+        autopilot: Autopilot::new(setup.autopilot),
+        requests,
+        expiry: Expiry::new(),
+        cap: CapAgreement::default(),
+        lifecycle,
+    };
+    if let Some(proposal) = proposal {
+        node.bootstrapping.create(now, proposal, &mut node.raft, &mut node.peers, out);
+    }
+    node.replay_log(now, out)?;
+    node.update_peers(now, out);
+    node.settle(now, out);
+    node.raft.wake_rollback_check(now, out);
+    Ok(node)
 }

@@ -40,16 +40,6 @@ impl NodeMachine {
         self.raft.applier().store()
     }
 
-    /// For reads on other threads; `None` if this node must not serve any from its state.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn read_view(&self) -> Option<ReadView> {
-        if self.leadership.is_stopping() {
-            return None;
-        }
-        self.requests.read_view(&self.raft)
-    }
-
     /// The last entry that the shared state contains.
     #[must_use]
     pub const fn applied(&self) -> LogId {
@@ -68,86 +58,10 @@ impl NodeMachine {
         applier.own().map(NamedStateMachine::state)
     }
 
-    /// From now on, commands of the program's state machine run in [`Effect::Decode`], outside of the node's loop.
-    #[doc(hidden)]
-    pub const fn run_commands_in_batches(&mut self) {
-        self.raft.use_batches();
-    }
-
-    /// From now on, large states are never encoded as a whole. The driver must use
-    /// [`encode_for_node`](StateImage::encode_for_node), and carry out [disk tasks](crate::EncodedState::into_disk_task).
-    #[doc(hidden)]
-    pub fn stream_large_states(&mut self) {
-        self.raft.stream_large_states();
-    }
-
-    /// A member that doesn't agree with this node's cap on the size of the state, with its own cap unless it is away.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn other_state_cap(&self) -> Option<(&NodeId, Option<u64>)> {
-        other_cap(&self.raft, &self.peers)
-    }
-
-    /// Whether the program's state machine has made no progress for a minute, while that of another member keeps up.
-    ///
-    /// A command that blocks everywhere would block again, and restarting all nodes at once can lose ephemeral data.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn apply_needs_restart(&self) -> bool {
-        let keeps_up = |id| {
-            self.peers.membership().member(id).is_some_and(|member| {
-                let tags = &member.info.tags;
-                member.state.is_live()
-                    && tags.kind != MemberKind::Witness
-                    && !tags.extra.contains_key(APPLY_BEHIND)
-            })
-        };
-        self.raft.state().lag().is_hopeless() && self.raft.configuration().ids().any(keeps_up)
-    }
-
-    /// Whether the program's state machine is running commands that were committed only a moment ago.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_applying_on_time(&self) -> bool {
-        let runs_batch = !self.is_state_whole() && !self.raft.applier().is_unloaded();
-        runs_batch && !self.raft.state().lag().is_behind()
-    }
-
-    /// Whether no batch of commands is in progress and no snapshot is being loaded, so that the state can be read or copied.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn is_state_whole(&self) -> bool {
-        self.raft.applier().is_whole()
-    }
-
     /// The active version of the program's state machine; `None` until it is activated here.
     #[must_use]
     pub fn state_machine_version(&self) -> Option<u32> {
         self.raft.applier().active_version()
-    }
-
-    /// Why a live node cannot be in one cluster with this one, if the reason is its state machine.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn state_machine_conflict(&self) -> Option<NodeEvent> {
-        self.requests.activation().conflict()
-    }
-
-    /// A copy of the state, which shares its memory; `None` if this node has no complete state.
-    #[doc(hidden)]
-    pub fn copy_state(&self) -> Option<StateImage> {
-        (self.raft.has_state() && self.is_state_whole()).then(|| self.raft.applier().image())
-    }
-
-    /// The [keys](quorate_dist_state::LockImage::ticket_key) of the lock tickets that the entries after `index`
-    /// changed; `None` if there were too many, or if a snapshot has replaced the state.
-    #[doc(hidden)]
-    pub fn tickets_after(
-        &self,
-        index: quorate_core::LogIndex,
-    ) -> Option<impl Iterator<Item = bytes::Bytes>> {
-        let tickets = self.raft.state().recent_tickets().after(index)?;
-        Some(tickets.map(|(name, ticket)| quorate_dist_state::LockImage::ticket_key(name, *ticket)))
     }
 
     /// The log, for tests and checks.
@@ -272,7 +186,7 @@ impl NodeMachine {
     pub fn transfer_patience(&self) -> Duration {
         let mut patience = self.raft.config().election_max;
         let state = self.raft.state();
-        let has_commands = !self.is_state_whole() || self.requests.has_open();
+        let has_commands = !is_state_whole(self) || self.requests.has_open();
         if state.runs_batches() && has_commands && !state.lag().is_stuck() {
             patience += DRAIN_MAX;
         }
@@ -294,8 +208,84 @@ impl NodeMachine {
     pub fn is_finishing(&self) -> bool {
         // A node that was removed never learns whether its last entries are committed.
         let is_applying =
-            if self.has_left() { !self.is_state_whole() } else { self.raft.state().is_finishing() };
+            if self.has_left() { !is_state_whole(self) } else { self.raft.state().is_finishing() };
         let has_open = self.leadership.is_stopping() && (self.requests.has_open() || is_applying);
         (self.is_transferring_leadership() && !mutant!("leaves-during-joint")) || has_open
     }
+}
+
+/// For reads on other threads; `None` if this node must not serve any from its state.
+#[must_use]
+pub fn read_view(machine: &NodeMachine) -> Option<ReadView> {
+    if machine.leadership.is_stopping() {
+        return None;
+    }
+    machine.requests.read_view(&machine.raft)
+}
+
+/// From now on, commands of the program's state machine run in [`Effect::Decode`], outside of the node's loop.
+pub const fn run_commands_in_batches(machine: &mut NodeMachine) {
+    machine.raft.use_batches();
+}
+
+/// From now on, large states are never encoded as a whole. The driver must use
+/// [`encode_for_node`](crate::internal::encode_for_node), and carry out [disk tasks](crate::internal::into_disk_task).
+pub fn stream_large_states(machine: &mut NodeMachine) {
+    machine.raft.stream_large_states();
+}
+
+/// A member that doesn't agree with this node's cap on the size of the state, with its own cap unless it is away.
+#[must_use]
+pub fn other_state_cap(machine: &NodeMachine) -> Option<(&NodeId, Option<u64>)> {
+    other_cap(&machine.raft, &machine.peers)
+}
+
+/// Whether the program's state machine has made no progress for a minute, while that of another member keeps up.
+///
+/// A command that blocks everywhere would block again, and restarting all nodes at once can lose ephemeral data.
+#[must_use]
+pub fn apply_needs_restart(machine: &NodeMachine) -> bool {
+    let keeps_up = |id| {
+        machine.peers.membership().member(id).is_some_and(|member| {
+            let tags = &member.info.tags;
+            member.state.is_live()
+                && tags.kind != MemberKind::Witness
+                && !tags.extra.contains_key(APPLY_BEHIND)
+        })
+    };
+    machine.raft.state().lag().is_hopeless() && machine.raft.configuration().ids().any(keeps_up)
+}
+
+/// Whether the program's state machine is running commands that were committed only a moment ago.
+#[must_use]
+pub fn is_applying_on_time(machine: &NodeMachine) -> bool {
+    let runs_batch = !is_state_whole(machine) && !machine.raft.applier().is_unloaded();
+    runs_batch && !machine.raft.state().lag().is_behind()
+}
+
+/// Whether no batch of commands is in progress and no snapshot is being loaded, so that the state can be read or copied.
+#[must_use]
+pub const fn is_state_whole(machine: &NodeMachine) -> bool {
+    machine.raft.applier().is_whole()
+}
+
+/// Why a live node cannot be in one cluster with this one, if the reason is its state machine.
+#[must_use]
+pub fn state_machine_conflict(machine: &NodeMachine) -> Option<NodeEvent> {
+    machine.requests.activation().conflict()
+}
+
+/// A copy of the state, which shares its memory; `None` if this node has no complete state.
+pub fn copy_state(machine: &NodeMachine) -> Option<StateImage> {
+    (machine.raft.has_state() && is_state_whole(machine)).then(|| machine.raft.applier().image())
+}
+
+/// The [keys](quorate_dist_state::LockImage::ticket_key) of the lock tickets that the entries after `index`
+/// changed; `None` if there were too many, or if a snapshot has replaced the state.
+pub fn tickets_after(
+    machine: &NodeMachine,
+    index: quorate_core::LogIndex,
+) -> Option<impl Iterator<Item = bytes::Bytes>> {
+    let tickets = machine.raft.state().recent_tickets().after(index)?;
+    Some(tickets.map(|(name, ticket)| quorate_dist_state::LockImage::ticket_key(name, *ticket)))
 }

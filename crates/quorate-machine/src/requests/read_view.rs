@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{Instant, LogView as _, mutant};
-use quorate_dist_state::{Found, KeysView, Limits, Query, ReadLevel, Revision};
+use quorate_dist_state::internal::{KeysView, keys_view};
+use quorate_dist_state::{Found, Limits, Query, ReadLevel, Revision};
 
 use crate::replica::raft::RaftReplica;
 
@@ -22,9 +23,9 @@ impl ReadView {
         let log = raft.log();
         let keys = if mutant!("view-published-before-commit") {
             let unapplied = log.entries(applier.applied().index.next()..=log.tip().index);
-            applier.ahead(unapplied).store().keys_view()
+            keys_view(applier.ahead(unapplied).store())
         } else {
-            applier.store().keys_view()
+            keys_view(applier.store())
         };
         Self { keys, freshness, limits }
     }

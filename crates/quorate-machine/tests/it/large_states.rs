@@ -8,6 +8,7 @@ use quorate_core::{
     Snapshot, Term,
 };
 use quorate_dist_state::{Answer, Command, Op, Request};
+use quorate_machine::internal::copy_state;
 use quorate_machine::{Effect, EncodedState, NodeEvent, NodeInput, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, SnapshotHead};
 
@@ -132,7 +133,7 @@ fn a_replaced_state_machine_is_dropped_outside_of_the_loop_even_without_keys() {
     };
     let mut leader = TestNode::start_with(setup(&["a"]), Some(stock()), &Recovered::default());
     leader.run_until(Instant::from_millis(3_000), true);
-    let snapshot = leader.node.copy_state().unwrap().encode().unwrap();
+    let snapshot = copy_state(&leader.node).unwrap().encode().unwrap();
 
     let mut node =
         TestNode::start_with(setup(&["a", "b", "c"]), Some(stock()), &Recovered::default());

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_core::LogView as _;
 use quorate_dist_state::{Answer, Failure, Op, Request};
+use quorate_machine::internal::apply_needs_restart;
 use quorate_machine::{NodeInput, RequestId};
 use quorate_membership::HealthDigest;
 use quorate_replication::ConsistencyLevel;
@@ -69,13 +70,13 @@ fn a_node_needs_a_restart_after_a_minute_without_progress() {
     let [stuck, other] = followers(leader);
     block(&mut cluster, &[stuck]);
     cluster.run(59_000);
-    assert!(!cluster.nodes[stuck].apply_needs_restart());
+    assert!(!apply_needs_restart(&cluster.nodes[stuck]));
     cluster.run(2_000);
-    assert!(cluster.nodes[stuck].apply_needs_restart());
-    assert!(!cluster.nodes[other].apply_needs_restart());
+    assert!(apply_needs_restart(&cluster.nodes[stuck]));
+    assert!(!apply_needs_restart(&cluster.nodes[other]));
     cluster.is_blocked[stuck] = false;
     cluster.run(1);
-    assert!(!cluster.nodes[stuck].apply_needs_restart());
+    assert!(!apply_needs_restart(&cluster.nodes[stuck]));
 }
 
 #[test]
@@ -83,7 +84,7 @@ fn a_command_that_blocks_everywhere_restarts_no_node() {
     let (mut cluster, _) = Cluster::start();
     block(&mut cluster, &[0, 1, 2]);
     cluster.run(70_000);
-    assert!(!cluster.nodes.iter().any(|node| node.apply_needs_restart()));
+    assert!(!cluster.nodes.iter().any(apply_needs_restart));
 }
 
 #[test]
@@ -118,7 +119,7 @@ fn a_node_that_is_far_behind_but_makes_progress_needs_no_restart() {
     cluster.is_blocked[behind] = false;
     cluster.run(65_000);
     assert_eq!(cluster.tag(leader, behind).as_deref(), Some("slow"));
-    assert!(!cluster.nodes[behind].apply_needs_restart());
+    assert!(!apply_needs_restart(&cluster.nodes[behind]));
 }
 
 #[test]

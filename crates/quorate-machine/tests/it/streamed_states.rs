@@ -4,13 +4,17 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_core::internal::is_detached;
 use quorate_core::{
     ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Record,
     Snapshot, Term,
 };
 use quorate_dist_state::{Answer, Command, Found, Limits, Op, Query, ReadLevel, Request, Revision};
 use quorate_election::Role;
-use quorate_machine::internal::{Applier, DiskTask, StateToLoad};
+use quorate_machine::internal::{
+    Applier, DiskTask, StateToLoad, copy_state, encode_lazily, into_disk_task, is_large, read_view,
+    stream_large_states,
+};
 use quorate_machine::{Effect, NodeInput, PeerMessage, StateImage};
 use quorate_replication::{Config, ConsistencyLevel, Message as Log, SnapshotHead};
 
@@ -42,8 +46,8 @@ fn snapshot(keys: u8, fill: u8, index: u64) -> Snapshot {
 
 /// What the driver makes of `image`.
 fn encoded(image: StateImage) -> NodeInput {
-    if image.is_large() {
-        NodeInput::Decoded(image.encode_lazily(drop).expect("it fits"))
+    if is_large(&image) {
+        NodeInput::Decoded(encode_lazily(image, drop).expect("it fits"))
     } else {
         NodeInput::Encoded(image.encode().expect("it fits"))
     }
@@ -51,7 +55,7 @@ fn encoded(image: StateImage) -> NodeInput {
 
 fn follower() -> TestNode {
     let mut node = TestNode::new(&["a", "b", "c"]);
-    node.node.stream_large_states();
+    stream_large_states(&mut node.node);
     node.sync();
     node.connect("b");
     node.follow("b", Term(1));
@@ -61,7 +65,7 @@ fn follower() -> TestNode {
 impl TestNode {
     fn disk_tasks(&self) -> Vec<DiskTask> {
         let tasks = self.effects.iter().filter_map(|effect| match effect {
-            Effect::Decode(work) => work.clone().into_disk_task().ok(),
+            Effect::Decode(work) => into_disk_task(work.clone()).ok(),
             _ => None,
         });
         tasks.collect()
@@ -109,12 +113,12 @@ fn the_pieces_go_to_the_disk_before_the_record_and_the_acknowledgement_waits_for
     let mut is_installed = false;
     for effect in &node.effects {
         match effect {
-            Effect::Decode(work) => match work.clone().into_disk_task() {
+            Effect::Decode(work) => match into_disk_task(work.clone()) {
                 Ok(DiskTask::Receive(piece)) => file.extend_from_slice(&piece.data),
                 other => assert!(is_installed && matches!(other, Ok(DiskTask::Load(_)))),
             },
             Effect::Persist { record: Record::Snapshot(detached), .. } => {
-                assert!(detached.is_detached() && file == snapshot.state);
+                assert!(is_detached(detached) && file == snapshot.state);
                 is_installed = true;
             }
             _ => {}
@@ -145,7 +149,7 @@ fn a_loading_node_has_freed_its_keys_and_neither_answers_from_them_nor_campaigns
     let state = node.stream_from_b(&new);
     node.sync();
     assert_eq!(node.node.store().bytes(), 0);
-    assert!(node.node.read_view().is_none() && node.node.copy_state().is_none());
+    assert!(read_view(&node.node).is_none() && copy_state(&node.node).is_none());
     for level in [ReadLevel::Local, ReadLevel::Session { seen: Revision(1) }] {
         assert_eq!(node.read_here(level), None);
         assert_eq!(node.forwards("b").len(), 1);
@@ -182,7 +186,7 @@ fn local_reads_are_forwarded_until_the_state_is_as_new_as_the_last_response() {
 
         assert_eq!(node.read_here(level), None);
         assert_eq!(node.forwards("b").len(), 1);
-        assert_eq!(node.node.read_view().unwrap().read(&Query::Revision, level, || node.now), None);
+        assert_eq!(read_view(&node.node).unwrap().read(&Query::Revision, level, || node.now), None);
         let state = node.stream_from_b(&new);
         node.load(state, &new);
         assert_eq!(node.read_here(level), Some(2));
@@ -196,7 +200,7 @@ fn only_the_newest_snapshot_counts_whether_an_earlier_one_loads_or_fails() {
     let [first, second, third] = snapshots.each_ref().map(|it| node.stream_from_b(it));
     node.load(first, &snapshots[0]);
     node.handle(NodeInput::Decoded(second.load(Err::<&[u8], _>(io::Error::other("removed")))));
-    assert!(node.node.failure().is_none() && node.node.read_view().is_none());
+    assert!(node.node.failure().is_none() && read_view(&node.node).is_none());
     node.load(third, &snapshots[2]);
     assert_eq!(node.read_here(ReadLevel::Local), Some(3));
 }
@@ -214,7 +218,7 @@ fn a_node_stops_if_it_cannot_load_the_newest_snapshot() {
 fn a_large_state_goes_to_the_disk_only_when_that_halves_the_journal() {
     let mut node =
         TestNode::with(&["a"], Config { compact_log_bytes: 2 * MIB, ..Config::default() });
-    node.node.stream_large_states();
+    stream_large_states(&mut node.node);
     node.sync();
     node.run_until(Instant::from_millis(1_000), true);
     // Returns the number of snapshots that were passed to the journal.
@@ -242,7 +246,7 @@ fn a_large_state_goes_to_the_disk_only_when_that_halves_the_journal() {
 /// Its followers have the whole log. If each `is_loading`, they have applied almost nothing.
 fn leader_of_large_state(is_loading: bool) -> TestNode {
     let mut node = leader_of_three(Config { compact_log_bytes: 2 * MIB, ..Config::default() });
-    node.node.stream_large_states();
+    stream_large_states(&mut node.node);
     node.connect("b");
     let acknowledge_all = |node: &mut TestNode, commit| {
         let term = node.node.voter().term();
@@ -263,7 +267,7 @@ fn leader_of_large_state(is_loading: bool) -> TestNode {
             }
         }
     }
-    assert!(node.node.log().snapshot().is_some_and(Snapshot::is_detached));
+    assert!(node.node.log().snapshot().is_some_and(is_detached));
     if !is_loading {
         let commit = node.node.log().commit();
         acknowledge_all(&mut node, commit);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use quorate_core::NodeId;
-use quorate_tokio::driver::{Listeners, StopHandle};
+use quorate_tokio::internal::{Listeners, StopHandle};
 use quorate_tokio::{Ended, Keyring, Transport, TransportStats};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{BootEpoch, Clock as _, Instant, NodeId, Outbox};
-use quorate_tokio::driver::{EndGuard, MainLoop};
+use quorate_tokio::internal::{EndGuard, MainLoop};
 use quorate_tokio::{
     BootClock, PACKET_BYTES_MAX, Perform, Resolver, StateDir, Transport, TransportEvent,
     decode_packet, encode_packet,

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use quorate_core::{Clock as _, Machine as _, Outbox, Rng};
-use quorate_tokio::driver::{EndGuard, MainLoop};
+use quorate_tokio::internal::{EndGuard, MainLoop};
 use quorate_tokio::{BootClock, BoxedFuture, Resolver, Transport, TransportConfig};
 use tokio::sync::mpsc;
 

@@ -209,7 +209,6 @@ impl Packet {
     pub const BYTES_MAX: usize = 1_180;
 
     /// Whether the sender belongs to `cluster`; for [`ClusterId::NONE`], whether it has no cluster yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_from(&self, cluster: ClusterId) -> bool {
         self.cluster == cluster_hash_of(cluster)

@@ -128,7 +128,6 @@ impl MultiMaster {
 
     /// How many writes this master has yet to copy, of those that a peer had when it connected. `None` if it has caught
     /// up, and zero if it is empty and doesn't know yet.
-    #[doc(hidden)]
     #[must_use]
     pub fn left_to_copy(&self) -> Option<u64> {
         // A master with data doesn't wait for a peer that is gone.

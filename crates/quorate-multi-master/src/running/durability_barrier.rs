@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{NodeId, PersistBarrier, Token};
-use quorate_tokio::driver::{Listeners, Requests};
+use quorate_tokio::internal::{Listeners, Requests};
 use tokio::sync::oneshot;
 
 use crate::io::{RequestId, WriteError};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
-use quorate_tokio::driver::StopHandle;
+use quorate_tokio::internal::StopHandle;
 use quorate_tokio::{Ended, WithPermit};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -203,8 +203,7 @@ impl Merged {
         self.shared.master.read().store().size_bytes()
     }
 
-    /// For the crate `quorate`: see [`MultiMaster::left_to_copy`].
-    #[doc(hidden)]
+    /// How many writes this master has yet to copy from its peers: see [`MultiMaster::left_to_copy`].
     #[must_use]
     pub fn left_to_copy(&self) -> Option<u64> {
         self.shared.master.read().left_to_copy()

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::{Durability, Instant, Lane, Machine, NodeId, Outbox};
-use quorate_tokio::driver::{EndGuard, MainLoop};
+use quorate_tokio::internal::{EndGuard, MainLoop};
 use quorate_tokio::{
     Ended, PeerEvents, Perform, StorageThread, Transport, TransportConfig, WithPermit, encode,
     entropy,

@@ -32,7 +32,7 @@ use crate::exit::CommandError;
 /// Exit codes: 0 done, 1 failed or needs attention, 3 refused (nothing was changed), 4 no response (the
 /// change may have taken effect), 64 invalid arguments.
 #[derive(Debug, Parser)]
-#[command(name = "quoratectl", version = quorate_core::version_text())]
+#[command(name = "quoratectl", version = quorate_core::internal::version_text())]
 struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -9,7 +9,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant};
-use quorate_health::descendants;
+use quorate_health::internal::descendants;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 

@@ -8,6 +8,7 @@ use quorate_core::{
 };
 use quorate_dist_state::{Answer, Command, Op, Reply, Request, SessionId};
 use quorate_machine::{Effect, NodeInput};
+use quorate_offline::internal::prepare_ephemeral_recovery;
 use quorate_offline::{OfflineError, Recovery};
 use quorate_storage::{CrashMode, SimDisk};
 
@@ -159,7 +160,7 @@ fn u3_each_recovery_continues_above_every_earlier_one() {
 
 #[test]
 fn u3_the_number_of_an_ephemeral_cluster_continues_above_it_and_not_ahead_of_the_clock() {
-    let ephemeral = Recovery::prepare_ephemeral(directory().attach(), None).unwrap();
+    let ephemeral = prepare_ephemeral_recovery(directory().attach(), None).unwrap();
     let before = ephemeral.carry_out().unwrap();
     let number = u32::try_from(before.number).unwrap();
     let after = Recovery::prepare(directory().attach(), number).unwrap().carry_out().unwrap();

@@ -1,7 +1,8 @@
 //! Restoring a backup. The tests of `quorate` take backups from running nodes.
 
 use quorate_core::{Ballot, Configuration, LogIndex, Payload, Record, Rng, Term};
-use quorate_offline::internal::multi_master;
+use quorate_machine::internal::{copy_state, try_encode};
+use quorate_offline::internal::{backup_file, backup_snapshot, multi_master, new_backup};
 use quorate_offline::{Backup, InvalidBackup, OfflineError, restore_to};
 use quorate_storage::{CrashMode, Journal, OpenError, Options, SimDisk};
 
@@ -21,8 +22,8 @@ fn backup() -> Backup {
     let disk = SimDisk::new();
     write(disk.attach(), &[identity("a", OLD, DISK_A), ballot, Record::Entries(log), commit]);
     let node = start("a", &read(&disk)).node;
-    let state = node.copy_state().expect("the node has the whole state");
-    Backup::new(OLD, node.store().revision(), state.try_encode().expect("it is small"))
+    let state = copy_state(&node).expect("the node has the whole state");
+    new_backup(OLD, node.store().revision(), try_encode(state).expect("it is small"))
 }
 
 #[test]
@@ -37,7 +38,7 @@ fn u7_a_restored_cluster_has_the_old_state_under_new_ids_and_higher_numbers() {
     assert!(node.node.replicator().is_leading(), "it leads alone");
     assert_eq!(value(&node, "k").as_deref(), Some(&b"v"[..]));
     assert!(node.node.store().revision().0 >= backup.revision().0 + STRIDE);
-    let old = backup.snapshot().metadata().last;
+    let old = backup_snapshot(&backup).metadata().last;
     let new = restored.snapshot.expect("the state").last;
     assert!(new.term > old.term && new.index.0 >= old.index.0 + STRIDE, "{new} after {old}");
     let identity = restored.identity.expect("the directory has an identity");
@@ -64,7 +65,7 @@ fn a_damaged_cut_or_extended_file_is_no_backup() {
 fn multi_master_data_survives_the_file_and_serde() {
     let backup = with_multi_master_data();
     let file = backup.to_bytes().unwrap();
-    assert!(file.starts_with(b"quorate backup 2\n") && file.len() == backup.file().size());
+    assert!(file.starts_with(b"quorate backup 2\n") && file.len() == backup_file(&backup).size());
     let serialized = quorate_wire::encode(&Backup::from_bytes(&file).unwrap()).unwrap();
     let backup = quorate_wire::decode(&serialized).unwrap();
     let disk = SimDisk::new();

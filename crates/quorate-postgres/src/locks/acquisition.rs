@@ -3,7 +3,8 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, FencingToken, Lease, millis, reserved_names};
+use quorate_core::internal::reserved_names;
+use quorate_core::{BootClock, Clock as _, FencingToken, Lease, millis};
 use tokio_postgres::error::SqlState;
 
 use super::write_batching::{TurnRequest, Write};

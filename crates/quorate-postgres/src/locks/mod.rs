@@ -14,7 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{FencingToken, Unanswered, reserved_names};
+use quorate_core::internal::reserved_names;
+use quorate_core::{FencingToken, Unanswered};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};

@@ -18,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
+use quorate_dist_state::internal::over_own_link;
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
 use quorate_dist_state::{
     Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Reply, Revision, Seen,
@@ -73,7 +74,7 @@ impl Postgres {
         // Connects, and reports a missing privilege now rather than in the first request.
         shared.revision().await?;
         shared.runtime.spawn(expiry_sweeper::run(Arc::downgrade(&shared)));
-        Ok(State::over_pooled(Self(shared)))
+        Ok(over_own_link(Self(shared)))
     }
 
     /// Begins the shutdown of this process: jobs finish their runs, the primary steps down, and registrations are

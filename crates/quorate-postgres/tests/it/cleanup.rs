@@ -1,4 +1,5 @@
 //! Rows that have to go, and tables that are empty.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

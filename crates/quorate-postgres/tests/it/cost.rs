@@ -1,10 +1,11 @@
 //! What calls and watches cost the database, counted in statements, bytes and rows.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_core::LockService;
-use quorate_core::reserved_names::{JOB_INDEX, job_lock, job_record};
+use quorate_core::internal::reserved_names::{JOB_INDEX, job_lock, job_record};
 use quorate_dist_state::{Op, Revision};
 use quorate_postgres::{State, connect};
 use quorate_tests::PATIENCE;

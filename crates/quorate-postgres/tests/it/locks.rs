@@ -276,7 +276,7 @@ async fn b3_the_heartbeats_of_a_primary_wait_for_the_standby_but_not_for_each_ot
     let Some(database) = Database::start() else { return };
     database.connect().await;
     let locks = locks(&database).await;
-    let name = quorate_core::reserved_names::failover_primary("");
+    let name = quorate_core::internal::reserved_names::failover_primary("");
     let token = locks.try_lock(&name, "a", PATIENCE).await.unwrap().unwrap();
     database.configure("synchronous_standby_names", "missing").await;
     // Only the checkpointer makes that setting take effect.

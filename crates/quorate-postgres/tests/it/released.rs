@@ -1,5 +1,6 @@
 //! Work continues on the tables that releases `5b78d025` and `4ef273a5` wrote.
 //! `crates/quorate/tests/released` describes what they hold.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

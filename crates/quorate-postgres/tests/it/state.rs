@@ -1,4 +1,5 @@
 //! The shared state in a healthy database.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

@@ -20,7 +20,7 @@ pub use options::Options;
 
 use crate::deep_stack::with_enough_stack;
 use crate::election_adapter::Elected;
-use crate::encoded_state_machine::{EncodedStateMachine, finalization};
+use crate::encoded_state_machine::{EncodedStateMachine, active_version, finalization};
 use crate::state_machine::{StateMachine, decode, encode_command};
 use crate::supervision::{CHECKED, Supervision};
 
@@ -139,7 +139,7 @@ impl<S: StateMachine> Raft<S> {
         let command =
             encode_command::<S>(&command, &self.drop_fields).map_err(ApplyError::Encoding)?;
         if required > 1 {
-            let active = self.running.read(EncodedStateMachine::active_version, self.within).await;
+            let active = self.running.read(active_version, self.within).await;
             let active = active.map_err(ApplyError::VersionUnknown)?;
             if active < required {
                 return Err(ApplyError::UpgradePending { required, active });

@@ -237,18 +237,6 @@ impl<L: Leadership> Consensus<L> {
         self.replicator.bootstrap_in_format(now, configuration, format, &mut self.log_out)
     }
 
-    /// See [`Replicator::bootstrap_at`].
-    #[doc(hidden)]
-    pub fn bootstrap_at(&mut self, now: Instant, snapshot: quorate_core::Snapshot) {
-        self.replicator.bootstrap_at(now, snapshot, &mut self.log_out);
-    }
-
-    /// The log's machine, for its methods that stream large snapshots. Pass events to [`step_log`](Self::step_log).
-    #[doc(hidden)]
-    pub const fn replicator_mut(&mut self) -> &mut Replicator {
-        &mut self.replicator
-    }
-
     /// Applies one input to the leadership.
     pub fn step_leadership(&mut self, now: Instant, input: L::Input) {
         self.leadership.step(now, input, &self.replicator, &mut self.leadership_out);
@@ -463,6 +451,20 @@ impl<L: Leadership> Consensus<L> {
         self.leadership_barrier = PersistBarrier::new(Token(0));
         self.log_barrier = PersistBarrier::new(Token(0));
     }
+}
+
+/// Creates a cluster of this node alone, whose log begins with `snapshot`.
+pub fn bootstrap_at<L: Leadership>(
+    consensus: &mut Consensus<L>,
+    now: Instant,
+    snapshot: quorate_core::Snapshot,
+) {
+    consensus.replicator.bootstrap_at(now, snapshot, &mut consensus.log_out);
+}
+
+/// The log's machine, for its methods that stream large snapshots. Pass events to [`step_log`](Consensus::step_log).
+pub const fn replicator_mut<L: Leadership>(consensus: &mut Consensus<L>) -> &mut Replicator {
+    &mut consensus.replicator
 }
 
 /// Returns `effect` if it `overtakes` or the records that it depends on are durable. Otherwise

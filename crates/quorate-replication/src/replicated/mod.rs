@@ -18,7 +18,7 @@ use quorate_core::{
 
 use crate::config::Config;
 use crate::consensus::leadership::Leadership;
-use crate::consensus::{Consensus, ConsensusEffect, Unrestricted};
+use crate::consensus::{Consensus, ConsensusEffect, Unrestricted, replicator_mut};
 use crate::io::{Input, Output, ProposalId, ReadId};
 use crate::log::Log;
 use crate::named_master::Mastership;
@@ -155,7 +155,7 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
     /// Keeps this node from leading in the place of an earlier member with its name.
     #[cfg(feature = "tokio")]
     pub(crate) const fn set_joining(&mut self) {
-        self.consensus.replicator_mut().set_joining();
+        replicator_mut(&mut self.consensus).set_joining();
     }
 
     /// The state after the last entry that was applied here.
@@ -230,7 +230,7 @@ impl<S: RawStateMachine, L: Leadership> Replicated<S, L> {
                 self.consensus.step_log(now, Input::StepDown);
             }
             if self.consensus.is_quiet() {
-                self.consensus.replicator_mut().end_join();
+                replicator_mut(&mut self.consensus).end_join();
                 return;
             }
             let mut turn = self.consensus.begin_turn();

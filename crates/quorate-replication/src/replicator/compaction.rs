@@ -1,6 +1,7 @@
 //! Log compaction: when a snapshot is due, and how the log takes it.
 
-use quorate_core::{LogIndex, LogView as _, Outbox, Record, Snapshot, SnapshotSource, buggify};
+use quorate_core::internal::{SnapshotSource, is_detached};
+use quorate_core::{LogIndex, LogView as _, Outbox, Record, Snapshot, buggify};
 
 use crate::io::Output;
 use crate::message::SnapshotHead;
@@ -27,43 +28,18 @@ impl Replicator {
         if self.is_outdated(snapshot.last.index) {
             return;
         }
-        if self.awaits_state() {
+        if awaits_state(self) {
             self.flush_at = Some(self.now);
         }
         self.compact_log(snapshot.clone());
-        if !snapshot.is_detached() {
+        if !is_detached(&snapshot) {
             self.commit_persisted(snapshot.last.index);
             out.push(Output::Persist(Record::Snapshot(snapshot)));
         }
     }
 
-    /// Whether a follower needs a snapshot, while the newest one is detached. The owner then answers
-    /// [`Output::SnapshotWanted`] with a real state.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn awaits_state(&self) -> bool {
-        let mut peers = self.leading.iter().flat_map(|leading| &leading.peers);
-        self.log.is_detached() && peers.any(|peer| peer.awaits_state(&self.log))
-    }
-
-    /// Sends `snapshot`, whose metadata is `head`, to the followers that [wait](Self::awaits_state) for one. The log
-    /// keeps it only detached, so it is freed when their transfers end.
-    #[doc(hidden)]
-    pub fn send_lazily(&mut self, snapshot: &SnapshotSource, head: &SnapshotHead) {
-        if self.is_outdated(snapshot.last().index) {
-            return;
-        }
-        for peer in self.leading.iter_mut().flat_map(|leading| &mut leading.peers) {
-            if peer.awaits_state(&self.log) {
-                peer.begin_lazy_transfer(self.now, snapshot.clone(), head.clone());
-                self.flush_at = Some(self.now);
-            }
-        }
-        self.compact_log(snapshot.detached());
-    }
-
     pub(super) fn ask_for_awaited_state(&mut self, out: &mut Outbox<Output>) {
-        if !self.snapshot_asked && self.awaits_state() {
+        if !self.snapshot_asked && awaits_state(self) {
             self.snapshot_asked = true;
             out.push(Output::SnapshotWanted { at: self.log.commit() });
         }
@@ -87,6 +63,29 @@ impl Replicator {
         let for_state = self.log.snapshot().map_or(0, |snapshot| snapshot.state.len());
         self.config.compact_log_bytes.max(for_state)
     }
+}
+
+/// Whether a follower needs a snapshot, while the newest one is detached. The owner then answers
+/// [`Output::SnapshotWanted`] with a real state.
+#[must_use]
+pub fn awaits_state(replicator: &Replicator) -> bool {
+    let mut peers = replicator.leading.iter().flat_map(|leading| &leading.peers);
+    replicator.log.is_detached() && peers.any(|peer| peer.awaits_state(&replicator.log))
+}
+
+/// Sends `snapshot`, whose metadata is `head`, to the followers that [wait](awaits_state) for one. The log
+/// keeps it only detached, so it is freed when their transfers end.
+pub fn send_lazily(replicator: &mut Replicator, snapshot: &SnapshotSource, head: &SnapshotHead) {
+    if replicator.is_outdated(snapshot.last().index) {
+        return;
+    }
+    for peer in replicator.leading.iter_mut().flat_map(|leading| &mut leading.peers) {
+        if peer.awaits_state(&replicator.log) {
+            peer.begin_lazy_transfer(replicator.now, snapshot.clone(), head.clone());
+            replicator.flush_at = Some(replicator.now);
+        }
+    }
+    replicator.compact_log(snapshot.detached());
 }
 
 /// About what an entry takes in memory, however small its command is.

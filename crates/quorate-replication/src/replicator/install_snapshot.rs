@@ -4,10 +4,8 @@
 //! The chunks of a large snapshot go to the owner's disk instead, and the snapshot is installed detached.
 
 use bytes::{Bytes, BytesMut};
-use quorate_core::{
-    Instant, LogId, LogView as _, NodeId, Outbox, Record, Snapshot, SnapshotPiece, StateEnd, Term,
-    mutant,
-};
+use quorate_core::internal::{SnapshotPiece, StateEnd, detached_state};
+use quorate_core::{Instant, LogId, LogView as _, NodeId, Outbox, Record, Snapshot, Term, mutant};
 
 use crate::io::{Distrust, Output};
 use crate::message::{Message, SnapshotHead};
@@ -57,7 +55,7 @@ impl IncomingSnapshot {
             IncomingState::PassedOn(end) => {
                 end.extend(data);
                 let SnapshotHead { last, time, configuration, state_bytes, .. } = self.head.clone();
-                let state = Snapshot::detached_state(state_bytes, end.format());
+                let state = detached_state(state_bytes, end.format());
                 let of = Snapshot { last, time, configuration, state };
                 let is_zeroed = offset > 0 && mutant!("received-piece-zeroed");
                 let data = if is_zeroed { vec![0; data.len()].into() } else { data.clone() };
@@ -68,25 +66,6 @@ impl IncomingSnapshot {
 }
 
 impl Replicator {
-    /// From now on, the chunks of a snapshot above `bytes` are not collected. The owner must
-    /// [take](Self::take_pieces) them after each step, and pass them to its journal before the records of that step.
-    #[doc(hidden)]
-    pub const fn pass_on_snapshots_above(&mut self, bytes: u64) {
-        self.collected_bytes_max = bytes;
-    }
-
-    /// The pieces of a large snapshot that have arrived since the last call.
-    #[doc(hidden)]
-    pub fn take_pieces(&mut self) -> Vec<SnapshotPiece> {
-        std::mem::take(&mut self.pieces)
-    }
-
-    /// While the owner loads a detached snapshot, this node doesn't campaign.
-    #[doc(hidden)]
-    pub const fn set_loading(&mut self, is_loading: bool) {
-        self.log.set_loading(is_loading);
-    }
-
     pub(crate) fn receive_chunk(
         &mut self,
         from: &NodeId,
@@ -149,7 +128,7 @@ impl Replicator {
             }
             let state = match state {
                 IncomingState::Collected(state) => state.freeze(),
-                IncomingState::PassedOn(end) => Snapshot::detached_state(total, end.format()),
+                IncomingState::PassedOn(end) => detached_state(total, end.format()),
             };
             self.install(term, head, state, out);
             self.acknowledge(from, (term, attempt), last.index, out);
@@ -180,8 +159,12 @@ impl Replicator {
     }
 
     /// Like [`bootstrap`](Self::bootstrap), for a cluster of this node alone whose log begins with `snapshot`.
-    #[doc(hidden)]
-    pub fn bootstrap_at(&mut self, now: Instant, snapshot: Snapshot, out: &mut Outbox<Output>) {
+    pub(crate) fn bootstrap_at(
+        &mut self,
+        now: Instant,
+        snapshot: Snapshot,
+        out: &mut Outbox<Output>,
+    ) {
         self.now = self.now.max(now);
         if self.log.tip() == LogId::ZERO {
             self.begin_at(snapshot, out);
@@ -197,6 +180,22 @@ impl Replicator {
         out.push(Output::Persist(Record::Snapshot(snapshot.clone())));
         out.push(Output::Install(snapshot));
     }
+}
+
+/// From now on, the chunks of a snapshot above `bytes` are not collected. The owner must
+/// [take](take_pieces) them after each step, and pass them to its journal before the records of that step.
+pub const fn pass_on_snapshots_above(replicator: &mut Replicator, bytes: u64) {
+    replicator.collected_bytes_max = bytes;
+}
+
+/// The pieces of a large snapshot that have arrived since the last call.
+pub fn take_pieces(replicator: &mut Replicator) -> Vec<SnapshotPiece> {
+    std::mem::take(&mut replicator.pieces)
+}
+
+/// While the owner loads a detached snapshot, this node doesn't campaign.
+pub const fn set_loading(replicator: &mut Replicator, is_loading: bool) {
+    replicator.log.set_loading(is_loading);
 }
 
 /// No log is this long. A snapshot with a higher index would leave no room for further entries.

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_core::internal::state_bytes_of;
 use quorate_core::{
-    ClusterTime, Instant, Lag, LogIndex, LogView as _, PeerState, Position, Replica, Snapshot,
-    mutant,
+    ClusterTime, Instant, Lag, LogIndex, LogView as _, PeerState, Position, Replica, mutant,
 };
 
 use crate::log::Log;
@@ -95,7 +95,7 @@ impl Replicator {
         let is_retained = index >= log.base().index;
         let snapshot = if is_retained { None } else { log.snapshot() };
         let from = snapshot.map_or(index, |snapshot| snapshot.last.index);
-        let state = snapshot.map_or(0, Snapshot::state_bytes);
+        let state = snapshot.map_or(0, state_bytes_of);
         let oldest = if mutant!("lag-age-of-newest") { target } else { index.next() };
         let appended =
             if is_retained { log.time_at(oldest) } else { append_times.time_behind(index) };

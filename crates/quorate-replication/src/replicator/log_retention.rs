@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use quorate_core::internal::state_bytes_of;
 use quorate_core::{LogIndex, LogView as _};
 
 use crate::replicator::Replicator;
@@ -55,7 +56,7 @@ impl Replicator {
 
     /// The size of the newest snapshot, if it is so large that the limits of the log grow with it.
     fn large_state_bytes(&self) -> Option<usize> {
-        let bytes = usize::try_from(self.log.snapshot()?.state_bytes()).ok()?;
+        let bytes = usize::try_from(state_bytes_of(self.log.snapshot()?)).ok()?;
         (bytes > self.config.compact_log_bytes || self.log.is_detached()).then_some(bytes)
     }
 

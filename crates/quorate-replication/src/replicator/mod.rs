@@ -3,10 +3,10 @@
 //! This file dispatches inputs and timers. Each of the others implements one part of the protocol.
 
 mod commit_rule;
-mod compaction;
+pub(crate) mod compaction;
 pub(crate) mod consistency_level;
 mod follower;
-mod install_snapshot;
+pub(crate) mod install_snapshot;
 mod lag;
 mod leader;
 mod leadership_transfer;
@@ -15,16 +15,17 @@ mod log_retention;
 mod membership_change;
 pub(crate) mod peer;
 mod read_index;
-mod state_digests;
+pub(crate) mod state_digests;
 mod witness;
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
+use quorate_core::internal::SnapshotPiece;
 use quorate_core::{
     ClusterTime, Configuration, CurrentTerm, DiskId, Entry, Instant, Lane, LogId, LogIndex,
-    LogView, NodeId, Outbox, Payload, Record, Recovered, SnapshotPiece, mutant,
+    LogView, NodeId, Outbox, Payload, Record, Recovered, mutant,
 };
 
 use crate::config::Config;

@@ -105,14 +105,6 @@ impl Replicator {
         self.own_state.has_diverged
     }
 
-    /// Whether this replica's state differs from a result that is older than this process, so that only a new
-    /// comparison can tell whether it has diverged.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn doubts_state(&self) -> bool {
-        self.own_state.is_in_doubt
-    }
-
     /// When the leader begins the next comparison.
     pub(crate) fn compare_at(&self) -> Option<Instant> {
         let leading = self.leading.as_ref()?;
@@ -245,4 +237,11 @@ impl Replicator {
             digest_round.agreed = Some(taken);
         }
     }
+}
+
+/// Whether this replica's state differs from a result that is older than this process, so that only a new
+/// comparison can tell whether it has diverged.
+#[must_use]
+pub const fn doubts_state(replicator: &Replicator) -> bool {
+    replicator.own_state.is_in_doubt
 }

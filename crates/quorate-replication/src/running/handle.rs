@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{Change, ChangeRefused, DiskId, Instant, LogId, MemberKind, NodeId};
-use quorate_tokio::driver::{Requests, StopHandle};
+use quorate_tokio::internal::{Requests, StopHandle};
 use quorate_tokio::{Ended, WithPermit};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;

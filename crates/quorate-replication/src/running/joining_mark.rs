@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_core::Recovered;
 use quorate_tokio::Journal;
+use quorate_tokio::internal::set_flag;
 
 use super::Options;
 
@@ -27,7 +28,7 @@ impl JoiningMark {
             if options.bootstraps {
                 remove(&path)?;
             } else {
-                journal.set_flag(FILE)?;
+                set_flag(journal, FILE)?;
             }
         }
         Ok(path.try_exists()?.then_some(Self(path)))

@@ -7,7 +7,7 @@ use quorate_core::{
     Ballot, Clock as _, Durability, Identity, Instant, MasterSource, NodeId, Outbox,
     RawStateMachine, Record, Recovered, Rng,
 };
-use quorate_tokio::driver::{EndGuard, MainLoop, next_identity};
+use quorate_tokio::internal::{EndGuard, MainLoop, next_identity};
 use quorate_tokio::{
     BootClock, FileDisk, Journal, JournalOptions, MemoryPermit, PeerEvent, PeerEvents,
     Perform as _, StorageThread, Transport, TransportConfig, WithPermit, entropy,

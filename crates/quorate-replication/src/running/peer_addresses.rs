@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_core::{Configuration, Instant, NodeId};
 use quorate_tokio::Transport;
+use quorate_tokio::internal::callers_of;
 
 /// A node responds only over connections that it has dialled. Its log may lack the leader, or have an old address for
 /// it, and its options may be outdated too. So while it can't reach a peer, it takes turns with the peer's address in the
@@ -60,7 +61,7 @@ impl PeerAddresses {
             return;
         }
         self.alternate_at = now + ALTERNATE_EVERY;
-        let callers: BTreeMap<NodeId, String> = transport.callers().into_iter().collect();
+        let callers: BTreeMap<NodeId, String> = callers_of(transport).into_iter().collect();
         for id in callers.keys() {
             self.peers.entry(id.clone()).or_default();
         }

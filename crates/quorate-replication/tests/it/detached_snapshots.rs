@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{
-    ClusterTime, LogId, LogIndex, LogView as _, Record, Recovered, Snapshot, SnapshotSource,
+use quorate_core::internal::{SnapshotSource, detached_state, is_detached};
+use quorate_core::{ClusterTime, LogId, LogIndex, LogView as _, Record, Recovered, Snapshot};
+use quorate_replication::internal::{
+    awaits_state, pass_on_snapshots_above, send_lazily, set_loading, take_pieces,
 };
 use quorate_replication::{Config, Input, Log, Output, ProposalId, SnapshotHead};
 
@@ -18,7 +20,7 @@ const STATE_BYTES: usize = 320_000;
 const COMMAND_BYTES: usize = 168;
 
 fn detached() -> Bytes {
-    Snapshot::detached_state(STATE_BYTES as u64, 4)
+    detached_state(STATE_BYTES as u64, 4)
 }
 
 fn state() -> Bytes {
@@ -39,7 +41,7 @@ fn trio() -> Trio {
     let snapshot = Some(Snapshot { last, time, configuration: members(), state: detached() });
     let disk = Recovered { snapshot, ..Recovered::default() };
     let mut trio = Trio::new([disk.clone(), disk, Recovered::default()], &config);
-    trio.nodes[2].log.pass_on_snapshots_above(40_000);
+    pass_on_snapshots_above(&mut trio.nodes[2].log, 40_000);
     trio.mute = Some(2);
     trio.lead(0, 2);
     trio.tell(0, Input::PeerLost(id("c")));
@@ -81,10 +83,10 @@ fn keep_writing_with(trio: &mut Trio, round_trips: usize, estimate: &Bytes) -> u
             _ => None,
         });
         let Some(at) = wanted else { continue };
-        if trio.nodes[0].log.awaits_state() {
+        if awaits_state(&trio.nodes[0].log) {
             let snapshot = log(trio).snapshot_of(at, state()).unwrap();
             let head = SnapshotHead::of(&snapshot);
-            trio.nodes[0].log.send_lazily(&SnapshotSource::from(snapshot), &head);
+            send_lazily(&mut trio.nodes[0].log, &SnapshotSource::from(snapshot), &head);
             images += 1;
         } else {
             trio.tell(0, Input::Snapshotted(log(trio).snapshot_of(at, estimate.clone()).unwrap()));
@@ -109,9 +111,9 @@ fn a_follower_gets_one_fresh_state_in_pieces_and_catches_up_under_writes() {
     assert_eq!(keep_writing(&mut trio, 600), 1);
     assert!(trio.tip(2).0 + 2 >= trio.tip(0).0);
     assert!(length_of_log(&trio) <= 112, "{}", length_of_log(&trio));
-    assert!(log(&trio).snapshot().unwrap().is_detached());
+    assert!(is_detached(log(&trio).snapshot().unwrap()));
 
-    let pieces = trio.nodes[2].log.take_pieces();
+    let pieces = take_pieces(&mut trio.nodes[2].log);
     let received: Vec<u8> = pieces.iter().flat_map(|piece| piece.data.clone()).collect();
     assert!(received == state());
     let installed = trio.nodes[2].reported.iter().find_map(|output| match output {
@@ -124,7 +126,7 @@ fn a_follower_gets_one_fresh_state_in_pieces_and_catches_up_under_writes() {
 
 #[test]
 fn a_follower_catches_up_under_writes_if_the_state_is_far_larger_than_its_estimate() {
-    let estimate = Snapshot::detached_state(STATE_BYTES as u64 / 20, 4);
+    let estimate = detached_state(STATE_BYTES as u64 / 20, 4);
     let mut trio = trio();
     connect(&mut trio);
     assert_eq!(keep_writing_with(&mut trio, 600, &estimate), 1);
@@ -192,7 +194,7 @@ fn a_state_that_has_become_small_is_sent_as_a_whole() {
 fn a_node_does_not_campaign_while_it_loads() {
     let mut trio = trio();
     for is_loading in [true, false] {
-        trio.nodes[1].log.set_loading(is_loading);
+        set_loading(&mut trio.nodes[1].log, is_loading);
         assert_eq!(trio.nodes[1].log.log().may_lead(&id("b")), !is_loading);
     }
 }

@@ -1,6 +1,6 @@
 //! Runs one seed or one plan, and reports the outcome.
 
-use quorate_core::shrink_limits;
+use quorate_core::internal::shrink_limits;
 use quorate_sim_engine::{Plan, Report, Sim, Tally, TraceEvent, Violation};
 
 use crate::campaign::profile::Profile;

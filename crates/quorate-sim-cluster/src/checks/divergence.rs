@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::{LogId, LogIndex, Payload, StateDigest};
+use quorate_replication::internal::doubts_state;
 use quorate_sim_engine::{Seat, SeatSet, Violation};
 
 use super::Checks;
@@ -132,7 +133,7 @@ impl Checks {
             states.logged_digests.range(..=applied).any(|(_, logged)| logged.index > since);
         match (is_logged, program.machine.has_diverged()) {
             // A digest from before the node's start only puts its state in doubt.
-            (true, false) if !program.machine.replicator().doubts_state() => {
+            (true, false) if !doubts_state(program.machine.replicator()) => {
                 let message =
                     format!("{seat} did not detect its diverged state: {}", violation.message);
                 Err(Violation::new("X20", message))

@@ -31,9 +31,7 @@ use eventual_writes::EventualWrites;
 use gossip::MembersCheck;
 use locks::LockBeliefs;
 use log::LogCheck;
-use quorate_core::{
-    Configuration, DiskId, LogId, LogView as _, Member, NodeId, Recovered, Snapshot, Term,
-};
+use quorate_core::{Configuration, DiskId, LogId, LogView as _, Member, NodeId, Recovered, Term};
 use quorate_sim_engine::{Fault, Seat, SeatSet, Violation};
 
 use crate::node::program::NodeProgram;
@@ -100,6 +98,7 @@ macro_rules! count {
     };
 }
 use count;
+use quorate_core::internal::is_detached;
 
 /// The position of an invariant in [`CHECKED`].
 const fn place(invariant: &str) -> usize {
@@ -226,7 +225,7 @@ impl Checks {
         // A streamed snapshot is read back from the disk, so a harmed disk can spoil it.
         let may_fail = program.is_outdated()
             || (self.atlas.is_harmed(seat)
-                && program.machine.log().snapshot().is_some_and(Snapshot::is_detached));
+                && program.machine.log().snapshot().is_some_and(is_detached));
         if let Some(failure) = program.machine.failure()
             && !may_fail
         {

@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use quorate_core::{Instant, Rng};
+use quorate_machine::internal::encode_for_node;
 use quorate_machine::{EncodedState, NodeInput, StateImage};
-use quorate_offline::OpenedState;
+use quorate_offline::internal::OpenedState;
 
 pub(super) enum Job {
     Encode(Box<StateImage>),
@@ -44,7 +45,8 @@ impl Background {
         for (_, job) in self.jobs.extract_if(.., |(ends_at, _)| *ends_at <= now) {
             match job {
                 Job::Encode(image) => {
-                    inputs.extend(image.encode_for_node(drop).expect("a simulated state is small"));
+                    inputs
+                        .extend(encode_for_node(*image, drop).expect("a simulated state is small"));
                 }
                 Job::Decode(work) => inputs.push(NodeInput::Decoded(work.decode())),
                 Job::Load(state) => inputs.push(NodeInput::Decoded(state.load(|_, _| {}))),

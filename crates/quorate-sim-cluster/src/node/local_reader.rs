@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_core::Instant;
 use quorate_dist_state::{Answer, Query, ReadLevel, Request, Revision};
+use quorate_machine::internal::is_state_whole;
 use quorate_machine::{NodeInput, NodeMachine, RequestId};
 
 use crate::node::action::NodeAction;
@@ -26,7 +27,7 @@ impl LocalReader {
 
     /// The next read, if one is due.
     pub(super) fn read(&mut self, now: Instant, node: &NodeMachine) -> Option<NodeInput> {
-        let is_at_risk = !node.is_state_whole() || node.store().revision() < self.seen;
+        let is_at_risk = !is_state_whole(node) || node.store().revision() < self.seen;
         if !is_at_risk || self.is_waiting || now < self.next_at {
             return None;
         }

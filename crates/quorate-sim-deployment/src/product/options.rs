@@ -36,7 +36,7 @@ pub(super) const SCALING: &str = "scaling";
 pub(super) const MISTAKES: &str = "mistakes";
 pub(super) const DISASTERS: &str = "disasters";
 
-// These shrink the limits of the same name: see `quorate_core::limit`.
+// These shrink the limits of the same name: see `quorate_core::internal::limit`.
 const SMALL_BUFFER: &str = "small-buffer";
 pub(super) const SMALL_SESSIONS: &str = "small-sessions";
 pub(super) const SMALL_WAITS: &str = "small-waits";

@@ -16,7 +16,7 @@ use std::panic::{self, AssertUnwindSafe};
 
 use quorate_core::{Rng, enable_buggify};
 
-use crate::context::{ClientMessage, Context};
+use crate::context::{ClientMessage, Context, end_rare_branches};
 use crate::effects::Effects;
 use crate::event_queue::{Event, EventQueue};
 use crate::fault_kind::FaultSet;
@@ -214,7 +214,7 @@ impl<'a, W: World> Sim<'a, W> {
     pub fn run_caught(mut self) -> (Report, W) {
         // Unwind safe, because only the trace and the counters are read afterwards.
         if let Err(payload) = panic::catch_unwind(AssertUnwindSafe(|| self.advance())) {
-            let message = quorate_core::panic_message(&*payload);
+            let message = quorate_core::internal::panic_message(&*payload);
             self.violation = Some(Violation::new(Violation::PANIC, message));
         }
         self.conclude()
@@ -253,7 +253,7 @@ impl<'a, W: World> Sim<'a, W> {
     }
 
     fn conclude(mut self) -> (Report, W) {
-        self.context.end_rare_branches();
+        end_rare_branches(&mut self.context);
         if self.violation.is_none() && !self.is_beyond {
             self.violation = self.world.finished().err();
         }

@@ -43,7 +43,6 @@ impl<'a> Timeline<'a> {
     }
 
     /// Renders the run as text, with one line for each event.
-    #[doc(hidden)]
     #[must_use]
     pub fn to_text(&self) -> String {
         story(self.trace).into_iter().map(|line| line.text + "\n").collect()

@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::rc::Rc;
 
 use quorate_core::{Applied, ClusterTime, LogId, RawStateMachine as _};
-use quorate_raft::internal::{encode_command, with_enough_stack};
-use quorate_raft::{EncodedStateMachine, StateMachine, decode, finalization};
+use quorate_raft::internal::{encode_command, finalization, with_enough_stack};
+use quorate_raft::{EncodedStateMachine, StateMachine, decode};
 use quorate_sim_engine::Violation;
 use quorate_sim_engine::machine::MachineWorld;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate::{Applied, Config, Node, StartError, StateMachine, StopReason};
-use quorate_raft::internal::with_enough_stack;
+use quorate_raft::internal::{encode_state_and_read_back, with_enough_stack};
 use quorate_raft::{EncodedStateMachine, decode, encode};
 use serde::{Deserialize, Serialize};
 
@@ -165,9 +165,15 @@ async fn run<S: StateMachine, New: StateMachine>(
         }
         Err(_) => return Ok(()),
     };
+    let terminated = async {
+        me.terminated().await;
+        node.stop();
+        node.stopped().await
+    };
     let reason = tokio::select! {
         biased;
-        reason = node.run_until_signal() => reason.err(),
+        reason = node.stopped() => Some(reason),
+        reason = terminated => Some(reason),
         () = work(me, &node, is_new, command) => None,
     };
     node.shutdown().await;
@@ -251,7 +257,7 @@ impl<S: StateMachine, New: StateMachine> StateMachine for Checked<S, New> {
 
 /// Fails if a real node would keep its log instead of saving `state`.
 fn check_snapshot<S: StateMachine>(state: &S) -> Result<(), String> {
-    let saved = EncodedStateMachine::encode_and_read_back(&EncodedStateMachine::new(state.clone()));
+    let saved = encode_state_and_read_back(&EncodedStateMachine::new(state.clone()));
     saved.map(drop).map_err(|error| format!("the state cannot be saved: {}", error.0))
 }
 

@@ -7,7 +7,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use std::{panic, thread};
 
-use quorate_core::{choose_mutant, chosen_mutant, shrink_limits};
+use quorate_core::internal::shrink_limits;
+use quorate_core::{choose_mutant, chosen_mutant};
 use quorate_sim_engine::{
     Found, Goal, Hunt, Minimised, Minimiser, Plan, Report, Seat, Sim, TraceEvent, Violation,
 };

@@ -1,4 +1,5 @@
 //! What the simulation of quorate's whole product needs. Not covered by semantic versioning.
+#![doc(hidden)]
 
 use std::fmt::Debug;
 

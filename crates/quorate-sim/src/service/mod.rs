@@ -56,7 +56,6 @@ mod director;
 mod fault_plan;
 mod host;
 mod hunt;
-#[doc(hidden)]
 pub mod internal;
 mod me;
 mod options;

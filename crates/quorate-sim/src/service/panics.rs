@@ -5,7 +5,7 @@ use std::panic;
 use std::sync::Once;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use quorate_core::panic_message;
+use quorate_core::internal::panic_message;
 
 thread_local! {
     static FIRST: RefCell<Option<String>> = const { RefCell::new(None) };

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Instant, panic_message};
+use quorate_core::Instant;
+use quorate_core::internal::panic_message;
 use quorate_sim_engine::internal::shorten;
 use quorate_sim_engine::{Boot, Effects, Halt, Input, Program, Seat};
 use quorate_tokio::SimulatedHost;

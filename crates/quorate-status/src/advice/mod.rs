@@ -11,7 +11,7 @@ pub(crate) mod size;
 use std::collections::BTreeSet;
 
 use quorate_core::NodeId;
-use quorate_machine::LimitUsage;
+use quorate_machine::internal::limit_problem;
 
 use crate::problem::Problem;
 use crate::text::join;
@@ -127,7 +127,7 @@ impl Problem {
             Self::Repairing => Advice::new(format!("{me} is waiting for a copy of the data"), [WAIT]),
             Self::Joining => Advice::new(format!("{me} is still joining the cluster"), [WAIT]),
             Self::Stopping => Advice::new(format!("{first} is stopping"), ["Keep the other nodes running meanwhile."]),
-            Self::LimitNear => Advice::of_all(facts.limits.iter().filter_map(LimitUsage::problem)),
+            Self::LimitNear => Advice::of_all(facts.limits.iter().filter_map(limit_problem)),
             Self::SingleCopy => Advice::new(
                 "New writes are on one disk only",
                 ["New writes are on one disk only, until the other data node has caught up: keep the leader \

@@ -1,5 +1,6 @@
 //! [`SkippedEntries`]: what recovery remembers of the committed entries that it doesn't keep in memory.
 
+use quorate_core::internal::{detached_state, state_bytes_of};
 use quorate_core::{ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, Snapshot};
 
 /// Consecutive committed entries at the start of the log. They stay on the disk, to be read again as a stream.
@@ -61,8 +62,8 @@ impl SkippedEntries {
         let configuration = self.configuration.as_ref().or(earlier).cloned().unwrap_or_default();
         let format = before.map_or(2, Snapshot::format).max(self.format);
         // Only an estimate: the size of the state is known once the entries are applied.
-        let length = before.map_or(0, Snapshot::state_bytes) + self.bytes;
-        let state = Snapshot::detached_state(length, format);
+        let length = before.map_or(0, state_bytes_of) + self.bytes;
+        let state = detached_state(length, format);
         Snapshot { last: self.last, time: self.time, configuration, state }
     }
 }

@@ -8,7 +8,8 @@
 //! Format 5 exists only on the disk. It has the bytes of format 4, and tells older releases that the state is too large
 //! for them.
 
-use quorate_core::{DATA_FORMATS, FORMAT_4_STATE_BYTES_MAX, newest_format};
+use quorate_core::internal::{DATA_FORMATS, FORMAT_4_STATE_BYTES_MAX};
+use quorate_core::newest_format;
 
 /// The format of a new journal.
 pub(crate) const FIRST: u32 = 2;

@@ -1,5 +1,6 @@
 //! Appends records to the journal, and makes them durable with fsync. An error of the disk poisons the journal.
 
+use quorate_core::internal::is_detached;
 use quorate_core::{LogId, Record, Snapshot, buggify, mutant, newest_format};
 use serde::Serialize;
 
@@ -8,6 +9,7 @@ use crate::format::checkpoint::{SnapshotMark, first_of_consecutive};
 use crate::format::file_names::Name;
 use crate::format::frame::{self, Kind, Position};
 use crate::format::{codec, rolled_back, snapshot, version};
+use crate::journal::background_snapshot::cancel_snapshots;
 use crate::journal::{BATCH_MAX, Journal, put_aside};
 
 impl Journal {
@@ -133,13 +135,6 @@ impl Journal {
         self.raise_format(needed)
     }
 
-    /// Makes older releases refuse this journal, because its state has become too large for them. Fails as
-    /// [`Self::write`] does.
-    #[doc(hidden)]
-    pub fn begin_large_format(&mut self) -> Result<(), WriteError> {
-        self.guarded(|journal| journal.raise_format(version::LARGE))
-    }
-
     fn raise_format(&mut self, needed: u32) -> Result<(), WriteError> {
         let before = self.format;
         if needed <= before {
@@ -168,8 +163,8 @@ impl Journal {
         if self.can_write_in_background(snapshot) {
             return self.queue_snapshot(&snapshot.clone().into());
         }
-        self.cancel_snapshots();
-        if snapshot.is_detached() {
+        cancel_snapshots(self);
+        if is_detached(snapshot) {
             self.finish_received(snapshot)?;
         } else {
             self.discard_received_up_to(snapshot.last.index);
@@ -259,4 +254,10 @@ impl Journal {
         }
         Ok(())
     }
+}
+
+/// Makes older releases refuse this journal, because its state has become too large for them. Fails as
+/// [`Journal::write`] does.
+pub fn begin_large_format(journal: &mut Journal) -> Result<(), WriteError> {
+    journal.guarded(|journal| journal.raise_format(version::LARGE))
 }

@@ -3,7 +3,8 @@
 //! This is safe if the journal has the entries of the snapshot. The entries stay until the snapshot
 //! file is complete, so a start finds the same state in either.
 
-use quorate_core::{LogId, LogIndex, Record, Snapshot, SnapshotSource, mutant};
+use quorate_core::internal::{SnapshotSource, is_detached};
+use quorate_core::{LogId, LogIndex, Record, Snapshot, mutant};
 
 use crate::error::WriteError;
 use crate::format::frame::Kind;
@@ -21,28 +22,6 @@ pub(crate) struct PendingSnapshots {
 }
 
 impl Journal {
-    /// Writes `snapshot` as background work, which takes no memory for a lazy state. It is ignored unless the
-    /// journal has its last entry and no newer snapshot, so it never replaces anything but its own
-    /// entries. Fails as [`Self::write`] does.
-    #[doc(hidden)]
-    pub fn compact(&mut self, snapshot: &SnapshotSource) -> Result<(), WriteError> {
-        let last = snapshot.last();
-        if last.index <= self.terms.base().index || !self.terms.contains(last) {
-            return Ok(());
-        }
-        self.guarded(|journal| journal.queue_snapshot(snapshot))
-    }
-
-    /// Whether a snapshot that includes the entry at `index` is written. `None` while that is open, because one is being
-    /// written or received.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_compacted(&self, index: LogIndex) -> Option<bool> {
-        let is_written = index <= self.terms.base().index;
-        let is_open = self.has_pending_snapshot() || self.received.is_some();
-        (is_written || !is_open).then_some(is_written)
-    }
-
     pub(crate) const fn has_pending_snapshot(&self) -> bool {
         self.pending_snapshots.current.is_some() || self.pending_snapshots.next.is_some()
     }
@@ -54,18 +33,10 @@ impl Journal {
         current.chain(next).any(SnapshotSource::is_lazy)
     }
 
-    /// Discards the unfinished snapshots.
-    #[doc(hidden)]
-    pub fn cancel_snapshots(&mut self) {
-        if let Some((writer, _)) = std::mem::take(&mut self.pending_snapshots).current {
-            writer.remove_unfinished(&mut *self.disk);
-        }
-    }
-
     /// Whether `snapshot` is large and the journal has its entries.
     pub(crate) fn can_write_in_background(&self, snapshot: &Snapshot) -> bool {
         let is_large = snapshot.state.len() > self.options.piece_bytes;
-        is_large && !snapshot.is_detached() && self.terms.contains(snapshot.last)
+        is_large && !is_detached(snapshot) && self.terms.contains(snapshot.last)
     }
 
     /// Accepts `snapshot` for writing in the background.
@@ -109,6 +80,33 @@ impl Journal {
         writer.copy_and_sync(&mut *self.disk, &snapshot, bytes)?;
         self.pending_snapshots.current = Some((writer, snapshot));
         Ok(None)
+    }
+}
+
+/// Writes `snapshot` as background work, which takes no memory for a lazy state. It is ignored unless the
+/// journal has its last entry and no newer snapshot, so it never replaces anything but its own
+/// entries. Fails as [`Journal::write`] does.
+pub fn compact(journal: &mut Journal, snapshot: &SnapshotSource) -> Result<(), WriteError> {
+    let last = snapshot.last();
+    if last.index <= journal.terms.base().index || !journal.terms.contains(last) {
+        return Ok(());
+    }
+    journal.guarded(|journal| journal.queue_snapshot(snapshot))
+}
+
+/// Whether a snapshot that includes the entry at `index` is written. `None` while that is open, because one is being
+/// written or received.
+#[must_use]
+pub fn has_compacted(journal: &Journal, index: LogIndex) -> Option<bool> {
+    let is_written = index <= journal.terms.base().index;
+    let is_open = journal.has_pending_snapshot() || journal.received.is_some();
+    (is_written || !is_open).then_some(is_written)
+}
+
+/// Discards the unfinished snapshots.
+pub fn cancel_snapshots(journal: &mut Journal) {
+    if let Some((writer, _)) = std::mem::take(&mut journal.pending_snapshots).current {
+        writer.remove_unfinished(&mut *journal.disk);
     }
 }
 

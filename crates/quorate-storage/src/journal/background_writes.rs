@@ -7,6 +7,7 @@ use crate::error::{WriteError, is_full};
 use crate::format::file_names::Name;
 use crate::format::segment;
 use crate::journal::Journal;
+use crate::journal::background_snapshot::cancel_snapshots;
 
 /// The progress and pace of the background writes.
 pub(crate) struct BackgroundWork {
@@ -113,7 +114,7 @@ impl Journal {
 
     /// Frees all space that the journal can do without, at once. All records must be synced.
     pub(super) fn make_room(&mut self) -> Result<(), WriteError> {
-        self.cancel_snapshots();
+        cancel_snapshots(self);
         if self.has_more_to_recycle {
             self.recycle_up_to(u64::MAX).map_err(|source| WriteError::Disk { source })?;
         }

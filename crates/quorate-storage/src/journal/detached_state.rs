@@ -12,7 +12,6 @@ use crate::journal::recovery::{Inventory, Segment};
 /// Where the state of a recovered, detached snapshot is: in a snapshot file, in committed entries after it, or both.
 ///
 /// Load it before anything but an identity is written to the journal.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DetachedState {
     /// The last entry of the snapshot file, and the length of its state in bytes.
@@ -79,10 +78,7 @@ impl DetachedState {
     }
 }
 
-impl Journal {
-    /// The disk, to load [`Opened::detached`](crate::Opened::detached) from.
-    #[doc(hidden)]
-    pub fn disk(&mut self) -> &mut dyn Disk {
-        &mut *self.disk
-    }
+/// The disk, to load [`Opened::detached`](crate::Opened::detached) from.
+pub fn disk_of(journal: &mut Journal) -> &mut dyn Disk {
+    &mut *journal.disk
 }

@@ -32,58 +32,56 @@ impl Journal {
     /// it again then.
     #[must_use]
     pub fn examine(disk: &mut dyn Disk) -> Examined {
-        Self::examine_with(disk, &Options::default())
+        examine_with(disk, &Options::default())
     }
+}
 
-    /// How many bytes of segments and snapshots opening the journal on `disk` has to read, at most.
-    #[doc(hidden)]
-    pub fn bytes_on(disk: &mut dyn Disk) -> io::Result<u64> {
-        let mut bytes = 0;
-        for name in disk.names()? {
-            if matches!(Name::parse(&name), Some(Name::Segment(_) | Name::Snapshot(_))) {
-                bytes += disk.open(&name)?.size()?;
-            }
+/// How many bytes of segments and snapshots opening the journal on `disk` has to read, at most.
+pub fn journal_bytes_on(disk: &mut dyn Disk) -> io::Result<u64> {
+    let mut bytes = 0;
+    for name in disk.names()? {
+        if matches!(Name::parse(&name), Some(Name::Segment(_) | Name::Snapshot(_))) {
+            bytes += disk.open(&name)?.size()?;
         }
-        Ok(bytes)
     }
+    Ok(bytes)
+}
 
-    /// Like [`examine`](Self::examine), but obeys [`Options::detach_above`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn examine_with(disk: &mut dyn Disk, options: &Options) -> Examined {
-        let inventory = match Inventory::take(disk) {
-            Ok(inventory) => inventory,
-            Err(error) => return Examined { damage: Some(error.into()), ..Examined::default() },
-        };
-        let intact = match inventory.fresh {
-            Some(generation) => read_fresh(disk, generation),
-            None => read_all_records(disk, &inventory, options).map(|(live, snapshot)| {
-                live.map_or_else(Examined::default, |live| Examined {
-                    recovered: live.replay.into_recovered(snapshot),
-                    opened: live.opened,
-                    damage: None,
-                })
-            }),
-        };
-        let mut examined = match intact {
-            Ok(examined) => examined,
-            Err(damage) => Examined {
-                recovered: read_damaged(disk, &inventory, options),
-                opened: Opened::default(),
-                damage: Some(damage),
-            },
-        };
-        match inventory.read_rejected(disk) {
-            Ok((rejected, unreadable)) => {
-                examined.recovered.rejected = rejected;
-                examined.opened.unreadable = unreadable;
-            }
-            Err(error) => {
-                examined.damage.get_or_insert_with(|| error.into());
-            }
+/// Like [`examine`](Journal::examine), but obeys [`detach_above`](crate::internal::detach_above).
+#[must_use]
+pub fn examine_with(disk: &mut dyn Disk, options: &Options) -> Examined {
+    let inventory = match Inventory::take(disk) {
+        Ok(inventory) => inventory,
+        Err(error) => return Examined { damage: Some(error.into()), ..Examined::default() },
+    };
+    let intact = match inventory.fresh {
+        Some(generation) => read_fresh(disk, generation),
+        None => read_all_records(disk, &inventory, options).map(|(live, snapshot)| {
+            live.map_or_else(Examined::default, |live| Examined {
+                recovered: live.replay.into_recovered(snapshot),
+                opened: live.opened,
+                damage: None,
+            })
+        }),
+    };
+    let mut examined = match intact {
+        Ok(examined) => examined,
+        Err(damage) => Examined {
+            recovered: read_damaged(disk, &inventory, options),
+            opened: Opened::default(),
+            damage: Some(damage),
+        },
+    };
+    match inventory.read_rejected(disk) {
+        Ok((rejected, unreadable)) => {
+            examined.recovered.rejected = rejected;
+            examined.opened.unreadable = unreadable;
         }
-        examined
+        Err(error) => {
+            examined.damage.get_or_insert_with(|| error.into());
+        }
     }
+    examined
 }
 
 /// The state after the next [`Journal::open`], which finishes putting the old journal aside.

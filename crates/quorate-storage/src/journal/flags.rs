@@ -4,18 +4,14 @@ use std::io;
 
 use crate::journal::Journal;
 
-impl Journal {
-    /// Whether the flag `name` is set. A disk that cannot be read has none.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_flag(&self, name: &str) -> bool {
-        self.disk.names().is_ok_and(|names| names.iter().any(|file| file == name))
-    }
+/// Whether the flag `name` is set. A disk that cannot be read has none.
+#[must_use]
+pub fn has_flag(journal: &Journal, name: &str) -> bool {
+    journal.disk.names().is_ok_and(|names| names.iter().any(|file| file == name))
+}
 
-    /// Sets the flag `name` durably.
-    #[doc(hidden)]
-    pub fn set_flag(&mut self, name: &str) -> io::Result<()> {
-        self.disk.open(name)?.sync()?;
-        self.disk.sync_names()
-    }
+/// Sets the flag `name` durably.
+pub fn set_flag(journal: &mut Journal, name: &str) -> io::Result<()> {
+    journal.disk.open(name)?.sync()?;
+    journal.disk.sync_names()
 }

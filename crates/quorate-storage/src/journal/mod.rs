@@ -2,18 +2,18 @@
 //! segments, recover the journal at startup, write large files in the background, and serve the tools that inspect
 //! or repair a data directory.
 
-mod append_and_sync;
-mod background_snapshot;
+pub(crate) mod append_and_sync;
+pub(crate) mod background_snapshot;
 mod background_writes;
 pub(crate) mod detached_state;
 pub(crate) mod examine;
-mod flags;
+pub(crate) mod flags;
 pub(crate) mod options;
 pub(crate) mod put_aside;
-mod receive_snapshot;
+pub(crate) mod receive_snapshot;
 pub(crate) mod recovery;
-mod replace_state;
-mod restore_backup;
+pub(crate) mod replace_state;
+pub(crate) mod restore_backup;
 pub(crate) mod salvage;
 mod segment_rotation;
 mod term_index;

@@ -36,15 +36,14 @@ impl Options {
         self.piece_bytes = bytes.max(1);
         self
     }
+}
 
-    /// Lets recovery leave a snapshot, or committed entries, of more than `bytes` on the disk. The recovered snapshot is
-    /// then detached, and the caller loads its state from [`Opened::detached`](crate::Opened::detached).
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn detach_above(mut self, bytes: u64) -> Self {
-        self.recovered_bytes_max = bytes;
-        self
-    }
+/// Lets recovery leave a snapshot, or committed entries, of more than `bytes` on the disk. The recovered snapshot is
+/// then detached, and the caller loads its state from [`Opened::detached`](crate::Opened::detached).
+#[must_use]
+pub const fn detach_above(mut options: Options, bytes: u64) -> Options {
+    options.recovered_bytes_max = bytes;
+    options
 }
 
 impl Default for Options {

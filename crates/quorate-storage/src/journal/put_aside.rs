@@ -19,7 +19,7 @@ use crate::format::file_names::Name;
 use crate::format::segment::{self, Head};
 use crate::format::{snapshot, version};
 use crate::journal::Journal;
-use crate::journal::examine::Examined;
+use crate::journal::examine::{Examined, examine_with};
 use crate::journal::options::Options;
 use crate::journal::recovery::{Inventory, Segment};
 
@@ -189,23 +189,21 @@ impl Journal {
     /// Reads the journals that were put aside on `disk`, oldest first, each with the prefix of its
     /// file names. Changes nothing, and fails only if the files cannot be listed.
     pub fn examine_aside(disk: &mut dyn Disk) -> io::Result<Vec<(String, Examined)>> {
-        Self::examine_aside_with(disk, &Options::default())
+        examine_aside_with(disk, &Options::default())
     }
+}
 
-    /// Like [`examine_aside`](Self::examine_aside), but obeys [`Options::detach_above`].
-    #[doc(hidden)]
-    pub fn examine_aside_with(
-        disk: &mut dyn Disk,
-        options: &Options,
-    ) -> io::Result<Vec<(String, Examined)>> {
-        let prefixes = prefixes(disk)?.into_iter();
-        let examined = prefixes.map(|prefix| {
-            let examined =
-                Self::examine_with(&mut View { disk: &mut *disk, prefix: &prefix }, options);
-            (prefix, examined)
-        });
-        Ok(examined.collect())
-    }
+/// Like [`examine_aside`](Journal::examine_aside), but obeys [`detach_above`](crate::internal::detach_above).
+pub fn examine_aside_with(
+    disk: &mut dyn Disk,
+    options: &Options,
+) -> io::Result<Vec<(String, Examined)>> {
+    let prefixes = prefixes(disk)?.into_iter();
+    let examined = prefixes.map(|prefix| {
+        let examined = examine_with(&mut View { disk: &mut *disk, prefix: &prefix }, options);
+        (prefix, examined)
+    });
+    Ok(examined.collect())
 }
 
 /// The files with one prefix, shown without the prefix. Read-only.

@@ -1,6 +1,7 @@
 //! Replaces the whole state of a journal by a snapshot, for offline recovery.
 
-use quorate_core::{Ballot, BootstrapPromise, Identity, Snapshot, SnapshotSource};
+use quorate_core::internal::SnapshotSource;
+use quorate_core::{Ballot, BootstrapPromise, Identity, Snapshot};
 
 use crate::error::WriteError;
 use crate::format::checkpoint::Checkpoint;
@@ -10,7 +11,6 @@ use crate::journal::Journal;
 
 impl Journal {
     /// Closes the journal, and keeps its disk locked.
-    #[doc(hidden)]
     #[must_use]
     pub fn into_disk(self) -> Box<dyn quorate_core::Disk> {
         self.disk
@@ -35,34 +35,29 @@ impl Journal {
         pledge: BootstrapPromise,
         snapshot: &Snapshot,
     ) -> Result<(), WriteError> {
-        self.replace_from(identity, ballot, pledge, &snapshot.clone().into())
+        replace_from(self, identity, ballot, pledge, &snapshot.clone().into())
     }
+}
 
-    /// Like [`replace`](Self::replace), for a snapshot that may be lazy.
-    #[doc(hidden)]
-    pub fn replace_from(
-        mut self,
-        identity: Identity,
-        ballot: Ballot,
-        pledge: BootstrapPromise,
-        snapshot: &SnapshotSource,
-    ) -> Result<(), WriteError> {
-        self.sync()?;
-        let last = snapshot.last();
-        let tip = self.terms.tip();
-        // The new snapshot file must not overwrite the one that the old state needs.
-        if last.index <= tip {
-            return Err(WriteError::Misplaced {
-                first: last.index,
-                tip,
-                commit: self.state.commit,
-            });
-        }
-        snapshot::writer::write(&mut *self.disk, snapshot)?;
-        self.format = self.format.max(snapshot.format());
-        self.state = Checkpoint::of_snapshot(identity, ballot, pledge, last);
-        // The newest segment becomes valid with its name. Its head holds the complete state and
-        // names no predecessor.
-        self.begin_segment(Head::NO_PREVIOUS, 0)
+/// Like [`replace`](Journal::replace), for a snapshot that may be lazy.
+pub fn replace_from(
+    mut journal: Journal,
+    identity: Identity,
+    ballot: Ballot,
+    pledge: BootstrapPromise,
+    snapshot: &SnapshotSource,
+) -> Result<(), WriteError> {
+    journal.sync()?;
+    let last = snapshot.last();
+    let tip = journal.terms.tip();
+    // The new snapshot file must not overwrite the one that the old state needs.
+    if last.index <= tip {
+        return Err(WriteError::Misplaced { first: last.index, tip, commit: journal.state.commit });
     }
+    snapshot::writer::write(&mut *journal.disk, snapshot)?;
+    journal.format = journal.format.max(snapshot.format());
+    journal.state = Checkpoint::of_snapshot(identity, ballot, pledge, last);
+    // The newest segment becomes valid with its name. Its head holds the complete state and
+    // names no predecessor.
+    journal.begin_segment(Head::NO_PREVIOUS, 0)
 }

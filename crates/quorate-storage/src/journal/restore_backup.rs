@@ -4,7 +4,8 @@
 //! The last step renames it to the first segment of the journal. So a node starts with the whole
 //! state, or not at all.
 
-use quorate_core::{Ballot, BootstrapPromise, Disk, Identity, Snapshot, SnapshotSource};
+use quorate_core::internal::SnapshotSource;
+use quorate_core::{Ballot, BootstrapPromise, Disk, Identity, Snapshot};
 
 use crate::error::WriteError;
 use crate::format::checkpoint::Checkpoint;
@@ -57,37 +58,36 @@ impl Journal {
         pledge: BootstrapPromise,
         snapshot: &Snapshot,
     ) -> Result<(), WriteError> {
-        Self::finish_restore_from(disk, identity, ballot, pledge, &snapshot.clone().into())
+        finish_restore_from(disk, identity, ballot, pledge, &snapshot.clone().into())
     }
+}
 
-    /// Like [`finish_restore`](Self::finish_restore), for a snapshot that may be lazy.
-    #[doc(hidden)]
-    pub fn finish_restore_from(
-        disk: &mut dyn Disk,
-        identity: Identity,
-        ballot: Ballot,
-        pledge: BootstrapPromise,
-        snapshot: &SnapshotSource,
-    ) -> Result<(), WriteError> {
-        snapshot::writer::write(disk, snapshot)?;
-        let head = Head {
-            version: version::FIRST.max(snapshot.format()),
-            generation: GENERATION,
-            previous: Head::NO_PREVIOUS,
-            base: 0,
-            durable: 0,
-            checkpoint: Checkpoint::of_snapshot(identity, ballot, pledge, snapshot.last()),
-        };
-        let restoring = Name::Restoring(GENERATION).text();
-        let segment = Name::Segment(GENERATION).text();
-        segment::create_first(disk, &head, 0, &restoring)?;
-        // Otherwise a crash could give the empty file of `begin_restore` the name of the segment.
-        disk.sync_names()?;
-        let renamed = disk.rename(&restoring, &segment).and_then(|()| disk.sync_names());
-        renamed.map_err(|source| {
-            // It is unknown which name is durable, so the caller has to restore again.
-            let _ = disk.rename(&segment, &restoring);
-            source.into()
-        })
-    }
+/// Like [`finish_restore`](Journal::finish_restore), for a snapshot that may be lazy.
+pub fn finish_restore_from(
+    disk: &mut dyn Disk,
+    identity: Identity,
+    ballot: Ballot,
+    pledge: BootstrapPromise,
+    snapshot: &SnapshotSource,
+) -> Result<(), WriteError> {
+    snapshot::writer::write(disk, snapshot)?;
+    let head = Head {
+        version: version::FIRST.max(snapshot.format()),
+        generation: GENERATION,
+        previous: Head::NO_PREVIOUS,
+        base: 0,
+        durable: 0,
+        checkpoint: Checkpoint::of_snapshot(identity, ballot, pledge, snapshot.last()),
+    };
+    let restoring = Name::Restoring(GENERATION).text();
+    let segment = Name::Segment(GENERATION).text();
+    segment::create_first(disk, &head, 0, &restoring)?;
+    // Otherwise a crash could give the empty file of `begin_restore` the name of the segment.
+    disk.sync_names()?;
+    let renamed = disk.rename(&restoring, &segment).and_then(|()| disk.sync_names());
+    renamed.map_err(|source| {
+        // It is unknown which name is durable, so the caller has to restore again.
+        let _ = disk.rename(&segment, &restoring);
+        source.into()
+    })
 }

@@ -120,14 +120,12 @@ impl Journal {
 
     /// Whether a snapshot has replaced more segments than were recycled so far. One is recycled with each new segment,
     /// and further ones by [`recycle_more`](Self::recycle_more).
-    #[doc(hidden)]
     #[must_use]
     pub const fn has_more_to_recycle(&self) -> bool {
         self.has_more_to_recycle && !self.is_aside
     }
 
     /// Syncs, and recycles a few more segments. Fails as [`Self::sync`] does.
-    #[doc(hidden)]
     pub fn recycle_more(&mut self) -> Result<(), WriteError> {
         self.guarded(|journal| {
             journal.sync_guarded()?;

@@ -4,9 +4,12 @@ use std::io::Read as _;
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use quorate_core::internal::{SnapshotPiece, SnapshotSource, detached_state, is_detached};
 use quorate_core::{
     Configuration, Entry, LogId, LogIndex, Payload, Record, Recovered, Rng, Snapshot,
-    SnapshotPiece, SnapshotSource,
+};
+use quorate_storage::internal::{
+    begin_large_format, compact, detach_above, disk_of, has_compacted, open_snapshot, receive_piece,
 };
 use quorate_storage::{BitPlace, CrashMode, Journal, OpenError, Options, SimDisk, WriteError};
 
@@ -27,7 +30,7 @@ fn stream(journal: &mut Journal, recovered: &Recovered) -> (Option<Bytes>, Vec<E
         let state = recovered.snapshot.as_ref().map(|snapshot| snapshot.state.clone());
         return (state, recovered.entries.clone());
     };
-    let state = detached.open_file(journal.disk()).unwrap().map(|mut file| {
+    let state = detached.open_file(disk_of(journal)).unwrap().map(|mut file| {
         let mut state = Vec::new();
         file.read_to_end(&mut state).unwrap();
         Bytes::from(state)
@@ -37,12 +40,12 @@ fn stream(journal: &mut Journal, recovered: &Recovered) -> (Option<Bytes>, Vec<E
         entries.push(entry.clone());
         Ok::<(), OpenError>(())
     };
-    detached.read_entries(journal.disk(), collect).unwrap();
+    detached.read_entries(disk_of(journal), collect).unwrap();
     assert_eq!(entries.len() as u64, detached.entry_count());
 
     let snapshot = recovered.snapshot.as_ref().unwrap();
     let last = entries.last().map(|entry| entry.id).or_else(|| Some(detached.file()?.0));
-    assert_eq!((snapshot.is_detached(), Some(snapshot.last)), (true, last));
+    assert_eq!((is_detached(snapshot), Some(snapshot.last)), (true, last));
     assert!(snapshot.last.index <= recovered.commit, "an uncommitted entry was skipped");
     entries.extend(recovered.entries.iter().cloned());
     (state, entries)
@@ -62,7 +65,7 @@ proptest! {
         world.disk.set_capacity(None);
         world.disk.crash(&mut world.rng, CrashMode::LoseAll);
 
-        let (mut journal, recovered) = open(&world.disk, options().detach_above(bytes));
+        let (mut journal, recovered) = open(&world.disk, detach_above(options(), bytes));
         let state = whole.snapshot.as_ref().map(|snapshot| snapshot.state.clone());
         prop_assert_eq!(stream(&mut journal, &recovered), (state, whole.entries.clone()));
         prop_assert_eq!((recovered.commit, recovered.ballot), (whole.commit, whole.ballot));
@@ -101,7 +104,7 @@ fn the_detached_snapshot_has_the_members_the_format_and_the_time_of_the_skipped_
         entries(1, 10, 10, 100),
     ]);
     drop(journal);
-    let (_, recovered) = open(&disk, options().detach_above(50));
+    let (_, recovered) = open(&disk, detach_above(options(), 50));
     let snapshot = recovered.snapshot.unwrap();
     assert_eq!((snapshot.last, snapshot.time.0), (LogId::new(1, 7), 7));
     assert_eq!((snapshot.format(), snapshot.configuration), (3, members));
@@ -114,7 +117,7 @@ fn the_log_of_a_witness_is_never_detached() {
     let record = |indexes: std::ops::Range<u64>| Record::Entries(indexes.map(withheld).collect());
     let (disk, journal) = journal_with(&[record(1..9), Record::Commit(LogIndex(8)), record(9..11)]);
     drop(journal);
-    let (_, recovered) = open(&disk, options().detach_above(50));
+    let (_, recovered) = open(&disk, detach_above(options(), 50));
     assert_eq!((recovered.snapshot, recovered.entries.len()), (None, 10));
 }
 
@@ -136,7 +139,7 @@ fn pieces(snapshot: &Snapshot, size: usize) -> Vec<SnapshotPiece> {
 }
 
 fn receive_all(journal: &mut Journal, pieces: &[SnapshotPiece]) -> Result<(), WriteError> {
-    pieces.iter().try_for_each(|piece| journal.receive(piece))?;
+    pieces.iter().try_for_each(|piece| receive_piece(journal, piece))?;
     journal.write(&Record::Snapshot(pieces[0].of.clone()))?;
     journal.sync()
 }
@@ -188,12 +191,12 @@ fn a_snapshot_with_a_missing_piece_is_refused() {
 #[test]
 fn a_detached_snapshot_never_replaces_entries_by_its_placeholder() {
     let (disk, mut journal, before) = follower();
-    let state = Snapshot::detached_state(1_000, 2);
+    let state = detached_state(1_000, 2);
     let detached = Snapshot { last: LogId::new(1, 5), state, ..leaders_snapshot(0) };
     assert!(journal.write(&Record::Snapshot(detached.clone())).is_err());
-    journal.compact(&detached.into()).unwrap();
+    compact(&mut journal, &detached.into()).unwrap();
     assert!(journal.do_background_work().is_err());
-    assert_eq!(journal.has_compacted(LogIndex(5)), Some(false));
+    assert_eq!(has_compacted(&journal, LogIndex(5)), Some(false));
     journal.sync().unwrap();
     drop(journal);
     assert_eq!(open(&disk, options()).1, before);
@@ -215,14 +218,14 @@ fn a_transfer_outlasts_the_compaction_of_the_old_log_but_not_a_log_that_has_pass
     let new = leaders_snapshot(1_000);
     let pieces = pieces(&new, 300);
     let (disk, mut journal, _) = follower();
-    journal.receive(&pieces[0]).unwrap();
+    receive_piece(&mut journal, &pieces[0]).unwrap();
     journal.write(&snapshot(LogId::new(1, 5), 10, 1)).unwrap();
     receive_all(&mut journal, &pieces[1..]).unwrap();
     drop(journal);
     assert_eq!(open(&disk, options()).1.snapshot, Some(new));
 
     let (disk, mut journal, _) = follower();
-    journal.receive(&pieces[0]).unwrap();
+    receive_piece(&mut journal, &pieces[0]).unwrap();
     journal.write(&entries(2, 6, 50, 1)).unwrap();
     assert!(has_unfinished_file(&disk));
     journal.write(&Record::Commit(LogIndex(50))).unwrap();
@@ -239,11 +242,11 @@ fn a_corrupt_piece_is_never_read() {
     assert!(disk.flip_bit(&BitPlace { name, offset: 3 << 19, bit: 0 }));
 
     let mut read = Vec::new();
-    let error = journal.open_snapshot(new.last).unwrap().read_to_end(&mut read).unwrap_err();
+    let error = open_snapshot(&mut journal, new.last).unwrap().read_to_end(&mut read).unwrap_err();
     assert!(error.to_string().contains("damaged"), "{error}");
     assert!(read == new.state[..1 << 20], "{} bytes", read.len());
     drop(journal);
-    let opened = Journal::open(disk.attach(), options().detach_above(0));
+    let opened = Journal::open(disk.attach(), detach_above(options(), 0));
     assert!(matches!(opened, Err(OpenError::SnapshotDamaged { .. })));
 }
 
@@ -256,7 +259,7 @@ fn only_a_state_that_has_outgrown_format_4_begins_format_5() {
         disk.visible(&name).unwrap()[8]
     };
     assert_eq!(newest_version(), 4);
-    journal.begin_large_format().unwrap();
+    begin_large_format(&mut journal).unwrap();
     drop(journal);
     assert!(open(&disk, options()).1.snapshot.is_some());
     assert_eq!(newest_version(), 5);
@@ -313,7 +316,7 @@ fn a_start_reads_no_segment_that_only_waits_to_be_recycled() {
     let name = segments().next().unwrap();
     assert!(disk.flip_bit(&BitPlace { name, offset: 1 << 20, bit: 0 }));
 
-    let (mut journal, recovered) = open(&disk, Options::default().detach_above(1 << 20));
+    let (mut journal, recovered) = open(&disk, detach_above(Options::default(), 1 << 20));
     let (_, log) = stream(&mut journal, &recovered);
     assert_eq!(log.iter().map(|entry| entry.id.index.0).collect::<Vec<_>>(), [9, 10, 11]);
     assert_eq!((journal.opened().segments, segments().count()), (2, 2));

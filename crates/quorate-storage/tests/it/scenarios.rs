@@ -1,6 +1,7 @@
 //! Scenarios: torn writes, recycling, snapshots, missing files, format and power failures.
 
 use quorate_core::{LogId, LogIndex, Record, Rng, Snapshot};
+use quorate_storage::internal::compact;
 use quorate_storage::{
     BitPlace, CrashMode, Damage, Fault, Journal, OpenError, Options, SimDisk, WriteError,
 };
@@ -205,7 +206,7 @@ fn compaction_ignores_a_snapshot_of_entries_that_the_journal_lacks() {
     world.write(entries(1, 1, 10, 10));
     for last in [LogId::new(2, 5), LogId::new(1, 11)] {
         let Record::Snapshot(snapshot) = snapshot(last, 10, 1) else { unreachable!() };
-        world.journal().compact(&snapshot.into()).unwrap();
+        compact(world.journal(), &snapshot.into()).unwrap();
         while world.journal().has_background_work() {
             world.do_background_work();
         }

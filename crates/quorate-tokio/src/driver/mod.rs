@@ -1,5 +1,4 @@
-//! The parts that the tokio drivers of the protocol crates have in common. They are not part of the
-//! public API.
+//! The parts that the tokio drivers of the protocol crates have in common.
 
 mod main_loop;
 mod waiters;

@@ -149,16 +149,6 @@ impl StorageThread {
         self.enqueue(Work::Write(token, record), true)
     }
 
-    /// Runs `task` on the journal, in order with the records. Nothing is reported for it, unless it fails. That ends the
-    /// thread like the failure of a record.
-    #[doc(hidden)]
-    pub fn run(
-        &self,
-        task: impl FnOnce(&mut Journal) -> Result<(), WriteError> + Send + 'static,
-    ) -> Result<(), StorageEnded> {
-        self.enqueue(Work::Task(Box::new(task)), false)
-    }
-
     fn enqueue(&self, work: Work, on_disk: bool) -> Result<(), StorageEnded> {
         let bytes = match &work {
             Work::Write(_, record) => record_bytes(record),
@@ -180,13 +170,6 @@ impl StorageThread {
     #[must_use]
     pub fn stats(&self) -> StorageStats {
         self.gauges.snapshot()
-    }
-
-    /// How long the syncs of the log take. The histogram keeps counting.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sync_durations(&self) -> DurationHistogram {
-        self.gauges.sync_durations.clone()
     }
 
     /// Makes all submitted records durable, reports them, ends the thread and returns the journal;
@@ -222,6 +205,21 @@ impl StorageThread {
             Thread::Simulated(..) => {}
         }
     }
+}
+
+/// Runs `task` on the journal, in order with the records. Nothing is reported for it, unless it fails. That ends the
+/// thread like the failure of a record.
+pub fn run_on_journal(
+    storage: &StorageThread,
+    task: impl FnOnce(&mut Journal) -> Result<(), WriteError> + Send + 'static,
+) -> Result<(), StorageEnded> {
+    storage.enqueue(Work::Task(Box::new(task)), false)
+}
+
+/// How long the syncs of the log take. The histogram keeps counting.
+#[must_use]
+pub fn sync_durations(storage: &StorageThread) -> DurationHistogram {
+    storage.gauges.sync_durations.clone()
 }
 
 /// A submitted record with its size in the queue.

@@ -22,7 +22,7 @@ mod config;
 mod event;
 mod framing;
 mod gossip;
-mod peers;
+pub(crate) mod peers;
 mod socket;
 mod stats;
 mod tls;
@@ -211,13 +211,6 @@ impl Transport {
         peers.insert(peer, Peer { target, lanes, peer_alive, answered, task });
     }
 
-    /// The nodes that have connected to this one, with the addresses that they advertise.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn callers(&self) -> Vec<(NodeId, String)> {
-        self.shared.inbound.lock().addresses()
-    }
-
     /// Closes the connection to `peer` and drops its waiting messages, without an event.
     pub fn remove_peer(&self, peer: &NodeId) {
         self.shared.peers.lock().remove(peer);
@@ -327,6 +320,12 @@ impl Transport {
         listening.shutdown().await;
         written
     }
+}
+
+/// The nodes that have connected to this one, with the addresses that they advertise.
+#[must_use]
+pub fn callers_of(transport: &Transport) -> Vec<(NodeId, String)> {
+    transport.shared.inbound.lock().addresses()
 }
 
 impl Drop for Transport {

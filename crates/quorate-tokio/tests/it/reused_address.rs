@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use quorate_core::{BootEpoch, ClusterId, DiskId, Lane, LeaseTiming};
-use quorate_tokio::{Joinable, Refusal, TransportConfig, TransportEvent};
+use quorate_tokio::internal::{Joinable, query_node, report_with, set_joinable};
+use quorate_tokio::{Refusal, TransportConfig, TransportEvent};
 use quorate_wire::{
     Frame, FrameDecoder, FrameHeader, FrameKind, Hello, Versions, Welcome, encode_frame,
 };
@@ -127,8 +128,9 @@ async fn an_older_release_at_the_address_of_a_peer_is_dialled_once_and_then_only
 async fn a_query_gets_the_report_of_any_cluster_with_our_name() {
     let asking = Node::named("a").await;
     let other = Node::start(TransportConfig { cluster: ClusterId(8), ..config("b") }).await;
-    other.transport.report_with(|| "report".into());
-    let query = async |node: &Node| asking.transport.query(node.transport.local_addr()).await;
+    report_with(&other.transport, || "report".into());
+    let query =
+        async |node: &Node| query_node(&asking.transport, node.transport.local_addr()).await;
     // A stalled machine may miss the time limit of a query.
     let response = patiently(async {
         loop {
@@ -150,14 +152,14 @@ async fn a_query_gets_the_report_of_any_cluster_with_our_name() {
             }
         }
     });
-    assert!(matches!(refusal.await, Err(quorate_tokio::QueryError::Stranger)));
+    assert!(matches!(refusal.await, Err(quorate_tokio::internal::QueryError::Stranger)));
 }
 
 #[tokio::test]
 async fn a_node_without_a_cluster_connects_only_with_the_cluster_that_it_may_join() {
     let mut member = Node::named("a").await;
     let mut empty = Node::start(TransportConfig { cluster: ClusterId::NONE, ..config("b") }).await;
-    empty.transport.set_joinable(Joinable::Only(ClusterId(8)));
+    set_joinable(&empty.transport, Joinable::Only(ClusterId(8)));
     member.transport.set_peer(id("b"), empty.address());
     let refusal = member.until(|event| match event {
         TransportEvent::Refused { refusal, .. } => Some(refusal.clone()),
@@ -167,7 +169,7 @@ async fn a_node_without_a_cluster_connects_only_with_the_cluster_that_it_may_joi
     empty.transport.set_peer(id("a"), member.address());
     empty.until_stats(|stats| stats.rejected_frames.contains_key("foreign_cluster")).await;
 
-    empty.transport.set_joinable(Joinable::Only(CLUSTER));
+    set_joinable(&empty.transport, Joinable::Only(CLUSTER));
     member.connected(&id("b")).await;
     member.send(&empty, Lane::Urgent, "welcome");
     assert_eq!(empty.message().await, (id("a"), "welcome".into()));

@@ -12,11 +12,11 @@
 //! 8. `driver`: start, event loop and shutdown.
 
 mod clients;
-mod diagnosis;
-mod driver;
+pub(crate) mod diagnosis;
+pub(crate) mod driver;
 mod error;
-mod handles;
-mod inner;
+pub(crate) mod handles;
+pub(crate) mod inner;
 mod link;
 mod upgrades;
 
@@ -26,7 +26,7 @@ pub use error::{ReadError, StopReason, TransferError, WriteError};
 pub use handles::{
     Cluster, ClusterInfo, Failover, InitError, LeaderNode, Node, NodeLag, RecoverError,
     Replication, ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite,
-    RolledBackWrites, StopDelay, Transferred,
+    RolledBackWrites, Transferred,
 };
 pub use inner::{
     KeyStatus, Keyring, KeyringError, Leadership, LockStats, OperationKindStats, OperationStats,
@@ -35,5 +35,4 @@ pub use link::{
     ApplyError, BackupError, Collection, Local, Lock, Runner, Session, State, StateMachineHandle,
     Watch, adopt, connect,
 };
-pub use quorate_core::internal::{FailingJob, JobProblem};
 pub use quorate_status::{Level, NotReady, Problem, ReportedProblem, StopGuard, Verdict};

@@ -117,7 +117,7 @@ async fn a_node_whose_state_machine_is_always_busy_is_ready() {
             let _ = previous.await.unwrap();
         }
         // A node stays ready for 500 ms in any case.
-        if began.elapsed().as_secs() >= 1 && node.is_ready() {
+        if began.elapsed().as_secs() >= 1 && node.readiness().is_ok() {
             break;
         }
         assert!(began.elapsed() < PATIENCE, "{:?}", node.readiness());

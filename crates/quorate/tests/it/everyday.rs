@@ -73,7 +73,12 @@ async fn spans_name_tasks_keys_and_outcomes_but_no_values() {
             names.update("a", |name| name.push('!')).await?;
             done.send(()).map_err(|()| quorate::Error::from(ErrorKind::Unavailable))
         };
-        node.runner().task("rename", work).run_until(is_done).await.expect("a clean shutdown");
+        node.state()
+            .runner()
+            .task("rename", work)
+            .run_until(is_done)
+            .await
+            .expect("a clean shutdown");
     })
     .await;
     for span in ["quorate.read{", "quorate.write{", "quorate.update{"] {
@@ -95,7 +100,7 @@ async fn a_stopping_node_warns_only_if_nothing_used_its_grace_period() {
         let log = log_of(async {
             let config = local("a").enable_state().drain_grace(Duration::from_millis(1));
             let node = started_in_memory(config.build().expect("it is valid")).await;
-            let mut runner = node.runner();
+            let mut runner = node.state().runner();
             if has_server {
                 runner = runner.server("http", |stop| async {
                     stop.await;

@@ -1,4 +1,5 @@
 //! Failover of running nodes.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};

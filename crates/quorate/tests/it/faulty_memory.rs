@@ -4,7 +4,8 @@ use std::path::Path;
 
 use quorate::Node;
 use quorate::errors::{BackupError, StopReason};
-use quorate_core::{inject_divergence, shrink_limits};
+use quorate_core::inject_divergence;
+use quorate_core::internal::shrink_limits;
 
 use crate::common::{PATIENCE, local, started};
 

@@ -1,4 +1,5 @@
 //! Locks and transactions of a running node.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -273,7 +274,7 @@ async fn the_shared_state_is_a_lock_service() {
 async fn a_job_runs_under_its_lock_and_releases_it_before_its_node_stops() {
     let (node, state) = start().await;
     let (begin, mut begun) = tokio::sync::mpsc::channel(1);
-    let job = node.job("count").run(move |lock| {
+    let job = node.state().job("count").run(move |lock| {
         let begin = begin.clone();
         async move {
             lock.state().set("counted", "1").await.expect("the lock is held");
@@ -295,7 +296,7 @@ async fn a_job_runs_under_its_lock_and_releases_it_before_its_node_stops() {
 async fn a_job_without_the_shared_state_says_so() {
     let config = local("a").enable_cluster().build().expect("a whole configuration");
     let node = started_in_memory(config).await;
-    let refused = node.job("x").run(|_| async {}).await.expect_err("there are no locks");
+    let refused = node.state().job("x").run(|_| async {}).await.expect_err("there are no locks");
     assert!(refused.to_string().contains("state.enabled"), "{refused}");
 }
 

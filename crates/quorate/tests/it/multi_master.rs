@@ -1,5 +1,7 @@
 //! Multi-master data of running nodes.
 
+use quorate::internal::reconfigure;
+
 use crate::common::{PATIENCE, member, started, until, until_advised};
 
 /// The cluster has grown from one node, so its log begins with a configuration that has only `a`.
@@ -67,7 +69,7 @@ async fn the_others_know_that_a_new_node_lacks_the_data() {
     let _b = started(master("b", Some(a.address()))).await;
     until_advised(&a, "until b has copied").await;
 
-    a.reconfigure(master("a", None).build().unwrap()).await.unwrap();
+    reconfigure(&a, master("a", None).build().unwrap()).await.unwrap();
     let is_copying =
         || a.status().neighbours.values().any(|peer| peer.tags.extra.contains_key("copying"));
     until("it has the data", || !is_copying()).await;
@@ -82,7 +84,7 @@ async fn a_removed_node_delivers_the_writes_that_only_it_has() {
     let b = started(master("b", Some(a.address()))).await;
     until("it accepts writes", || b.merged().unwrap().is_ready()).await;
     // `a` receives nothing while its data is closed.
-    a.reconfigure(config("a", None).build().unwrap()).await.unwrap();
+    reconfigure(&a, config("a", None).build().unwrap()).await.unwrap();
     b.merged().unwrap().within(PATIENCE).add("n", 1).await.unwrap();
     let removal = quorate::Change::Remove { id: b.id().clone(), may_return: false };
     while !a.status().configuration.removed.contains(b.id()) {
@@ -90,7 +92,7 @@ async fn a_removed_node_delivers_the_writes_that_only_it_has() {
         let _ = a.cluster().change(removal.clone(), PATIENCE).await;
     }
 
-    a.reconfigure(master("a", None).build().unwrap()).await.unwrap();
+    reconfigure(&a, master("a", None).build().unwrap()).await.unwrap();
     until("it has the write", || a.merged().unwrap().count("n") == 1).await;
 }
 
@@ -103,6 +105,6 @@ async fn the_others_know_that_an_empty_voter_reaches_no_master() {
     let _c = started(config("c", Some(a.address()))).await;
     until("all vote", || b.status().committed_configuration().voters().count() == 3).await;
     let master = config("a", None).flag("replication.mode", "multi_master");
-    a.reconfigure(master.build().unwrap()).await.unwrap();
+    reconfigure(&a, master.build().unwrap()).await.unwrap();
     until_advised(&b, "until a has copied").await;
 }

@@ -1,4 +1,5 @@
 //! A new cluster of three nodes, of which the third never starts.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
@@ -59,7 +60,7 @@ async fn a_node_becomes_primary_with_strong_consistency() {
 async fn a_job_repeats_with_strong_consistency() {
     let nodes = start(with_strong_writes).await;
     let (report, mut runs) = tokio::sync::mpsc::unbounded_channel();
-    let job = nodes[0].job("report").every(Duration::from_millis(100));
+    let job = nodes[0].state().job("report").every(Duration::from_millis(100));
     let job = tokio::spawn(job.run(move |_| {
         report.send(()).expect("the test listens");
         std::future::ready(())

@@ -1,5 +1,6 @@
 //! Opens data directories that earlier releases wrote; `tests/released` describes how they were
 //! made.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -181,7 +182,7 @@ async fn a_run_that_fda78c76_began_continues_after_its_finished_step() {
     let copy = directory("fda78c76");
     let node = start(copy.path()).await;
     let (sender, mut runs) = tokio::sync::mpsc::channel(1);
-    tokio::spawn(node.job("payroll").cron("* * * * *", "UTC").run(move |run| {
+    tokio::spawn(node.state().job("payroll").cron("* * * * *", "UTC").run(move |run| {
         let sender = sender.clone();
         async move {
             let file = run.step("export", || async { Ok::<u32, std::io::Error>(0) }).await?;

@@ -1,5 +1,6 @@
 //! Continues the four jobs that release `4ef273a5` stored. Its data directory and its PostgreSQL tables
 //! have the same jobs, so the tests of `quorate-postgres` share this file.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use quorate_dist_state::running::{Link, State};
 use quorate_lock::Outcome::{GaveUp, Interrupted, Succeeded};

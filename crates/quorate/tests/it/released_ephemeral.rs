@@ -1,5 +1,6 @@
 //! Opens the data directory that an ephemeral node of release `5b78d025` wrote, with its jobs and its
 //! state machine; `tests/released` describes how it was made.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::path::Path;
 

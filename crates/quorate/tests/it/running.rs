@@ -1,4 +1,5 @@
 //! Running nodes with sockets, a disk and a clock.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::Future as _;
 use std::pin::pin;

@@ -177,7 +177,7 @@ async fn a_seed_of_another_cluster_is_reported_although_this_one_works() {
             .join(),
     )
     .await;
-    until("b is a member", || b.is_ready()).await;
+    until("b is a member", || b.readiness().is_ok()).await;
     until_advised(&b, &format!("the seed {} belongs to another cluster", foreign.address())).await;
     assert_eq!(b.cluster().verdict().await.level, quorate::status::Level::Warning);
 }

@@ -1,4 +1,5 @@
 //! Calls to the state machine of the program on running nodes, its backups and its recovery.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::path::Path;
 use std::sync::Arc;

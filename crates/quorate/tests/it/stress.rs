@@ -188,7 +188,7 @@ impl Stress {
         let config = node.config().clone();
         node.shutdown().await;
         let node = start(config).await;
-        until("the node is back", || node.is_ready()).await;
+        until("the node is back", || node.readiness().is_ok()).await;
         locked(&self.nodes)[place % 3] = node;
     }
 

@@ -1,4 +1,5 @@
 //! Rolling upgrades and rollbacks of the program's state machine.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,6 +9,7 @@ use quorate::{
     Applied, ApplyError, ConfigBuilder, Failure, NamedStateMachine, Node, NodeId, StateMachine,
     StateMachineHandle,
 };
+use quorate_machine::internal::recode_command;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -618,5 +620,5 @@ fn a_dry_run_has_enough_stack_for_a_deep_command() {
     let extend = |next, _| Chain { next: Some(Box::new(next)), ..Chain::default() };
     let command = quorate_raft::encode(&(0..250).fold(Chain::default(), extend)).unwrap();
     let machine = NamedStateMachine::new("shop", Cell(Chain::default()));
-    assert_eq!(machine.recode(&command).unwrap().len(), command.len());
+    assert_eq!(recode_command(&machine, &command).unwrap().len(), command.len());
 }

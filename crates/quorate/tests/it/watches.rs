@@ -1,4 +1,5 @@
 //! Watches of a running node.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

@@ -1,7 +1,9 @@
 //! Everyday events of a Deployment, with the real transport: reused addresses, registries, `init` and recovery.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
+use quorate::internal::stop_without_drain;
 use quorate::offline::{Backup, restore_to};
 use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource, Registry};
 use quorate::{Config, ConfigBuilder, InitError, Node, NodeBuilder, NodeId, NotReady};
@@ -94,7 +96,7 @@ fn a_new_node_at_the_address_of_a_dead_member_replaces_it_without_a_lost_connect
                 let mut is_steady = true;
                 for tick in 0..500 {
                     at(12_000 + 20 * tick).await;
-                    is_steady &= node.transport_stats().inbound >= 2 && node.is_ready();
+                    is_steady &= node.transport_stats().inbound >= 2 && node.readiness().is_ok();
                 }
                 at(55_000).await;
                 let status = node.status();
@@ -151,7 +153,10 @@ fn a_rollout_from_seeds_to_a_registry_stalls() {
                 let new = on_new_disk(pod(&me, "new", 7002))?.peers(registry()).start().await?;
                 at(55_000).await;
                 let advice = advice(&new).await;
-                if !new.is_ready() && advice.contains("cluster.seeds") && !advice.contains("init") {
+                if new.readiness().is_err()
+                    && advice.contains("cluster.seeds")
+                    && !advice.contains("init")
+                {
                     note(&me, "stalls");
                 }
             }
@@ -229,7 +234,7 @@ fn staging_does_not_join_production_at_a_reused_address() {
                     on_new_disk(pod(&me, "staging", 7002))?.peers(staging).start().await?;
                 at(50_000).await;
                 let is_apart = production.status().neighbours.len() == 3;
-                if is_apart && staging.is_ready() && read(&staging).await?.is_empty() {
+                if is_apart && staging.readiness().is_ok() && read(&staging).await?.is_empty() {
                     note(&me, "apart");
                 }
                 Ok(())
@@ -288,7 +293,7 @@ fn a_pod_that_returns_after_init_refuses_a_recovery_for_as_long_as_it_runs() {
             let node = on_new_disk(config)?.peers(registry).start().await?;
             if is_new {
                 at(25_000).await;
-                assert!(!node.is_ready(), "the registry still names the old cluster");
+                assert!(node.readiness().is_err(), "the registry still names the old cluster");
                 if me.index() == 1 {
                     node.init().await?;
                 }
@@ -585,7 +590,7 @@ fn a_pod_with_another_failover_store_stays_unready() {
             let new = new.failover_over(store).start().await?;
             for tick in 0..2_000 {
                 at(15_000 + 10 * tick).await;
-                assert!(!new.is_ready());
+                assert!(new.readiness().is_err());
             }
             assert_eq!(new.readiness(), Err(NotReady::FailoverStore));
             note(&me, "unready");
@@ -604,7 +609,7 @@ fn the_only_voter_hands_over_even_if_it_skips_its_drain() {
         let node = install_with_seeds(&me, pod(&me, "pod", 7001)).await?;
         if me.index() == 0 {
             let _stuck = node.delay_stop(FOREVER);
-            node.stop_without_drain();
+            stop_without_drain(&node);
             node.stopped().await;
             note(&me, "stopped");
         } else {

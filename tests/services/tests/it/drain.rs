@@ -1,4 +1,5 @@
 //! What requests, watches and locks see of a shutdown, over each kind of link.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

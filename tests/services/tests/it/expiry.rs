@@ -1,4 +1,5 @@
 //! How locks and sessions are renewed and expire. In real time, any stall of the machine would change the outcome.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

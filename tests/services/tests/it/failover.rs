@@ -1,4 +1,5 @@
 //! When the role of the primary moves, when it stays, and how a program learns that its node has failed.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
@@ -76,7 +77,7 @@ fn jobs_and_failover_end_with_the_cause_if_the_disk_fails_and_with_ok_after_a_st
             }
             ended => note(&me, &format!("{what} {ended:?}")),
         };
-        let job = node.job("j");
+        let job = node.state().job("j");
         let failover = node.failover();
         tokio::join!(
             async { report("job", job.run(|lock| async move { lock.ends().await }).await) },

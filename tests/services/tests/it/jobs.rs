@@ -1,4 +1,5 @@
 //! Jobs while their nodes crash, pause, stop and are partitioned.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -151,8 +152,9 @@ fn payrolls() -> Simulation<Months> {
         tokio::spawn(report_lead(me.outside()));
         let node = me.node(Config::builder().enable_state().build()?).await?;
         let outside = me.outside();
-        let job = node.job("payroll").cron("*/2 * * * * *", "Europe/Berlin").missed(Missed::All);
-        job.run(move |run| payroll(run, outside.clone())).await?;
+        let job =
+            node.state().job("payroll").cron("*/2 * * * * *", "Europe/Berlin").missed(Missed::All);
+        job.try_run(move |run| payroll(run, outside.clone())).await?;
         anyhow::Ok(())
     })
     .always("no finished step is repeated", |months| months.repeated == 0)
@@ -216,7 +218,7 @@ fn a_stopping_node_lets_a_run_finish_or_hands_it_over_without_a_failure() {
         let notes = play((1, 60), &[], move |me| async move {
             let node = node(&me).await?;
             at([3_000, 4_000, 1_000_000][me.index()]).await;
-            let job = node.job("report").every(FOREVER).attempts(1).run(|_| async {
+            let job = node.state().job("report").every(FOREVER).attempts(1).run(|_| async {
                 sleep(Duration::from_secs(takes)).await;
                 note(&me, "finished");
             });
@@ -241,7 +243,7 @@ fn a_continuous_job_forgets_its_failures_after_a_minute() {
         if me.index() > 0 || now() > 5_000 {
             return Ok(());
         }
-        tokio::spawn(node.job("feed").try_run(|_| async {
+        tokio::spawn(node.state().job("feed").try_run(|_| async {
             if now() < 4_000 { Err("no connection".into()) } else { std::future::pending().await }
         }));
         for (time, failures) in [(60_000, 2), (70_000, 0)] {
@@ -265,7 +267,9 @@ fn a_holder_that_is_behind_the_record_yields_each_minute() {
         let state = node.state();
         let record = br#"{"done":99999999999999}"#.to_vec();
         LockService::compare_and_swap(&state, "\0quorate/job/report/runs", 0, record).await?;
-        tokio::spawn(node.job("report").cron("0 2 * * *", "UTC").run(|_| async { Ok(()) }));
+        tokio::spawn(
+            node.state().job("report").cron("0 2 * * *", "UTC").try_run(|_| async { Ok(()) }),
+        );
         let mut was_held = true;
         loop {
             sleep(Duration::from_millis(200)).await;

@@ -1,7 +1,9 @@
 //! Jobs and locks on a node that doesn't see the cluster's changes, although its requests still reach the leader.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
+use quorate::internal::failing_jobs;
 use quorate::{Config, ConsistencyLevel, NotReady, ReplicationMode, State};
 use quorate_core::choose_mutant;
 use quorate_sim::service::SimDisk;
@@ -110,10 +112,10 @@ fn a_node_with_a_hanging_disk_reports_no_healthy_job() {
     check(85, |me| async move {
         let node = node(&me).await?;
         if me.index() == 0 {
-            node.job("poll").every(Duration::from_secs(10)).run(|_| async {}).await?;
+            node.state().job("poll").every(Duration::from_secs(10)).run(|_| async {}).await?;
         } else if me.index() == 2 {
             at(82_000).await;
-            if node.cluster().failing_jobs().is_empty() {
+            if failing_jobs(&node.cluster()).is_empty() {
                 note(&me, "done");
             }
         }
@@ -128,14 +130,14 @@ fn an_outage_does_not_delay_the_next_look_at_the_jobs() {
     let notes = play((1, 40), &faults, |me| async move {
         let node = node(&me).await?;
         if me.index() == 0 {
-            let job = node.job("report").every(FOREVER).attempts(1).try_run(|_| async {
+            let job = node.state().job("report").every(FOREVER).attempts(1).try_run(|_| async {
                 at(28_000).await;
                 Err("our key is refused".into())
             });
             job.await?;
         } else if me.index() == 2 {
             at(36_000).await;
-            assert_eq!(node.cluster().failing_jobs().len(), 1);
+            assert_eq!(failing_jobs(&node.cluster()).len(), 1);
             note(&me, "done");
         }
         Ok(())

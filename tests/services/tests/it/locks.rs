@@ -1,4 +1,5 @@
 //! What `docs/guides/locks.md` promises to holders and waiters, with literal times.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

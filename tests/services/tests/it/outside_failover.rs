@@ -1,10 +1,12 @@
 //! Failover over an outside store: mixed stores, fencing of the shared state, and no quorum.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::parts::{Asked, MemoryLocks};
 use quorate::{Config, ErrorKind, FencingToken, LockService, Node};
+use quorate_dist_state::internal::with_locks_in;
 use quorate_sim::Direction;
 
 use crate::support::scene::{Actor, at, crash, note, partition, play};
@@ -173,10 +175,11 @@ fn a_holder_that_pauses_while_it_fences_never_displaces_a_later_one() {
                 let node = crate::support::scene::node(&me).await?;
                 let pauses = if me.index() == 0 { vec![8_000] } else { Vec::new() };
                 let slow = Arc::new(Slow(store.clone(), Arc::new(pauses.into())));
-                let outside = node
-                    .state()
-                    .within(Duration::from_secs(9))
-                    .locks_in(slow, "binding".to_owned());
+                let outside = with_locks_in(
+                    node.state().within(Duration::from_secs(9)),
+                    slow,
+                    "binding".to_owned(),
+                );
                 at([3_000, 5_000, 100_000][me.index()]).await;
                 let owner = me.index().to_string();
                 let token = outside

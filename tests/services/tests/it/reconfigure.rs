@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate::config::ReplicationMode;
+use quorate::internal::{current_config, reconfigure};
 use quorate::{Config, FailoverRole, Node};
 use quorate_sim::Direction;
 use tokio::time::sleep;
@@ -10,9 +11,9 @@ use tokio::time::sleep;
 use crate::support::scene::{Actor, Notes, at, node, note, partition, play};
 
 async fn change(node: &Node, edit: impl FnOnce(&mut Config)) -> anyhow::Result<()> {
-    let mut config = Config::clone(&node.current_config());
+    let mut config = Config::clone(&current_config(node));
     edit(&mut config);
-    Ok(node.reconfigure(config).await?)
+    Ok(reconfigure(node, config).await?)
 }
 
 /// Enables failover on a running node, and changes its lease every few seconds.

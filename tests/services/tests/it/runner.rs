@@ -1,4 +1,5 @@
 //! The order of a shutdown, and the cause that a runner reports.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::io;
 use std::time::Duration;
@@ -69,7 +70,7 @@ fn a_shutdown_withdraws_then_waits_then_drains_then_stops_the_node() {
                 1 => {
                     let probe = async {
                         at(10_100).await;
-                        assert!(!node.is_ready());
+                        assert!(node.readiness().is_err());
                     };
                     tokio::join!(serve(&me, node.state()), probe).0?;
                     assert_eq!(
@@ -104,7 +105,7 @@ fn every_other_end_is_an_error_that_names_its_cause() {
     ] {
         let notes = play((1, 40), &[], move |me| async move {
             let node = node(&me).await?;
-            let runner = node.runner().task("task", async move {
+            let runner = node.state().runner().task("task", async move {
                 match case {
                     0 => return Err("no database"),
                     1 => std::panic::resume_unwind(Box::new(())),
@@ -149,7 +150,7 @@ fn a_node_that_is_stopped_from_elsewhere_waits_for_the_runner() {
         let node = node_with(&me, Config::builder().enable_state().drain_grace(2 * SECOND)).await?;
         if me.index() == 1 {
             let state = node.state();
-            let runner = node.runner().server("server", |stop| async move {
+            let runner = node.state().runner().server("server", |stop| async move {
                 stop.await;
                 state.set("last", "request").await.map(drop)
             });
@@ -171,13 +172,13 @@ fn dropping_a_runner_aborts_its_tasks_and_leaves_the_node_running() {
         let node = node(&me).await?;
         let (alive, aborted) = tokio::sync::oneshot::channel::<()>();
         let state = node.state();
-        let runner = node.runner().task("task", async move {
+        let runner = node.state().runner().task("task", async move {
             let _alive = alive;
             state.stopping().await;
             Ok::<_, RunnerError>(())
         });
         assert!(timeout(SECOND, runner.run_until(sleep(FOREVER))).await.is_err());
-        assert!(timeout(SECOND, aborted).await?.is_err() && node.is_ready());
+        assert!(timeout(SECOND, aborted).await?.is_err() && node.readiness().is_ok());
         note(&me, "done");
         Ok(())
     });
@@ -231,8 +232,8 @@ fn a_runner_reports_the_failure_of_its_node() {
         [(5_000, quorate_sim::Fault::SyncFails { target: crate::support::scene::seat(1) })];
     let notes = play((1, 20), &faults, |me| async move {
         let node = node(&me).await?;
-        let job = node.job("job").run(|lock| async move { lock.ends().await });
-        let runner = node.runner().task("job", job).server("server", |stop| async {
+        let job = node.state().job("job").run(|lock| async move { lock.ends().await });
+        let runner = node.state().runner().task("job", job).server("server", |stop| async {
             stop.await;
             io::Result::Ok(())
         });

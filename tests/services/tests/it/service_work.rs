@@ -1,4 +1,5 @@
 //! The health summary covers the jobs and the primary of the service, at every node.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::pending;
 use std::time::Duration;
@@ -30,8 +31,8 @@ fn a_job_that_has_given_up_or_keeps_failing_is_reported_until_that_is_over() {
         let work =
             |_| async { if now() < 30_000 { Err("our key is refused".into()) } else { Ok(()) } };
         if me.index() == 0 {
-            tokio::spawn(node.job("report").every(FOREVER).attempts(1).try_run(work));
-            tokio::spawn(node.job("import").every(FOREVER).try_run(work));
+            tokio::spawn(node.state().job("report").every(FOREVER).attempts(1).try_run(work));
+            tokio::spawn(node.state().job("import").every(FOREVER).try_run(work));
         }
         let both = summary_at(20_000, &node).await;
         assert_warns(&both, "The job report has given up", "our key is refused");
@@ -63,12 +64,12 @@ fn a_job_that_no_process_offers_is_overdue_after_a_minute() {
         if me.index() != 1 {
             return Ok(());
         }
-        let offer = |name| node.job(name).until(sleep(2 * SECOND));
+        let offer = |name| node.state().job(name).until(sleep(2 * SECOND));
         let ended = tokio::join!(
             biased;
             offer("feed").run(|_| pending()),
             offer("poll").every(10 * SECOND).run(|_| async {}),
-            offer("yearly").cron("0 0 1 7 *", "UTC").run(|_| async { Ok(()) }),
+            offer("yearly").cron("0 0 1 7 *", "UTC").try_run(|_| async { Ok(()) }),
         );
         assert_eq!(ended, (Ok(()), Ok(()), Ok(())));
         assert_eq!(summary_at(55_000, &node).await.level, Level::Good);
@@ -91,10 +92,10 @@ fn a_request_that_no_process_takes_up_and_failures_that_take_minutes_are_reporte
         if me.index() != 0 {
             return Ok(());
         }
-        let yearly = node.job("yearly").cron("0 0 1 7 *", "UTC").until(sleep(2 * SECOND));
-        yearly.run(|_| async { Ok(()) }).await?;
+        let yearly = node.state().job("yearly").cron("0 0 1 7 *", "UTC").until(sleep(2 * SECOND));
+        yearly.try_run(|_| async { Ok(()) }).await?;
         node.state().jobs().run_now("yearly").await?;
-        tokio::spawn(node.job("feed").try_run(|_| async {
+        tokio::spawn(node.state().job("feed").try_run(|_| async {
             sleep(if now() < 190_000 { 70 * SECOND } else { FOREVER }).await;
             Err("the connection timed out".into())
         }));
@@ -120,9 +121,11 @@ fn a_run_is_overdue_only_when_it_has_held_up_the_next_one_for_an_hour() {
             let due = wall_clock() - 7_200_000;
             let run = format!(r#"{{"due":{due},"attempt":1,"node":"","token":1}}"#);
             let record = format!(r#"{{"done":0,"holder":1,"run":{run}}}"#).into_bytes();
-            let key = quorate_core::reserved_names::job_record(name);
+            let key = quorate_core::internal::reserved_names::job_record(name);
             LockService::compare_and_swap(&node.state(), &key, 0, record).await?;
-            tokio::spawn(node.job(name).every((hours * 3_600 + 10) * SECOND).run(|_| pending()));
+            tokio::spawn(
+                node.state().job(name).every((hours * 3_600 + 10) * SECOND).run(|_| pending()),
+            );
         }
         let summary = summary_at(15_000, &node).await;
         assert_warns(&summary, "The job poll is overdue", "over an hour");
@@ -192,7 +195,7 @@ fn a_job_that_has_only_lost_its_nodes_is_not_called_failing() {
     let notes = play((1, 45), &crashes, |me| async move {
         let node = node(&me).await?;
         if me.index() == 1 {
-            node.job("feed").takeover(2 * SECOND).run(|_| pending()).await?;
+            node.state().job("feed").takeover(2 * SECOND).run(|_| pending()).await?;
         }
         let summary = summary_at(40_000, &node).await;
         assert_warns(&summary, "The job feed keeps losing its node", "continues by itself");

@@ -1,5 +1,6 @@
 //! The verdict of each node beside the truth, in each fault that the simulator can make. The truth is the fault
 //! itself, and whether writes succeed at each node.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use quorate_health::descendants;
+use quorate_health::internal::descendants;
 use quorate_tests::{Cluster, Daemon, PATIENCE, Witness, binary, skip, wait_until};
 
 use crate::common::{ctl, single_node, three_nodes};

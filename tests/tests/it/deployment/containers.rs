@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use quorate_health::descendants;
+use quorate_health::internal::descendants;
 use quorate_tests::{
     Client, ClusterOptions, Daemon, PATIENCE, binary, free_port, skip, wait_until,
 };

@@ -29,7 +29,7 @@ fn queries_name_only_metrics_and_labels_that_nodes_export() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let client = quorate_client::Client::builder().cluster_name("test").token(TOKEN).tls_ca(&ca);
     let client = runtime.block_on(client.connect([cluster.cluster_address(0)])).unwrap();
-    runtime.spawn(client.job("j").cron("0 0 0 1 1 * 2999", "UTC").run(|_| async { Ok(()) }));
+    runtime.spawn(client.job("j").cron("0 0 0 1 1 * 2999", "UTC").try_run(|_| async { Ok(()) }));
 
     let queries: Vec<Query> = alerts().into_iter().chain(panels()).chain(variables()).collect();
     let mut exported = Exported::default();

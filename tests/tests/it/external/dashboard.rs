@@ -162,7 +162,7 @@ fn the_name_and_the_error_of_a_job_stay_text() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let client = quorate_client::Client::builder().cluster_name("test");
     let client = runtime.block_on(client.connect([cluster.cluster_address(0)])).expect("a client");
-    runtime.spawn(client.job(NAME).cron(FAR_AWAY, "UTC").run(|_| async { Err(ERROR.into()) }));
+    runtime.spawn(client.job(NAME).cron(FAR_AWAY, "UTC").try_run(|_| async { Err(ERROR.into()) }));
     // Unlike the failing job, this one always has a holder.
     runtime.spawn(client.job("idle").on("<u>host").cron(FAR_AWAY, "UTC").try_run(async |_| Ok(())));
     cluster.until(|| runtime.block_on(client.jobs().run_now(NAME)).ok());

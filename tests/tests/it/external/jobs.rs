@@ -1,4 +1,5 @@
 //! The scenes of jobs over PostgreSQL and etcd.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use quorate::{LockService as _, Unanswered};
 use quorate_lock::Job;

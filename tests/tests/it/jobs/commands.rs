@@ -1,4 +1,5 @@
 //! Limits, shutdown and the commands of operators.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

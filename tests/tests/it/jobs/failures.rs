@@ -100,7 +100,7 @@ pub(super) fn scenes() -> Scenes {
     scenes! { scene:
         "a refusal at the start" => {
             Flaky::install(&mut scene, refused(), 1);
-            assert_eq!(scene.cron(EACH_SECOND).run(succeed).await, Err(refused()));
+            assert_eq!(scene.cron(EACH_SECOND).try_run(succeed).await, Err(refused()));
         },
         "refusals later" => {
             let flaky = Flaky::install(&mut scene, refused(), 0);

@@ -69,7 +69,7 @@ impl Scene {
         W: Future<Output = Result<(), RunError>> + Send + 'static,
     {
         let (begin, begun) = mpsc::channel(1_000);
-        self.offers.spawn(job.run(move |run| {
+        self.offers.spawn(job.try_run(move |run| {
             let _ = begin.try_send(run.clone());
             work(run)
         }));

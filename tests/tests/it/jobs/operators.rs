@@ -21,7 +21,7 @@ fn an_operator_controls_the_job_of_a_client() {
         .unwrap();
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let job = client.job(NAME).cron(super::FAR_AWAY, "UTC").until(stopped);
-    let job = runtime.spawn(job.run(|_| async { Err("the <i>bank</i> is closed".into()) }));
+    let job = runtime.spawn(job.try_run(|_| async { Err("the <i>bank</i> is closed".into()) }));
     let jobs = |words: &[&str]| {
         let output = quoratectl(cluster.api_address(0), &[&["jobs"], words].concat());
         (

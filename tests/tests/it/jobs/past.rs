@@ -72,7 +72,7 @@ pub(super) fn scenes() -> Scenes {
         },
         "schedules that make no sense" => {
             for expression in ["0 0 31 2,4 *", "0 0 0 29 2 * 2027", "*/61 * * * *", "0 0 1 */13 *"] {
-                assert!(scene.cron(expression).run(succeed).await.is_err(), "{expression}");
+                assert!(scene.cron(expression).try_run(succeed).await.is_err(), "{expression}");
             }
             assert!(scene.jobs().get(scene.name).await.is_err());
         },

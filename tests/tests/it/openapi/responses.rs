@@ -125,7 +125,7 @@ fn jobs(api: &Checked<'_>, cluster: &Cluster) {
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let fails = Arc::new(AtomicBool::new(false));
     let failing = Arc::clone(&fails);
-    let job = client.job("j").cron("0 0 0 1 1 * 2999", "UTC").until(stopped).run(move |_| {
+    let job = client.job("j").cron("0 0 0 1 1 * 2999", "UTC").until(stopped).try_run(move |_| {
         let fails = failing.load(Ordering::SeqCst);
         async move { if fails { Err("the bank is closed".into()) } else { Ok(()) } }
     });

@@ -244,6 +244,7 @@ impl<'a> Item<'a> {
 /// Whether the module at `path` only connects the workspace's own crates, so that programs can't rely
 /// on it. An item in it is still described under any other path that exports it.
 fn is_exempt(path: &str) -> bool {
+    // Up to 0.1.1, `driver` was a hidden module beside `internal`.
     path.ends_with("::internal") || path == "quorate_tokio::driver"
 }
 

@@ -1,5 +1,6 @@
 //! `cargo xtask tidy`: checks the architecture rules.
 
+mod hidden_items;
 mod imports;
 mod layers;
 mod shipped_features;
@@ -51,6 +52,7 @@ pub(crate) fn run() -> ExitCode {
         sources(folder, &mut broken);
         drivers(folder, &mut broken);
         invariants(folder, &mut broken);
+        broken.extend(hidden_items::violations(&folder.join("src")));
         broken.extend(imports::violations(&folder.join("src")));
     }
     picture(&crates, &mut broken);

@@ -36,12 +36,14 @@ const ROOT: &[&str] = &[
     "connect",
 ];
 
-const MODULES: &[&str] =
-    &["config", "errors", "health", "jobs", "merged", "offline", "parts", "state", "status"];
+const MODULES: &[&str] = &[
+    "config", "errors", "health", "jobs", "machine", "merged", "offline", "parts", "state",
+    "status",
+];
 
-/// Folders with hidden methods, and what precedes a call of them.
+/// Folders with deprecated methods, and what precedes a call of them.
 const RECEIVERS: &[(&str, &[&str])] = &[
-    ("crates/quorate/src/runtime/handles", &["node."]),
+    ("crates/quorate/src/deprecated", &["node."]),
     ("crates/quorate-dist-state/src/running", &["state.", "state().", "client."]),
 ];
 
@@ -109,6 +111,7 @@ fn visible_names(source: &str) -> BTreeSet<&str> {
         }
     }
     names.remove("");
+    names.remove("internal");
     names
 }
 
@@ -118,7 +121,7 @@ fn hidden_calls(root: &Path) -> Vec<String> {
         let mut files = Vec::new();
         files_with(&["rs"], &root.join(folder), &mut files);
         for file in files {
-            for method in hidden_methods(&read(&file)) {
+            for method in deprecated_methods(&read(&file)) {
                 calls.extend(receivers.iter().map(|receiver| format!("{receiver}{method}(")));
             }
         }
@@ -126,9 +129,9 @@ fn hidden_calls(root: &Path) -> Vec<String> {
     calls
 }
 
-fn hidden_methods(source: &str) -> impl Iterator<Item = &str> {
-    source.split("#[doc(hidden)]\n").skip(1).filter_map(|rest| {
-        let item = rest.lines().map(str::trim).find(|line| !line.starts_with('#'))?;
+fn deprecated_methods(source: &str) -> impl Iterator<Item = &str> {
+    source.split("#[deprecated(").skip(1).filter_map(|rest| {
+        let item = rest.lines().map(str::trim).find(|line| line.contains("fn "))?;
         let (_, name) = item.strip_prefix("pub")?.split_once(" fn ")?;
         Some(identifier(name))
     })

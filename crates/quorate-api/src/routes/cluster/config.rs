@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::response::Response;
 use quorate::ConfigOption;
+use quorate::internal::current_config;
 use serde::Serialize;
 
 use crate::app::App;
@@ -33,7 +34,7 @@ struct LimitsBody {
 
 /// `GET /v1/config`
 pub(crate) async fn config(State(app): State<App>) -> Response {
-    let config = app.node.current_config();
+    let config = current_config(&app.node);
     let options = config.options().map(|ConfigOption { name, about, value, origin, .. }| {
         let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
         (name, OptionBody { value, origin, about })

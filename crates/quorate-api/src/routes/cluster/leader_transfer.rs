@@ -5,7 +5,7 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
 use quorate::{NodeId, TransferError};
-use quorate_core::millis;
+use quorate_core::{BootClock, Clock as _, millis};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
@@ -42,10 +42,10 @@ pub(crate) async fn transfer(
         Err(error) => return Err(Problem::bad_request(&app, format!("`to`: {error}"))),
     };
     let wait = deadline(&app, &headers)?;
-    let began = app.node.now();
+    let began = BootClock.now();
     match app.node.cluster().transfer_leadership(to, wait).await {
         Ok(transferred) => {
-            let took_ms = millis(app.node.now().since(began));
+            let took_ms = millis(BootClock.now().since(began));
             let leader = transferred.leader.to_string();
             Ok(ok(&app, TransferredBody { leader, term: transferred.term.0, took_ms }))
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::response::Response;
 use quorate::{DiskId, GossipStatus, PeerStatus};
-use quorate_core::{Instant, millis};
+use quorate_core::{BootClock, Clock as _, Instant, millis};
 use serde::Serialize;
 
 use super::member_fields::{kind, split_address};
@@ -123,7 +123,7 @@ impl From<GossipStatus> for OwnGossipBody {
 /// `GET /v1/members`
 pub(crate) async fn members(State(app): State<App>) -> Response {
     let status = app.node.status();
-    let now = app.node.now();
+    let now = BootClock.now();
     let members = status.nodes().into_iter().map(|(id, state)| {
         let neighbour = status.neighbours.get(&id);
         let member = status.configuration.member(&id);

@@ -1,6 +1,6 @@
 //! The release of this node, as part of `/v1/status` and `/v1/cluster`.
 
-use quorate_core::DATA_FORMATS;
+use quorate_core::internal::DATA_FORMATS;
 use serde::Serialize;
 
 #[derive(Debug, Serialize)]

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures_util::stream;
 use quorate::BackupError;
+use quorate::internal::backup_file;
 use tokio::task::spawn_blocking;
 
 use crate::app::App;
@@ -19,7 +20,7 @@ pub(crate) async fn download(State(app): State<App>) -> Result<Response, Problem
         BackupError::Read(error) => Problem::from_read_error(&app, &error),
         error => Problem::internal(&app, error.to_string()).with_status(503),
     })?;
-    let file = spawn_blocking(move || backup.file()).await;
+    let file = spawn_blocking(move || backup_file(&backup)).await;
     let file = file.map_err(|error| Problem::internal(&app, error.to_string()))?;
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream".to_owned()),

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use quorate::jobs::{JobError, JobStatus, Jobs};
 use quorate::{LockService, Unanswered};
-use quorate_core::reserved_names::JOB_PREFIX;
+use quorate_core::internal::reserved_names::JOB_PREFIX;
 use serde::Serialize;
 
 use super::locks::held;

@@ -10,6 +10,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt as _;
 use futures_util::stream::{once, unfold};
+use quorate::parts::{Link as _, Query, ReadLevel};
 use quorate::{Failure, KeyChange, Node, Seen, Watched};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -42,19 +43,18 @@ pub(crate) async fn stream(
     if app.node.config().cluster.witness {
         return Err(Problem::of_failure(&app, &Failure::Behind));
     }
-    let watch = match last.or(after) {
+    let seen: Seen = match last.or(after) {
         None => {
-            state.watch(prefix).await.map_err(|error| Problem::from_read_error(&app, &error))?
+            let newest = state.read_at(Query::Revision, ReadLevel::Linearizable).await;
+            let (_, revision) = newest.map_err(|error| Problem::from_read_error(&app, &error))?;
+            revision.into()
         }
-        Some(after) => {
-            let seen: Seen = after.parse().map_err(|_| {
-                let detail =
-                    format!("after: `{after}` is neither a revision nor the id of an event");
-                Problem::bad_request(&app, detail)
-            })?;
-            state.watch_since(prefix, seen)
-        }
+        Some(after) => after.parse().map_err(|_| {
+            let detail = format!("after: `{after}` is neither a revision nor the id of an event");
+            Problem::bad_request(&app, detail)
+        })?,
     };
+    let watch = state.link().watch(prefix, seen);
     // The first event tells the client that the watch has begun, and where it can resume.
     let first = Event::default()
         .id(watch.seen().to_string())

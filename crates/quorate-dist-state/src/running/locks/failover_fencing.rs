@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use quorate_core::internal::reserved_names::STORE_ID;
 use quorate_core::{
     Asked, BootClock, Clock as _, FencingToken, Instant, LockService, Unanswered, entropy,
 };
-use quorate_lock::{STORE_ID, STORE_ID_PREFIX, store_id};
+use quorate_lock::internal::STORE_ID_PREFIX;
+use quorate_lock::store_id;
 
 use crate::caller::lock_calls;
 use crate::protocol::answer::{Found, NotDone};
@@ -43,25 +45,26 @@ struct Proxy {
     renew_at: Instant,
 }
 
-impl<L: Link> State<L> {
-    /// A handle that, as a [`LockService`], keeps its locks and records in `store`. Guards of these locks still fence
-    /// writes to the shared state. It serves one held lock at a time, which is what failover needs.
-    ///
-    /// The first handle writes the ID of its store to the key `binding`. If that key holds anything else, every call
-    /// is refused, so that processes with different stores can never hold the same lock.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn locks_in(self, store: Arc<dyn LockService>, binding: String) -> Self {
-        let external = FailoverStore {
-            store,
-            binding,
-            bound_id: Mutex::new(None),
-            instance: entropy(),
-            proxy: Mutex::new(None),
-            taking: tokio::sync::Mutex::new(()),
-        };
-        Self { external: Some(Arc::new(external)), ..self }
-    }
+/// A handle that, as a [`LockService`], keeps its locks and records in `store`. Guards of these locks still fence
+/// writes to the shared state. It serves one held lock at a time, which is what failover needs.
+///
+/// The first handle writes the ID of its store to the key `binding`. If that key holds anything else, every call
+/// is refused, so that processes with different stores can never hold the same lock.
+#[must_use]
+pub fn with_locks_in<L: Link>(
+    state: State<L>,
+    store: Arc<dyn LockService>,
+    binding: String,
+) -> State<L> {
+    let external = FailoverStore {
+        store,
+        binding,
+        bound_id: Mutex::new(None),
+        instance: entropy(),
+        proxy: Mutex::new(None),
+        taking: tokio::sync::Mutex::new(()),
+    };
+    State { external: Some(Arc::new(external)), ..state }
 }
 
 // Keeps `State` unwind-safe. A panic leaves nothing half-changed here, because each field is replaced as a whole.

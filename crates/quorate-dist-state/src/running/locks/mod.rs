@@ -15,7 +15,7 @@
 //!   expires, so that a dead waiter does not block the lock for its whole TTL.
 
 pub(super) mod call_number;
-pub(super) mod failover_fencing;
+pub(crate) mod failover_fencing;
 pub(super) mod fencing;
 mod lock_service;
 pub(super) mod take_lock;
@@ -161,7 +161,6 @@ impl<L: Link> State<L> {
     /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a shorter TTL
     /// gets it, too. Returns the ID, and how long the lock lasts. Dropping the future has the same effect as for
     /// `acquire_lock`.
-    #[doc(hidden)]
     pub async fn acquire_lock_up_to(
         &self,
         name: impl Into<String> + Send,
@@ -203,7 +202,6 @@ impl<L: Link> State<L> {
     }
 
     /// Executes a single operation on a lock.
-    #[doc(hidden)]
     pub async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, L::WriteError> {
         match self.run(Op::Lock(op)).await? {
             Reply::Lock(reply) => Ok(reply),

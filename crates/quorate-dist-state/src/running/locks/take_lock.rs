@@ -24,7 +24,6 @@ pub trait LockQueue: Link {
 
     /// Whether another owner seems to hold the lock `name`, if the link can tell without a request. A wrong answer
     /// only costs time.
-    #[doc(hidden)]
     fn seems_held_by_another(&self, _name: &str, _owner: &[u8]) -> bool {
         false
     }

@@ -35,7 +35,6 @@ impl<L: Link> State<L> {
 
     /// For a node's state machine, which has sessions of its own: retries `command` as [`with_retries`](Self::with_retries)
     /// does. It must never have been sent before, and take effect only once however often it is sent.
-    #[doc(hidden)]
     pub async fn write_idempotent(
         &self,
         command: Command,

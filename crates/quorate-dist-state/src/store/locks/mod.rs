@@ -116,7 +116,6 @@ impl LockImage {
     }
 
     /// The owner that holds the lock `name`.
-    #[doc(hidden)]
     #[must_use]
     pub fn owner_of(&self, name: &Bytes) -> Option<&Bytes> {
         first_of(&self.places, name).map(|(_, place)| &place.owner)

@@ -102,14 +102,4 @@ impl<S: LockService + Clone + 'static> Scheduled<S> {
             job.offer(Schedule::Cron(Box::new(Cron { calendar, missed })), work).await
         }
     }
-
-    /// The same as [`try_run`](Self::try_run).
-    #[doc(hidden)]
-    pub fn run<F, W>(self, work: F) -> impl Future<Output = Result<(), Unanswered>> + Send
-    where
-        F: FnMut(Run<S>) -> W + Send,
-        W: Future<Output = Result<(), RunError>> + Send,
-    {
-        self.try_run(work)
-    }
 }

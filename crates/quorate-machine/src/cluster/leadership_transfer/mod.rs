@@ -5,7 +5,8 @@ mod slow_disk;
 
 use std::time::Duration;
 
-use quorate_core::{Change, Instant, LogIndex, LogView as _, MemberKind, NodeId, Snapshot, mutant};
+use quorate_core::internal::is_detached;
+use quorate_core::{Change, Instant, LogIndex, LogView as _, MemberKind, NodeId, mutant};
 use quorate_dist_state::{Answer, Failure};
 use quorate_election::{self as election, LeaderHealth, Role, TransferPolicy};
 use quorate_membership::HealthDigest;
@@ -422,8 +423,7 @@ fn transfer_candidates(raft: &RaftReplica) -> impl Iterator<Item = (&NodeId, u8)
 /// Whether `peer` is loading a large state, so that it would refuse to campaign. It has then applied less than the log
 /// has dropped.
 fn is_loading(peer: &Progress, raft: &RaftReplica) -> bool {
-    raft.log().snapshot().is_some_and(Snapshot::is_detached)
-        && peer.commit.next() < raft.log().first_index()
+    raft.log().snapshot().is_some_and(is_detached) && peer.commit.next() < raft.log().first_index()
 }
 
 /// How long a transfer waits for the leader's state machine.

@@ -1,12 +1,15 @@
 //! Takes snapshots of the applied state, and replaces the state by a leader's snapshot.
 
+use quorate_core::internal::{is_detached, state_bytes_of};
 use quorate_core::{LogIndex, Outbox, Snapshot, buggify, mutant};
 use quorate_dist_state::Store;
 use quorate_replication::Replicator;
+use quorate_replication::internal::awaits_state;
 
 use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
 use crate::applier::disk_task::{DiskTask, StateToLoad};
-use crate::applier::lazy_snapshot::LazySnapshot;
+use crate::applier::lazy_snapshot::{LazySnapshot, is_large};
+use crate::applier::snapshot_format::try_encode;
 use crate::applier::{Applier, SnapshotError, StateImage};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
@@ -23,9 +26,9 @@ impl State {
     pub(crate) fn install(&mut self, snapshot: Snapshot, out: &mut Outbox<Effect>) {
         self.snapshot_at = None;
         self.installing = snapshot.last.index;
-        self.journal.restart(snapshot.state_bytes());
+        self.journal.restart(state_bytes_of(&snapshot));
         let own = self.applier.own().cloned();
-        if snapshot.is_detached() {
+        if is_detached(&snapshot) {
             // The two states together may not fit into memory.
             let replaced = self.applier.unload();
             self.forget_lag();
@@ -123,9 +126,9 @@ impl State {
         let must_store = std::mem::take(&mut self.must_store) || is_upgraded || has_shrunk;
         let mut image = self.applier.image();
         let store = self.applier.store();
-        if self.streams && image.is_large() {
+        if self.streams && is_large(&image) {
             image.is_for_journal = must_store || self.has_long_journal();
-            image.is_for_followers = replicator.awaits_state();
+            image.is_for_followers = awaits_state(replicator);
             return self.take_large_snapshot(image, out);
         }
         self.journal.restart(store.bytes());
@@ -134,7 +137,7 @@ impl State {
             out.push(Effect::Encode(image));
             return None;
         }
-        let encoded = image.try_encode();
+        let encoded = try_encode(image);
         if let Err(SnapshotError::Damaged) = encoded {
             self.found_damage(out);
         }

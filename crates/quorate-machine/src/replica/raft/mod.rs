@@ -6,6 +6,7 @@ mod snapshots;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_core::internal::state_bytes_of;
 use quorate_core::{
     Change, ClusterId, Configuration, DiskId, DiskLossRisk, Entry, Identity, Instant, Lane, LogId,
     LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng,
@@ -73,7 +74,7 @@ impl RaftReplica {
             && let Some(snapshot) = &recovered.snapshot
             && snapshot.last != state.applier.applied()
         {
-            state.install(snapshot.clone().into(), snapshot.state_bytes())?;
+            state.install(snapshot.clone().into(), state_bytes_of(snapshot))?;
         }
         let config = setup.election.clone();
         let ballot = recovered.ballot.clone();

@@ -1,9 +1,11 @@
 //! Passes snapshots between the log, the state and the driver.
 
-use quorate_core::{
-    Instant, LogId, LogIndex, LogView as _, Outbox, Snapshot, SnapshotSource, large_state_bytes,
-};
+use quorate_core::internal::{SnapshotSource, is_detached, large_state_bytes};
+use quorate_core::{Instant, LogId, LogIndex, LogView as _, Outbox, Snapshot};
 use quorate_replication as replication;
+use quorate_replication::internal::{
+    bootstrap_at, pass_on_snapshots_above, replicator_mut, send_lazily, set_loading, take_pieces,
+};
 
 use crate::applier::background_work::{DecodedState, Done};
 use crate::applier::disk_task::DiskTask;
@@ -15,7 +17,7 @@ use crate::replica::raft::RaftReplica;
 impl RaftReplica {
     pub(crate) fn stream_large_states(&mut self) {
         self.state.stream_large_states();
-        self.consensus.replicator_mut().pass_on_snapshots_above(large_state_bytes());
+        pass_on_snapshots_above(replicator_mut(&mut self.consensus), large_state_bytes());
     }
 
     /// The log wants a snapshot as soon as the state has reached `at`.
@@ -57,7 +59,9 @@ impl RaftReplica {
         }
         if let Some(head) = &snapshot.head {
             let source = &snapshot.source;
-            self.compact(out, |raft| raft.consensus.replicator_mut().send_lazily(source, head));
+            self.compact(out, |raft| {
+                send_lazily(replicator_mut(&mut raft.consensus), source, head);
+            });
         }
     }
 
@@ -76,7 +80,7 @@ impl RaftReplica {
 
     /// Passes the pieces of a large snapshot to the driver. Call it before the records of the same step go out.
     pub(crate) fn write_pieces(&mut self, out: &mut Outbox<Effect>) {
-        for piece in self.consensus.replicator_mut().take_pieces() {
+        for piece in take_pieces(replicator_mut(&mut self.consensus)) {
             if !self.disk_trust.is_abandoned() {
                 out.push(DiskTask::Receive(piece).into());
             }
@@ -91,9 +95,9 @@ impl RaftReplica {
         out: &mut Outbox<Effect>,
     ) {
         if !source.is_lazy() {
-            self.consensus.bootstrap_at(now, source.encode());
+            bootstrap_at(&mut self.consensus, now, source.encode());
         } else if self.log().tip() == LogId::ZERO {
-            self.consensus.bootstrap_at(now, source.detached());
+            bootstrap_at(&mut self.consensus, now, source.detached());
             out.push(DiskTask::ReceiveWhole(source).into());
         }
     }
@@ -101,7 +105,7 @@ impl RaftReplica {
     /// Replaces the state by a snapshot of the leader.
     pub(crate) fn install(&mut self, snapshot: Snapshot, out: &mut Outbox<Effect>) {
         // A witness has no state to replace, and an abandoned disk has no file to load it from.
-        let has_no_file = snapshot.is_detached() && self.disk_trust.is_abandoned();
+        let has_no_file = is_detached(&snapshot) && self.disk_trust.is_abandoned();
         if !self.is_witness() && !has_no_file {
             self.state.install(snapshot, out);
             self.note_loading();
@@ -121,6 +125,6 @@ impl RaftReplica {
 
     const fn note_loading(&mut self) {
         let is_loading = self.applier().is_unloaded();
-        self.consensus.replicator_mut().set_loading(is_loading);
+        set_loading(replicator_mut(&mut self.consensus), is_loading);
     }
 }

@@ -10,7 +10,7 @@ use quorate_core::{
     MemberKind, NodeId, Outbox, Recovered,
 };
 use quorate_dist_state::{Answer, Op, Request, StateMachineOp};
-use quorate_machine::internal::{CallTimer, Supervision};
+use quorate_machine::internal::{CallTimer, Supervision, run_commands_in_batches, supervised};
 use quorate_machine::{DecodedState, Effect, NamedStateMachine, NodeInput, NodeMachine, RequestId};
 use quorate_membership::Channel;
 use quorate_raft::StateMachine;
@@ -125,14 +125,14 @@ impl Cluster {
         setup.membership.seeds = vec![address(0).to_string()];
         setup.founders = Some(BootstrapProposal { cluster: ClusterId(7), configuration });
         let supervision = Supervision { timer: Some(Box::new(WorkClock)), ..Default::default() };
-        let worker = NamedStateMachine::new("worker", Worker).supervised(supervision);
+        let worker = supervised(NamedStateMachine::new("worker", Worker), supervision);
         let mut out = Outbox::new();
         let empty = Recovered::default();
         let seed = place as u64 + 1;
         let mut node =
             NodeMachine::with_state_machine(setup, Some(worker), &empty, seed, self.now, &mut out)
                 .expect("an empty disk fits");
-        node.run_commands_in_batches();
+        run_commands_in_batches(&mut node);
         self.nodes.push(node);
         self.perform(place, &mut out);
         for peer in (0..3).filter(|peer| *peer != place) {

@@ -3,7 +3,8 @@
 
 use std::hash::Hash;
 
-use quorate_core::{Instant, Lane, LogId, Outbox, SnapshotSource, buggify};
+use quorate_core::internal::{SnapshotSource, is_detached};
+use quorate_core::{Instant, Lane, LogId, Outbox, buggify};
 
 use crate::io::Output;
 use crate::log::Log;
@@ -102,7 +103,7 @@ impl Peer {
         let (newest, head) = log.snapshot().zip(log.snapshot_head())?;
         if self.is_witness {
             Some(SnapshotTransfer::new(newest.without_state().into(), head.without_state()))
-        } else if newest.is_detached() {
+        } else if is_detached(newest) {
             None
         } else {
             Some(SnapshotTransfer::new(newest.clone().into(), head.clone()))

@@ -3,17 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use quorate_core::internal::large_state_bytes;
 use quorate_core::{
     BootEpoch, ClusterId, DiskId, Identity, Outbox, Record, Recovered, Rng, Term, Token,
-    large_state_bytes,
 };
 use quorate_dist_state::Answer;
 use quorate_election::{BootstrapConfig, PeerMemory};
-use quorate_machine::internal::LoadedState;
-use quorate_machine::{NodeError, NodeMachine, NodeSetup};
+use quorate_machine::internal::{
+    LoadedState, run_commands_in_batches, start_with_format, stream_large_states,
+};
+use quorate_machine::{NodeError, NodeSetup};
 use quorate_membership::Tags;
-use quorate_offline::{LoadError, load_state};
+use quorate_offline::internal::{LoadError, load_state};
 use quorate_sim_engine::{Boot, BootRefused, Effects, Seat};
+use quorate_storage::internal::{detach_above, disk_of};
 use quorate_storage::{Journal, OpenError};
 
 use super::NodeProgram;
@@ -36,7 +39,7 @@ impl NodeProgram {
         let _release = releases.simulate(boot.seat);
         let next = DiskId(Rng::stream(boot.seed, "next disk").next_u64().max(1));
         let disk = boot.disk.attach();
-        let options = settings.journal.clone().detach_above(large_state_bytes());
+        let options = detach_above(settings.journal.clone(), large_state_bytes());
         let (mut journal, mut recovered) = Journal::open_or_put_aside(disk, options, next)
             .map_err(|error| refusal(error, &settings, boot.seat))?;
         let put_aside = journal.opened().put_aside.as_ref().map(|aside| aside.why.clone());
@@ -78,24 +81,17 @@ impl NodeProgram {
         };
         let mut outbox = Outbox::new();
         let state = initial_state(&mut journal, &settings, boot.seat)?;
-        let mut machine = NodeMachine::with_initial_format(
-            setup,
-            state,
-            2,
-            &recovered,
-            boot.seed,
-            boot.now,
-            &mut outbox,
-        )
-        .map_err(|error| match &error {
-            // The older release received a snapshot of a later format and stopped for that reason.
-            NodeError::Snapshot(why) if settings.releases.is_older(boot.seat) => {
-                settings.releases.refuse(boot.seat, why)
-            }
-            _ => BootRefused::Never(error.to_string()),
-        })?;
-        machine.stream_large_states();
-        machine.run_commands_in_batches();
+        let mut machine =
+            start_with_format(setup, state, 2, &recovered, boot.seed, boot.now, &mut outbox)
+                .map_err(|error| match &error {
+                    // The older release received a snapshot of a later format and stopped for that reason.
+                    NodeError::Snapshot(why) if settings.releases.is_older(boot.seat) => {
+                        settings.releases.refuse(boot.seat, why)
+                    }
+                    _ => BootRefused::Never(error.to_string()),
+                })?;
+        stream_large_states(&mut machine);
+        run_commands_in_batches(&mut machine);
         let found = known.map(|_| PeerMemory::of_disk(&recovered.ballot, machine.log()));
         let mut program = Self {
             machine,
@@ -145,12 +141,12 @@ fn initial_state(
     let own = (has_data && settings.has_state_machine).then(counter::state_machine);
     let mut state = LoadedState::new(settings.limits.clone(), own);
     if has_data && let Some(detached) = journal.opened().detached.clone() {
-        load_state(journal.disk(), &detached, &mut state, |_, _, _| {}).map_err(
-            |error| match error {
+        load_state(disk_of(journal), &detached, &mut state, |_, _, _| {}).map_err(|error| {
+            match error {
                 LoadError::Disk(error) => refusal(error, settings, seat),
                 LoadError::State(why) => BootRefused::Never(why.error.to_string()),
-            },
-        )?;
+            }
+        })?;
     }
     Ok(state)
 }

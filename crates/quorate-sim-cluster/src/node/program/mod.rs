@@ -6,17 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use quorate_core::internal::is_detached;
 use quorate_core::{
     Ballot, ClusterId, DiskId, Entry, Instant, LogIndex, LogView as _, Machine as _, NodeId,
     Outbox, Record, Rng, Term, Token, inject_divergence,
 };
 use quorate_dist_state::{Answer, Query, ReadLevel, Request};
-use quorate_machine::internal::DiskTask;
+use quorate_machine::internal::{DiskTask, into_disk_task, read_view};
 use quorate_machine::{
     Effect as NodeEffect, NodeEvent, NodeInput, NodeMachine, PeerMessage, RequestId,
 };
 use quorate_membership::{Channel, Packet};
-use quorate_offline::run_disk_task;
+use quorate_offline::internal::run_disk_task;
 use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::internal::digest;
 use quorate_sim_engine::{Effects, Halt, Input, Program, Seat, SeatSet};
@@ -162,7 +163,7 @@ impl NodeProgram {
                 NodeEffect::Encode(image) => {
                     self.background.start(self.now, Job::Encode(image.into()));
                 }
-                NodeEffect::Decode(work) => match work.into_disk_task() {
+                NodeEffect::Decode(work) => match into_disk_task(work) {
                     Ok(task) => {
                         self.queue.push(DiskWork::Task(task));
                         out.persist();
@@ -399,7 +400,7 @@ impl NodeProgram {
         let _release = self.settings.releases.simulate(self.seat);
         let Some(until) = self.machine.replicator().lease_until() else { return false };
         let read =
-            || self.machine.read_view()?.read(&Query::Revision, ReadLevel::Lease, || self.now);
+            || read_view(&self.machine)?.read(&Query::Revision, ReadLevel::Lease, || self.now);
         self.now < until || read().is_some()
     }
 
@@ -554,7 +555,7 @@ impl NodeProgram {
             }
             Record::Snapshot(snapshot) => {
                 let of_state =
-                    (!is_witness && !snapshot.is_detached()).then(|| digest(&snapshot.state));
+                    (!is_witness && !is_detached(&snapshot)).then(|| digest(&snapshot.state));
                 self.unsynced.push(NodeAction::Snapshot(snapshot.last, of_state));
             }
             Record::Commit(index) => self.unsynced.push(NodeAction::Commit(index)),

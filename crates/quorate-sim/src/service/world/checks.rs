@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use quorate_core::panic_message;
+use quorate_core::internal::panic_message;
 use quorate_sim_engine::Violation;
 
 use super::{STARTS, ServiceWorld};

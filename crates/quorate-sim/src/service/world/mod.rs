@@ -11,7 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::Rng;
-use quorate_sim_engine::internal::{STOP_LASTING, digest, random_majority};
+use quorate_sim_engine::internal::{
+    STOP_LASTING, digest, end_rare_branches, give_order, random_majority,
+};
 use quorate_sim_engine::{
     Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, Plan, Seat, SeatSet,
     TraceKind, Violation, World,
@@ -171,7 +173,7 @@ impl<'a> ServiceWorld<'a> {
         let Some(director) = self.test.director else { return };
         for cue in director(&mut *self.outside).take_cues() {
             match cue {
-                Cue::Order(order) => cx.order(order),
+                Cue::Order(order) => give_order(cx, order),
                 Cue::Refuse(seats) => self.surroundings.refusing.set(seats),
                 Cue::Note(text) => cx.note(|| TraceKind::Note { text }),
             }
@@ -314,7 +316,7 @@ impl World for ServiceWorld<'_> {
     fn calm(&mut self, _: SeatSet, cx: &mut Context<Answer>) {
         self.slow.clear();
         self.surroundings.loses_datagrams.set(false);
-        cx.end_rare_branches();
+        end_rare_branches(cx);
         for act in &self.test.after_faults {
             self.machine.run(cx.time(), || act(&mut *self.outside));
         }

@@ -4,7 +4,8 @@ use std::io::{self, Read};
 use std::{fmt, mem};
 
 use bytes::Bytes;
-use quorate_core::{Configuration, Disk, DiskFile, LogId, Snapshot, StateEnd};
+use quorate_core::internal::{StateEnd, detached_state};
+use quorate_core::{Configuration, Disk, DiskFile, LogId, Snapshot};
 
 use super::{CHUNK, Description, FIXED, MAGIC, checksum};
 use crate::error::OpenError;
@@ -14,7 +15,6 @@ use crate::format::frame::{u32_at, u64_at};
 use crate::format::version::reads;
 
 /// The state in a snapshot file, as a stream. It yields only bytes that have passed their checksum.
-#[doc(hidden)]
 pub struct SnapshotReader {
     name: String,
     file: Box<dyn DiskFile>,
@@ -43,7 +43,7 @@ pub(crate) fn read(
         while reader.read_chunk()? {
             end.extend(&reader.chunk);
         }
-        return Ok(reader.with_state(Snapshot::detached_state(length, end.format())));
+        return Ok(reader.with_state(detached_state(length, end.format())));
     }
     let mut state = Vec::with_capacity(usize::try_from(length).unwrap_or_default());
     while reader.read_chunk()? {
@@ -105,7 +105,7 @@ impl SnapshotReader {
     /// The snapshot that this file holds, detached. Its format is left unknown.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
-        self.with_state(Snapshot::detached_state(self.state_len, 2))
+        self.with_state(detached_state(self.state_len, 2))
     }
 
     /// A reader that calls `report` with the number of bytes read so far, and their total.

@@ -2,7 +2,8 @@
 
 use std::io;
 
-use quorate_core::{Disk, DiskFile, LogId, Snapshot, SnapshotSource, StateEnd, mutant};
+use quorate_core::internal::{SnapshotSource, StateEnd, state_bytes_of};
+use quorate_core::{Disk, DiskFile, LogId, Snapshot, mutant};
 
 use super::{CHUNK, Description, FIXED, MAGIC, checksum};
 use crate::error::{WriteError, is_full};
@@ -47,7 +48,7 @@ impl SnapshotWriter {
     /// Creates the file for the state that `snapshot` describes, under its temporary name.
     pub(crate) fn begin(disk: &mut dyn Disk, snapshot: &Snapshot) -> Result<Self, WriteError> {
         let Snapshot { last, time, configuration, .. } = snapshot.clone();
-        let length = usize::try_from(snapshot.state_bytes()).or(Err(WriteError::Unencodable))?;
+        let length = usize::try_from(state_bytes_of(snapshot)).or(Err(WriteError::Unencodable))?;
         let mut head = vec![0; FIXED];
         codec::encode_into(&Description { last, time, configuration }, &mut head)?;
         let meta = u32::try_from(head.len() - FIXED).map_err(|_| WriteError::Unencodable)?;

@@ -12,6 +12,7 @@ pub(crate) mod torn_tail;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
+use quorate_core::internal::{is_detached, state_bytes_of};
 use quorate_core::{Disk, DiskId, LogId, LogIndex, Record, Recovered, RolledBackEntries, Snapshot};
 
 use crate::error::{Damage, OpenError, is_full};
@@ -44,7 +45,7 @@ pub struct Opened {
     /// The damaged journal that was put aside. The new journal holds only the identity of the node
     /// then.
     pub put_aside: Option<PutAside>,
-    /// Where the state is, if the recovered snapshot is detached: see [`Options::detach_above`].
+    /// Where the state is, if the recovered snapshot is detached: see [`detach_above`](crate::internal::detach_above).
     #[doc(hidden)]
     pub detached: Option<DetachedState>,
 }
@@ -144,8 +145,8 @@ pub(crate) fn read_all_records(
         None => None,
     };
     let entries = live.replay.skipped.clone();
-    if entries.is_some() || snapshot.as_ref().is_some_and(Snapshot::is_detached) {
-        let file = snapshot.as_ref().map(|snapshot| (snapshot.last, snapshot.state_bytes()));
+    if entries.is_some() || snapshot.as_ref().is_some_and(is_detached) {
+        let file = snapshot.as_ref().map(|snapshot| (snapshot.last, state_bytes_of(snapshot)));
         live.opened.detached = Some(DetachedState { file, entries });
     }
     Ok((Some(live), snapshot))

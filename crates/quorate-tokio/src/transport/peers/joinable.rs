@@ -21,19 +21,15 @@ impl Joinable {
     }
 }
 
-impl Transport {
-    /// Restricts later handshakes, until this node has [a cluster](Self::set_cluster).
-    #[doc(hidden)]
-    pub fn set_joinable(&self, joinable: Joinable) {
-        *self.shared.joinable.lock() = joinable;
-    }
+/// Restricts later handshakes, until this node has [a cluster](Transport::set_cluster).
+pub fn set_joinable(transport: &Transport, joinable: Joinable) {
+    *transport.shared.joinable.lock() = joinable;
+}
 
-    /// The restriction that is in force.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn joinable(&self) -> Joinable {
-        self.shared.joinable()
-    }
+/// The restriction that is in force.
+#[must_use]
+pub fn joinable_of(transport: &Transport) -> Joinable {
+    transport.shared.joinable()
 }
 
 impl Shared {

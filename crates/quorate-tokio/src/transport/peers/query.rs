@@ -27,7 +27,7 @@ pub struct QueryResponse {
     pub node: NodeId,
     /// Its cluster, which may differ from ours; [`ClusterId::NONE`] before it has joined one.
     pub cluster: ClusterId,
-    /// See [`Transport::report_with`]. It is empty while the node starts, and in older releases.
+    /// See [`report_with`]. It is empty while the node starts, and in older releases.
     pub report: Bytes,
 }
 
@@ -46,18 +46,17 @@ pub enum QueryError {
     Stranger,
 }
 
-impl Transport {
-    /// Asks which node has `address`. Returns `None` if nothing responds. Cancel safe.
-    #[doc(hidden)]
-    pub async fn query(&self, address: SocketAddr) -> Result<Option<QueryResponse>, QueryError> {
-        self.shared.query(address).await
-    }
+/// Asks which node has `address`. Returns `None` if nothing responds. Cancel safe.
+pub async fn query_node(
+    transport: &Transport,
+    address: SocketAddr,
+) -> Result<Option<QueryResponse>, QueryError> {
+    transport.shared.query(address).await
+}
 
-    /// Sets what this node adds to its response to a query: at most 1 KiB. Only the first call counts.
-    #[doc(hidden)]
-    pub fn report_with(&self, report: impl Fn() -> Bytes + Send + Sync + 'static) {
-        self.shared.reporter.0.get_or_init(|| Box::new(report));
-    }
+/// Sets what this node adds to its response to a query: at most 1 KiB. Only the first call counts.
+pub fn report_with(transport: &Transport, report: impl Fn() -> Bytes + Send + Sync + 'static) {
+    transport.shared.reporter.0.get_or_init(|| Box::new(report));
 }
 
 impl Shared {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, FencingToken, millis};
+use quorate_dist_state::internal::waits_max;
 use quorate_dist_state::running::{LockQueue as _, QueuePlace, TakeLock, Turn, take_lock_for};
 use quorate_dist_state::{
     Answer, CLAIM, Failure, Found, LockError, LockOp, Revision, TicketState, UnknownOutcome,
-    WaitCall, Watched, waits_max,
+    WaitCall, Watched,
 };
 use quorate_status::Problem;
 use tokio::sync::oneshot;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, mutant};
-use quorate_machine::internal::Survey;
+use quorate_machine::internal::{Survey, remedy_tag};
 use quorate_status::Problem;
 
 use crate::runtime::handles::ephemeral::survey::survey;
@@ -39,7 +39,7 @@ async fn update_survey(inner: &Arc<Inner>) {
     let survey = result.and_then(Result::ok);
     let remedy = survey.as_ref().and_then(Survey::remedy);
     inner.discovery.set_survey(survey);
-    if let Some(tag) = inner.published.status().remedy_tag(leaderless_for(), remedy.as_ref()) {
+    if let Some(tag) = remedy_tag(&inner.published.status(), leaderless_for(), remedy.as_ref()) {
         inner.send(tag).await;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::{NodeId, since_1970};
+use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
 use quorate_failover::FailoverStatus;
 use quorate_status::internal::{Discovery, Facts, Failover, MultiMasterState};
 
@@ -11,7 +11,7 @@ use crate::runtime::handles::Node;
 /// `failover` is `None` if failover is off, or if the node is stopping.
 pub(super) fn collect(node: &Node, failover: Option<&FailoverStatus>) -> Facts {
     let inner = &node.inner;
-    let now = node.now();
+    let now = BootClock.now();
     let status = inner.published.status();
     Facts {
         config: inner.current_config.get(),

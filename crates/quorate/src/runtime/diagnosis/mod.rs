@@ -4,10 +4,10 @@
 pub(super) mod copy_progress;
 pub(super) mod ephemeral;
 mod facts;
-pub(super) mod service_work;
+pub(crate) mod service_work;
 mod size_log;
 pub(super) mod summary_log;
-pub(super) mod unserved_api;
+pub(crate) mod unserved_api;
 pub(super) mod warning_tags;
 
 use std::time::Duration;
@@ -18,6 +18,7 @@ use quorate_status::internal::{Facts, advice, size_advice, stop_guards, summariz
 use quorate_status::{StopGuard, Verdict};
 
 use crate::runtime::error::ReadError;
+use crate::runtime::handles::node::current_config;
 use crate::runtime::handles::{Cluster, Node, NodeLag};
 
 pub use self::service_work::is_primary_failing;
@@ -57,7 +58,7 @@ impl Cluster {
     /// Advice about the number of members; empty if the number is fine. The node logs the same advice.
     #[must_use]
     pub fn size_advice(&self) -> Vec<String> {
-        size_advice(&self.node.current_config(), &self.node.status().configuration)
+        size_advice(&current_config(&self.node), &self.node.status().configuration)
     }
 
     /// The reasons not to stop `node` now; empty if everything that is enabled keeps working without it: the quorum, the

@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
-use quorate_core::internal::FailingJob;
-use quorate_core::{millis, reserved_names, since_1970};
+use quorate_core::internal::{FailingJob, reserved_names};
+use quorate_core::{BootClock, Clock as _, millis, since_1970};
+use quorate_dist_state::internal::jobs_as_known_here;
 use quorate_dist_state::{Answer, Found, Query, ReadLevel, Request};
 use quorate_failover::FailoverStatus;
 use quorate_lock::internal::JobJudge;
@@ -13,13 +14,10 @@ use quorate_status::internal::Failover;
 
 use crate::runtime::handles::{Cluster, Node};
 
-impl Cluster {
-    /// For the metrics: the jobs that the health summary reports.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn failing_jobs(&self) -> Vec<FailingJob> {
-        self.node.inner.symptoms.failing_jobs()
-    }
+/// For the metrics: the jobs that the health summary reports.
+#[must_use]
+pub fn failing_jobs(cluster: &Cluster) -> Vec<FailingJob> {
+    cluster.node.inner.symptoms.failing_jobs()
 }
 
 /// Whether the work of the primary keeps failing, on whichever nodes.
@@ -39,7 +37,7 @@ pub(crate) async fn watch_jobs(node: Node) {
         loop {
             // If this node cannot read the jobs, the summary has a worse problem to report.
             if let Ok(jobs) = list_jobs(&node).await {
-                let failing = judge.judge(&jobs, node.now(), millis(since_1970()));
+                let failing = judge.judge(&jobs, BootClock.now(), millis(since_1970()));
                 node.inner.symptoms.set_failing_jobs(failing);
                 // Thousands of jobs must not keep the node busy.
                 pause = PAUSE_PER_JOB * u32::try_from(jobs.len()).unwrap_or(u32::MAX);
@@ -67,7 +65,7 @@ async fn list_jobs(node: &Node) -> Result<Vec<JobStatus>, JobError> {
         return Ok(Vec::new());
     }
     let state = node.state();
-    let jobs = if asks_leader { state.jobs() } else { state.jobs_as_known_here() };
+    let jobs = if asks_leader { state.jobs() } else { jobs_as_known_here(&state) };
     jobs.list().await
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_core::{BootClock, Clock as _};
 use quorate_status::internal::VerdictLog;
 use quorate_status::{Level, Problem};
 
@@ -9,17 +10,17 @@ use crate::runtime::handles::Node;
 
 /// Logs each problem that lasts, and its end, until the node begins to stop.
 pub(crate) async fn follow(node: Node) {
-    let mut log = VerdictLog::new(node.now());
+    let mut log = VerdictLog::new(BootClock.now());
     loop {
-        let due = node.now() + CHECK_EVERY;
+        let due = BootClock.now() + CHECK_EVERY;
         tokio::select! {
             biased;
             () = node.stopping() => return,
             () = tokio::time::sleep(CHECK_EVERY) => {}
         }
-        report_stall(&node, node.now().since(due));
+        report_stall(&node, BootClock.now().since(due));
         let verdict = node.cluster().verdict().await;
-        if !log.is_due(node.now(), &verdict) {
+        if !log.is_due(BootClock.now(), &verdict) {
             continue;
         }
         let because = verdict.because.join(" ");

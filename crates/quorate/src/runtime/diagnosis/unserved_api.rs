@@ -3,19 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_config::internal::api_options;
+
 use crate::runtime::handles::Node;
 use crate::runtime::inner::Inner;
 
-impl<S> Node<S> {
-    /// For the crate `quorate-api`: from now on the options of the API have an effect.
-    #[doc(hidden)]
-    pub fn set_api_served(&self) {
-        self.inner.symptoms.set_api_served();
-    }
+/// For the crate `quorate-api`: from now on the options of the API have an effect.
+pub fn set_api_served<S>(node: &Node<S>) {
+    node.inner.symptoms.set_api_served();
 }
 
 pub(crate) async fn warn(inner: Arc<Inner>) {
-    let options = inner.config.api_options();
+    let options = api_options(&inner.config);
     if options.is_empty() {
         return;
     }
@@ -39,12 +38,13 @@ const PATIENCE: Duration = Duration::from_secs(10);
 #[cfg(test)]
 mod tests {
     use quorate_config::Config;
+    use quorate_config::internal::api_options;
 
     #[test]
     fn only_options_that_are_set_cause_the_warning() {
         let config = Config::builder();
-        assert!(config.clone().build().unwrap().api_options().is_empty());
+        assert!(api_options(&config.clone().build().unwrap()).is_empty());
         let config = config.api_bind("127.0.0.1:0".parse().unwrap()).build().unwrap();
-        assert_eq!(config.api_options(), ["api.address", "api.port"]);
+        assert_eq!(api_options(&config), ["api.address", "api.port"]);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_core::{NodeId, since_1970};
+use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
 use quorate_machine::internal::CUT_OFF;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_status::Problem;
@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 
 use super::facts::failover_in_use;
 use crate::runtime::handles::Node;
+use crate::runtime::handles::node::current_config;
 use crate::runtime::inner::Inner;
 
 /// Publishes the tags until the node stops. `directory` is that of the journal.
@@ -69,10 +70,10 @@ impl SelfChecks {
         {
             present.extend(failover.gossiped_problem(&inner.me));
         }
-        let (lasting, mut tags) = self.debouncer.settle(node.now(), &present);
+        let (lasting, mut tags) = self.debouncer.settle(BootClock.now(), &present);
         inner.symptoms.disk().set_hangs(lasting.contains(&Problem::DiskHangs));
 
-        tags.extend(shared_facts(&inner.me, &node.current_config(), failover.as_ref()));
+        tags.extend(shared_facts(&inner.me, &current_config(node), failover.as_ref()));
         tags.extend(failing_checks_tag(&inner.health.failing_checks()));
         if failover.is_none() && inner.health.has_critical_checks() {
             tags.extend([critical_checks_tag(inner.health.is_ready())]);
@@ -85,7 +86,7 @@ impl SelfChecks {
             }
         }
         let voters = |id: &NodeId| status.configuration.votes(id);
-        let cut_off = status.cut_off(node.now()).into_keys().filter(voters);
+        let cut_off = status.cut_off(BootClock.now()).into_keys().filter(voters);
         let cut_off: Vec<String> = cut_off.take(NAMED_MAX).map(|id| id.to_string()).collect();
         if !cut_off.is_empty() {
             tags.insert(CUT_OFF, cut_off.join(","));

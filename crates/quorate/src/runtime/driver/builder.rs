@@ -2,6 +2,7 @@
 
 use std::marker::PhantomData;
 
+use quorate_config::internal::check_ephemeral_peers;
 use quorate_config::{Config, ConfigError, StoreUse};
 use quorate_core::{
     BootstrapProposal, ClusterId, Configuration, Disk, LockService, MasterSource, PeerSource,
@@ -45,7 +46,7 @@ impl Parts {
     /// Fails if the configuration relies on a part that is missing. Without its source of peers, for example, each node
     /// would create a cluster of its own.
     pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
-        config.check_ephemeral_peers()?;
+        check_ephemeral_peers(config)?;
         if config.failover_command.is_some() && !self.runs_command {
             let text = "only quorated on Linux runs failover.command: remove it, and run the primary's work with \
                         `Failover::try_run`";
@@ -177,13 +178,6 @@ impl<S> NodeBuilder<S> {
         self
     }
 
-    /// Publishes in `progress` how far the start is with loading a large state.
-    #[doc(hidden)]
-    pub fn load_progress(mut self, progress: LoadProgress) -> Self {
-        self.parts.progress = Some(progress);
-        self
-    }
-
     /// Lets an external source name the leader: a setting, an operator or a lock service. Use it on
     /// all nodes.
     ///
@@ -206,13 +200,6 @@ impl<S> NodeBuilder<S> {
         if !self.config.store.uses.contains(&StoreUse::Peers) {
             self.config.store.uses.push(StoreUse::Peers);
         }
-        self
-    }
-
-    /// For `quorated`: whether this process supervises `failover.command`.
-    #[doc(hidden)]
-    pub const fn runs_command(mut self, runs_command: bool) -> Self {
-        self.parts.runs_command = runs_command;
         self
     }
 
@@ -247,4 +234,22 @@ impl<S> NodeBuilder<S> {
         let node = self.typed().starting().await?;
         Ok(node.typed())
     }
+}
+
+/// Publishes in `progress` how far the start is with loading a large state.
+pub fn with_load_progress<S>(
+    mut builder: NodeBuilder<S>,
+    progress: LoadProgress,
+) -> NodeBuilder<S> {
+    builder.parts.progress = Some(progress);
+    builder
+}
+
+/// For `quorated`: whether this process supervises `failover.command`.
+pub const fn with_supervised_command<S>(
+    mut builder: NodeBuilder<S>,
+    runs_command: bool,
+) -> NodeBuilder<S> {
+    builder.parts.runs_command = runs_command;
+    builder
 }

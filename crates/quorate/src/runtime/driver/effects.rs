@@ -9,10 +9,12 @@ use parking_lot::Mutex;
 use quorate_core::{Instant, Lane, NodeId, Record, Token};
 use quorate_dist_state::{Answer, Failure};
 use quorate_election::BootstrapStatus;
+use quorate_machine::internal::{is_applying_on_time, other_state_cap, state_machine_conflict};
 use quorate_machine::{Effect, EventDescription, NodeEvent, NodeMachine, NodeStatus, PeerMessage};
 use quorate_membership::{self as membership, Channel};
 use quorate_status::Problem;
 use quorate_storage::{Journal, WriteError};
+use quorate_tokio::internal::run_on_journal;
 use quorate_tokio::{
     Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, blocking,
     encode_packet,
@@ -77,7 +79,8 @@ impl Storage {
         &self,
         task: impl FnOnce(&mut Journal) -> Result<(), WriteError> + Send + 'static,
     ) -> Result<(), StopReason> {
-        let queued = self.0.as_ref().ok_or(StorageEnded).and_then(|thread| thread.run(task));
+        let queued =
+            self.0.as_ref().ok_or(StorageEnded).and_then(|thread| run_on_journal(thread, task));
         // The thread has reported separately why it ended.
         queued.map_err(|error| StopReason::Storage(error.to_string()))
     }
@@ -173,7 +176,7 @@ impl Performer {
     fn note_other_cap(&self, machine: &NodeMachine) {
         let me = &self.inner.me;
         let ours = self.inner.config.limits.state_bytes;
-        let problem = machine.other_state_cap().map(|(member, theirs)| match theirs {
+        let problem = other_state_cap(machine).map(|(member, theirs)| match theirs {
             Some(theirs) => format!(
                 "`limits.state_bytes` is {ours} on {me} but {theirs} on {member}, so the cluster keeps its cap: set the \
                  same value on all nodes"
@@ -317,7 +320,7 @@ impl Perform<NodeMachine> for Performer {
         self.tend_snapshots(now, machine)?;
         self.note_other_cap(machine);
         self.inner.symptoms.turned(now, machine);
-        let conflict = machine.state_machine_conflict().map(|event| event.describe().text);
+        let conflict = state_machine_conflict(machine).map(|event| event.describe().text);
         self.inner.symptoms.set_problem(Problem::StateMachinesDiffer, conflict);
         if let Some(runs) = &self.inner.dry_runs
             && let Some(version) = machine.state_machine_version()
@@ -338,7 +341,7 @@ impl Perform<NodeMachine> for Performer {
             data.members(&status);
         }
         self.warn_if_priority_differs(&status);
-        self.inner.published.update(now, status, machine.is_applying_on_time());
+        self.inner.published.update(now, status, is_applying_on_time(machine));
         // Last, because a response to a reader contains the revision of the status.
         self.inner.waits.keys().reached(machine.store().revision());
         Ok(())

@@ -7,11 +7,15 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use quorate_core::{Clock as _, Machine as _, Outbox, Record, SnapshotSource};
+use quorate_core::internal::SnapshotSource;
+use quorate_core::{Clock as _, Machine as _, Outbox, Record};
 use quorate_dist_state::{Answer, Failure};
+use quorate_machine::internal::{copy_state, is_large, is_state_whole, split_snapshot, try_encode};
 use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine};
 use quorate_offline::Recovery;
+use quorate_offline::internal::prepare_ephemeral_recovery;
 use quorate_storage::Journal;
+use quorate_storage::internal::{cancel_snapshots, compact};
 use quorate_tokio::{
     BootClock, Perform as _, StorageThread, Transport, WithPermit, blocking, drive,
 };
@@ -155,7 +159,7 @@ async fn close_journal(
 
 /// Turns the data of a stopped ephemeral node into a new cluster. Blocks.
 fn recover(journal: Journal, state_machine: Option<NamedStateMachine>) -> Result<(), String> {
-    let statement = Recovery::prepare_ephemeral(journal.into_disk(), state_machine)
+    let statement = prepare_ephemeral_recovery(journal.into_disk(), state_machine)
         .and_then(Recovery::carry_out);
     let statement = statement.map_err(|error| error.to_string())?;
     tracing::warn!(%statement, "recovered the cluster from this node's data; replace all other old nodes");
@@ -218,19 +222,19 @@ async fn serve(
 /// Saves the program's state machine, so that the next build does not replay old commands under new rules. Returns whether
 /// a snapshot was submitted.
 async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer) -> bool {
-    if !machine.is_state_whole() && machine.state_machine_version().is_some() {
+    if !is_state_whole(machine) && machine.state_machine_version().is_some() {
         tracing::warn!(
             "the state machine is still busy, so there is no last snapshot and the next start replays the log"
         );
     }
-    let Some(image) = machine.state_machine_version().and_then(|_| machine.copy_state()) else {
+    let Some(image) = machine.state_machine_version().and_then(|_| copy_state(machine)) else {
         return false;
     };
     let encode = || {
-        if image.is_large() {
-            Ok(image.split()?.into_source(drop))
+        if is_large(&image) {
+            Ok(split_snapshot(image)?.into_source(drop))
         } else {
-            image.try_encode().map(Into::into)
+            try_encode(image).map(Into::into)
         }
     };
     let snapshot: SnapshotSource = match blocking(|| catching(encode)).await {
@@ -248,8 +252,8 @@ async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer
     if snapshot.is_lazy() {
         let store = move |journal: &mut Journal| {
             // Completing an earlier snapshot first would double the time.
-            journal.cancel_snapshots();
-            journal.compact(&snapshot)
+            cancel_snapshots(journal);
+            compact(journal, &snapshot)
         };
         return performer.storage.run(store).is_ok();
     }

@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use quorate_core::{BootClock, Clock as _, Instant};
 
 /// What a starting node is loading, for its API, which has no node to ask yet.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default)]
 pub struct LoadProgress(Arc<Mutex<Option<String>>>);
 

@@ -1,6 +1,6 @@
 //! Drives the [`NodeMachine`](crate::NodeMachine): starts it, feeds it inputs, carries out its effects, and stops it.
 
-mod builder;
+pub(crate) mod builder;
 mod disk_id;
 mod disk_lease;
 mod dns_lookups;
@@ -12,7 +12,7 @@ mod named_master;
 mod peer_discovery;
 mod power_loss;
 mod snapshots;
-mod start;
+pub(crate) mod start;
 mod start_error;
 mod state_machine;
 mod state_work;

@@ -5,14 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::Config;
+use quorate_config::internal::ephemeral_min_nodes;
 use quorate_core::{ClusterId, ClusterRecord, PeerSource, mutant};
 use quorate_machine::NodeInput;
 use quorate_machine::internal::{BOOTSTRAP_TAG, MAY_CREATE};
 use quorate_membership::{Input, Tags};
-use quorate_offline::is_recovered;
+use quorate_offline::internal::is_recovered;
 use quorate_status::Problem;
 use quorate_storage::Journal;
-use quorate_tokio::Joinable;
+use quorate_storage::internal::{has_flag, set_flag};
+use quorate_tokio::internal::{Joinable, joinable_of, set_joinable};
 use tokio::time::{sleep, timeout};
 
 use crate::runtime::handles::ephemeral::init::{
@@ -32,12 +34,12 @@ pub(super) fn forbid_bootstrap(config: &Config, tags: &mut Tags) {
 
 /// Whether an earlier run has [settled](mark_record_settled) the registry's record for `cluster`. Blocks.
 pub(super) fn is_record_settled(journal: &Journal, cluster: ClusterId) -> bool {
-    journal.has_flag(&settled_flag(cluster))
+    has_flag(journal, &settled_flag(cluster))
 }
 
 /// Keeps later runs from replacing another cluster's record with `cluster`. A failure is only logged. Blocks.
 pub(super) fn mark_record_settled(journal: &mut Journal, cluster: ClusterId) {
-    if let Err(error) = journal.set_flag(&settled_flag(cluster)) {
+    if let Err(error) = set_flag(journal, &settled_flag(cluster)) {
         tracing::warn!(%error, "could not write to the data directory, so a restart may replace the registry's record again");
     }
 }
@@ -173,12 +175,12 @@ impl<'a> Poller<'a> {
                 of_seeds => of_seeds,
             },
             Some(ClusterRecord::Vacant) => self.cluster_at(Vec::new()).await?,
-            None if transport.joinable() == Joinable::Nothing => {
+            None if joinable_of(transport) == Joinable::Nothing => {
                 self.cluster_at(Vec::new()).await?
             }
             None => return Ok(()),
         };
-        transport.set_joinable(joinable);
+        set_joinable(transport, joinable);
         Ok(())
     }
 
@@ -340,7 +342,7 @@ impl<'a> Poller<'a> {
             )));
         }
         let found = survey.empty_voters();
-        let needed = self.inner.config.ephemeral_min_nodes() as usize;
+        let needed = ephemeral_min_nodes(&self.inner.config) as usize;
         Ok((found < needed && !mutant!("registry-ignores-min-nodes")).then(|| {
             format!(
                 "A new cluster needs {needed} nodes (`cluster.min_nodes`), and this node sees {found}. In a new \

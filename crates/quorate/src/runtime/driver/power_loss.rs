@@ -5,9 +5,10 @@ use std::io;
 use std::path::Path;
 
 use quorate_core::{DiskLossRisk, Durability, Identity, LogView as _, Recovered};
-use quorate_offline::log_of;
+use quorate_offline::internal::log_of;
 use quorate_storage::{Journal, SimDisk};
-use quorate_tokio::{StateDir, entropy, simulated_disk};
+use quorate_tokio::internal::simulated_disk;
+use quorate_tokio::{StateDir, entropy};
 
 use super::disk_id::new_disk;
 use super::start_error::StartError;

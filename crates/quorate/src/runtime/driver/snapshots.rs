@@ -4,10 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{FORMAT_4_STATE_BYTES_MAX, Instant, LogIndex};
+use quorate_core::internal::FORMAT_4_STATE_BYTES_MAX;
+use quorate_core::{Instant, LogIndex};
+use quorate_machine::internal::{copy_state, encode_for_node, is_state_whole};
 use quorate_machine::{NodeMachine, StateImage};
 use quorate_status::Problem;
 use quorate_storage::Journal;
+use quorate_storage::internal::has_compacted;
 use quorate_tokio::blocking;
 use tokio::runtime::Handle;
 
@@ -31,7 +34,7 @@ impl Snapshots {
         let runtime = Handle::current();
         let free = move |state| drop(runtime.spawn(blocking(|| drop(state))));
         tokio::spawn(async move {
-            let error = match blocking(|| catching(|| image.encode_for_node(free))).await {
+            let error = match blocking(|| catching(|| encode_for_node(image, free))).await {
                 Ok(Ok(Ok(inputs))) => {
                     for input in inputs {
                         // An error means that the node has stopped.
@@ -55,13 +58,13 @@ impl Snapshots {
     /// The state to take a snapshot of, if it is time to repeat a failed one.
     pub(super) fn to_retry(&self, now: Instant, machine: &NodeMachine) -> Option<StateImage> {
         let mut retry_at = self.retry_at.lock();
-        let is_due = retry_at.is_some_and(|at| at <= now) && machine.is_state_whole();
+        let is_due = retry_at.is_some_and(|at| at <= now) && is_state_whole(machine);
         if !is_due {
             return None;
         }
         *retry_at = None;
         drop(retry_at);
-        machine.copy_state()
+        copy_state(machine)
     }
 
     /// The snapshot up to `index` was passed to the journal.
@@ -75,7 +78,7 @@ impl Snapshots {
         let (index, _) = self.unconfirmed.lock().take_if(|(_, at)| *at <= now)?;
         let unconfirmed = self.unconfirmed.clone();
         let retry_at = self.retry_at.clone();
-        Some(move |journal: &Journal| match journal.has_compacted(index) {
+        Some(move |journal: &Journal| match has_compacted(journal, index) {
             Some(true) => {}
             Some(false) => *retry_at.lock() = Some(now + RETRY_DISCARDED_AFTER),
             None => {

@@ -6,16 +6,17 @@ use std::time::Duration;
 use quorate_config::Config;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::NamedStateMachine;
-use quorate_machine::internal::{CHECKED, CallTimer, Supervision};
+use quorate_machine::internal::{CHECKED, CallTimer, Supervision, supervised};
 use quorate_status::Problem;
 use quorate_storage::Journal;
+use quorate_storage::internal::{has_flag, set_flag};
 
 use crate::runtime::inner::Symptoms;
 use crate::runtime::upgrades::DryRuns;
 
 /// Whether the data on the disk of `journal` is marked as strictly checked. Blocks.
 pub(super) fn is_marked_checked(journal: &Journal) -> bool {
-    journal.has_flag(CHECKED)
+    has_flag(journal, CHECKED)
 }
 
 /// Puts `state_machine` under supervision. Blocks.
@@ -32,7 +33,7 @@ pub(super) fn supervise(
         timer: Some(Box::new(Timer(symptoms))),
         ..Supervision::default()
     };
-    DryRuns::new(state_machine.supervised(supervision), seed)
+    DryRuns::new(supervised(state_machine, supervision), seed)
 }
 
 /// Completes the snapshot that the node took at shutdown. Blocks.
@@ -51,7 +52,7 @@ pub(super) fn complete_snapshot(journal: &mut Journal) {
 
 /// Marks the data on the disk of `journal` as strictly checked. A failure is only logged. Blocks.
 pub(super) fn mark_checked(journal: &mut Journal) {
-    if let Err(error) = journal.set_flag(CHECKED) {
+    if let Err(error) = set_flag(journal, CHECKED) {
         tracing::warn!(%error, "could not mark the data of the state machine as checked");
     }
 }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Instant, SnapshotPiece};
-use quorate_machine::internal::DiskTask;
+use quorate_core::Instant;
+use quorate_core::internal::{SnapshotPiece, state_bytes_of};
+use quorate_machine::internal::{DiskTask, into_disk_task};
 use quorate_machine::{DecodedState, Effect, EncodedState, NodeInput, NodeMachine};
-use quorate_offline::{OpenedState, run_disk_task};
+use quorate_offline::internal::{OpenedState, run_disk_task};
 use quorate_status::Problem;
-use quorate_storage::Journal;
+use quorate_storage::internal::begin_large_format;
 use quorate_tokio::{Perform as _, blocking};
 use tokio::sync::{mpsc, oneshot};
 
@@ -23,7 +24,7 @@ const TRANSFER_SHOWN_FOR: Duration = Duration::from_secs(5);
 impl Performer {
     /// Passes `work` to the storage thread if it needs the disk, and to another thread if not.
     pub(super) fn start_work(&self, now: Instant, work: EncodedState) -> Result<(), StopReason> {
-        match work.into_disk_task() {
+        match into_disk_task(work) {
             Ok(task) => self.run_on_disk(now, task),
             Err(work) => {
                 let stop_sender = self.stop_sender.clone();
@@ -52,7 +53,7 @@ impl Performer {
 
     /// Shows in the health summary how much of the leader's snapshot has arrived with `piece`.
     fn show_transfer(&self, piece: &SnapshotPiece) {
-        let total = piece.of.state_bytes();
+        let total = state_bytes_of(&piece.of);
         let done = piece.offset + piece.data.len() as u64;
         let text = format!(
             "{} is receiving the leader's state, and has {} of {} MiB: wait, because a restart begins the transfer again",
@@ -106,7 +107,7 @@ impl Performer {
                 "the state is larger than 1 GiB, so the data directory has format 5, and a release that reads only \
                  format 4 can no longer open it"
             );
-            self.storage.run(Journal::begin_large_format)?;
+            self.storage.run(begin_large_format)?;
         }
         Ok(())
     }

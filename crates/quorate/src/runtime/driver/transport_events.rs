@@ -9,7 +9,8 @@ use quorate_core::{Clock as _, ClusterId, Instant, NodeId};
 use quorate_machine::{NodeInput, PeerMessage};
 use quorate_membership::{Channel, Packet};
 use quorate_status::Problem;
-use quorate_tokio::{BootClock, Joinable, MemoryPermit, TransportEvent, WithPermit, decode_packet};
+use quorate_tokio::internal::{Joinable, joinable_of};
+use quorate_tokio::{BootClock, MemoryPermit, TransportEvent, WithPermit, decode_packet};
 use quorate_wire::Refusal;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -223,7 +224,7 @@ fn packet(inner: &Inner, from: SocketAddr, over: Channel, bytes: &[u8]) -> Optio
 
 /// Whether this node may join the cluster of the sender. If not, it must not appear in that cluster's gossip.
 fn is_joinable(inner: &Inner, packet: &Packet) -> bool {
-    match inner.network.transport().joinable() {
+    match joinable_of(inner.network.transport()) {
         Joinable::Any => true,
         Joinable::Only(cluster) => packet.is_from(cluster) || packet.is_from(ClusterId::NONE),
         Joinable::Nothing => packet.is_from(ClusterId::NONE),

@@ -23,7 +23,7 @@ pub struct Cluster {
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct ClusterInfo {
     /// The cluster's id; `None` until the cluster exists.
-    #[serde(serialize_with = "ClusterId::serialize_as_text")]
+    #[serde(serialize_with = "quorate_core::internal::serialize_cluster_as_text")]
     pub cluster_id: Option<ClusterId>,
     /// Its name.
     pub cluster_name: String,

@@ -5,15 +5,18 @@ use std::time::Duration;
 
 use quorate_config::{Config, ConfigError};
 use quorate_core::{LockService, Unanswered};
-use quorate_failover::internal::start_on;
+use quorate_dist_state::internal::with_locks_in;
+use quorate_failover::internal::{record_key, start_on};
 use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
-use quorate_lock::{STORE_ID_PREFIX, store_id};
+use quorate_lock::internal::STORE_ID_PREFIX;
+use quorate_lock::store_id;
 use quorate_machine::NodeEvent;
 use quorate_status::Problem;
 use quorate_status::internal::StoreCheck;
 
 use super::fitness::NodeHost;
 use super::node::Node;
+use crate::runtime::handles::node::current_config;
 use crate::runtime::inner::Inner;
 use crate::runtime::link::{Local, State};
 
@@ -26,13 +29,12 @@ impl<S> Node<S> {
     pub fn failover(&self) -> Failover {
         self.failover.read().clone()
     }
+}
 
-    /// For the Python package, which enables failover before it knows whether the program uses it. The health summary
-    /// then misses a primary only once there has been one.
-    #[doc(hidden)]
-    pub fn set_primary_optional(&self) {
-        self.inner.symptoms.set_primary_optional();
-    }
+/// For the Python package, which enables failover before it knows whether the program uses it. The health summary
+/// then misses a primary only once there has been one.
+pub fn set_primary_optional<S>(node: &Node<S>) {
+    node.inner.symptoms.set_primary_optional();
 }
 
 /// Starts failover on this node, if it is enabled. The role is kept in `store`, or else in the cluster.
@@ -52,12 +54,12 @@ pub(crate) fn start(
         FailoverOptions { role, priority, policy, group: config.failover.group.clone() };
     let is_outside = store.is_some();
     inner.symptoms.set_has_failover_store(is_outside);
-    let binding = options.record_key();
+    let binding = record_key(&options);
     let state = match store.clone() {
         Some(store) => {
             // Several clusters may share the store.
             options.group = format!("{}:{}", config.cluster.name, options.group);
-            Local::state(inner).locks_in(store, binding.clone())
+            with_locks_in(Local::state(inner), store, binding.clone())
         }
         None => Local::state(inner),
     };
@@ -157,7 +159,7 @@ fn report_problem(inner: &Inner, problem: Option<Unanswered>, is_outside: bool) 
 /// Gives up the role of the primary. Its program finishes first.
 pub(crate) async fn give_up(node: &Node) {
     let failover = node.failover();
-    if !node.current_config().failover.enabled {
+    if !current_config(node).failover.enabled {
         return;
     }
     // A program that does not stop must not keep the node from stopping.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use quorate_config::internal::{configured_checks, with_check_defaults};
+use quorate_health::internal::with_defaults;
 use quorate_health::{ComponentHealth, Health, HealthStatus, overall_status};
 use quorate_machine::{NodeEvent, NodeState};
 use quorate_membership::HealthDigest;
@@ -10,6 +12,7 @@ use quorate_status::NotReady;
 use tokio::sync::watch;
 
 use super::node::Node;
+use crate::runtime::handles::node::current_config;
 use crate::runtime::inner::Inner;
 
 impl<S> Node<S> {
@@ -30,9 +33,9 @@ impl<S> Node<S> {
 
 /// Starts the checks of the configuration, if there are any.
 pub(crate) fn start_configured(node: &Node) {
-    let config = node.current_config();
+    let config = current_config(node);
     // The configuration was valid when it was built.
-    let checks = config.health_checks().unwrap_or_default();
+    let checks = configured_checks(&config).unwrap_or_default();
     if checks.is_empty() || config.health.enabled == Some(false) {
         return;
     }
@@ -56,8 +59,8 @@ fn start(inner: &Arc<Inner>) -> Health {
             None => (false, NotReady::Stopping.to_string()),
         });
     let node = Arc::downgrade(inner);
-    let health = health.with_defaults(move |check| match node.upgrade() {
-        Some(inner) => inner.current_config.get().with_check_defaults(check),
+    let health = with_defaults(health, move |check| match node.upgrade() {
+        Some(inner) => with_check_defaults(&inner.current_config.get(), check),
         None => check,
     });
     inner

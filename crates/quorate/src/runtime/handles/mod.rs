@@ -1,16 +1,16 @@
 //! The public handles to a running node.
 
 mod cluster;
-pub(super) mod ephemeral;
-pub(super) mod failover;
+pub(crate) mod ephemeral;
+pub(crate) mod failover;
 mod fitness;
 #[cfg(feature = "health")]
 pub(super) mod health_checks;
-mod node;
+pub(crate) mod node;
 mod readiness;
 mod replication;
 mod rolled_back_writes;
-pub(super) mod shutdown;
+pub(crate) mod shutdown;
 
 pub use self::cluster::{Cluster, ClusterInfo, LeaderNode, Transferred};
 pub use self::ephemeral::init::InitError;
@@ -21,4 +21,3 @@ pub use self::replication::{NodeLag, Replication, ReplicationStatus};
 pub use self::rolled_back_writes::{
     Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites,
 };
-pub use self::shutdown::StopDelay;

@@ -7,20 +7,20 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use quorate_config::Config;
-use quorate_core::{Clock as _, Instant, NodeId};
+use quorate_core::{Clock as _, NodeId};
 use quorate_dist_state::{Answer, Failure, Request};
-use quorate_lock::Job;
 use quorate_machine::{NodeEvent, NodeStatus};
 use quorate_raft::StateMachine;
 use quorate_tls::{ServerTls, Validity};
-use quorate_tokio::{BootClock, DurationHistogram, TransportStats};
+use quorate_tokio::internal::DurationHistogram;
+use quorate_tokio::{BootClock, TransportStats};
 use tokio::sync::broadcast;
 
 use super::cluster::Cluster;
 use super::failover::Failover;
 use super::replication::Replication;
 use crate::runtime::inner::{Inner, Keyring, Leadership, LockStats, OperationStats};
-use crate::runtime::link::{Local, Runner, State, StateMachineHandle};
+use crate::runtime::link::{Local, State, StateMachineHandle};
 
 /// A running node; clones are handles to the same node. Dropping the last handle doesn't stop the
 /// node; call [`shutdown`](Self::shutdown) for that.
@@ -69,7 +69,6 @@ impl<S> Node<S> {
 
     /// How often a node was started on the data directory, this time included.
     #[must_use]
-    #[doc(hidden)]
     pub fn boot(&self) -> u64 {
         self.inner.network.boot()
     }
@@ -78,13 +77,6 @@ impl<S> Node<S> {
     #[must_use]
     pub fn config(&self) -> &Config {
         &self.inner.config
-    }
-
-    /// Its configuration, with the changes of [`reconfigure`](Node::reconfigure).
-    #[must_use]
-    #[doc(hidden)]
-    pub fn current_config(&self) -> Arc<Config> {
-        self.inner.current_config.get()
     }
 
     /// The status after the last turn of the node's loop. Cheap: a reference count.
@@ -116,7 +108,6 @@ impl<S> Node<S> {
 
     /// How close this node's copy of the state is to each limit at which writes are refused.
     #[must_use]
-    #[doc(hidden)]
     pub fn limits(&self) -> Vec<quorate_machine::LimitUsage> {
         let limits = self.inner.symptoms.limits();
         #[cfg(feature = "multi-master")]
@@ -126,19 +117,6 @@ impl<S> Node<S> {
             return [limits, vec![usage]].concat();
         }
         limits
-    }
-
-    /// Begins to describe the servers and tasks that run with this node, and stop before it.
-    #[doc(hidden)]
-    pub fn runner(&self) -> Runner {
-        self.state().runner()
-    }
-
-    /// A job that runs on one node only, over the shared state. Call it on every node; the node that holds
-    /// the job's lock runs it. `docs/guides/jobs.md` has examples.
-    #[doc(hidden)]
-    pub fn job(&self, name: impl AsRef<str>) -> Job<State> {
-        self.state().job(name)
     }
 
     /// The replication: the state of writes, and the progress of replicas.
@@ -184,7 +162,6 @@ impl<S> Node<S> {
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel a write.
-    #[doc(hidden)]
     pub async fn request(&self, request: Request, wait: Duration) -> Answer {
         if let Request::Write { command, .. } = &request
             && let Err(why) = command.op.check_reserved()
@@ -196,7 +173,6 @@ impl<S> Node<S> {
 
     /// The time since the last turn of the node's loop. An idle loop runs once a second.
     #[must_use]
-    #[doc(hidden)]
     pub fn since_last_turn(&self) -> Duration {
         BootClock.now().since(self.inner.published.last_turned())
     }
@@ -204,65 +180,33 @@ impl<S> Node<S> {
     /// Whether gossip arrives only over TCP: a firewall drops the UDP packets on the cluster port. The
     /// cluster works, but detects failures later.
     #[must_use]
-    #[doc(hidden)]
     pub fn lacks_datagrams(&self) -> bool {
         self.inner.symptoms.gossip().lacks_datagrams(BootClock.now())
     }
 
     /// The reads and writes of the shared state that this node has received since its start.
     #[must_use]
-    #[doc(hidden)]
     pub fn operation_stats(&self) -> OperationStats {
         self.inner.calls.stats()
     }
 
-    /// How long the reads and writes take, by kind. The histograms keep counting.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn request_durations(&self) -> [(&'static str, DurationHistogram); 2] {
-        self.inner.calls.durations()
-    }
-
-    /// How long the syncs of the log take. The histogram keeps counting.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn sync_durations(&self) -> DurationHistogram {
-        self.inner.sync_durations.clone()
-    }
-
-    /// The time that the election's timers have skipped since the start, because this node did not run.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn time_stalled(&self) -> Duration {
-        self.inner.symptoms.time_stalled()
-    }
-
     /// The locks in the state of this node.
     #[must_use]
-    #[doc(hidden)]
     pub fn lock_stats(&self) -> LockStats {
         self.inner.waits.locks().stats()
     }
 
     /// Counters of the transport.
     #[must_use]
-    #[doc(hidden)]
     pub fn transport_stats(&self) -> TransportStats {
         self.inner.network.stats()
     }
 
     /// The certificates of this node with the time in which they are valid, by the options that name their files.
     #[must_use]
-    #[doc(hidden)]
     pub fn certificates(&self) -> Vec<(&'static str, Validity)> {
         let known = |(option, validity): (_, Option<_>)| Some((option, validity?));
         self.inner.network.certificates().filter_map(known).collect()
-    }
-
-    /// For the crate `quorate-api`: this certificate is in use.
-    #[doc(hidden)]
-    pub fn set_api_certificate(&self, tls: ServerTls) {
-        self.inner.network.set_api_certificate(tls);
     }
 
     /// The bound address of the cluster port.
@@ -270,13 +214,35 @@ impl<S> Node<S> {
     pub fn address(&self) -> std::net::SocketAddr {
         self.inner.network.transport().local_addr()
     }
+}
 
-    /// The current time on the node's clock.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn now(&self) -> Instant {
-        BootClock.now()
-    }
+/// Its configuration, with the changes of [`reconfigure`](crate::internal::reconfigure).
+#[must_use]
+pub fn current_config<S>(node: &Node<S>) -> Arc<Config> {
+    node.inner.current_config.get()
+}
+
+/// How long the reads and writes take, by kind. The histograms keep counting.
+#[must_use]
+pub fn request_durations<S>(node: &Node<S>) -> [(&'static str, DurationHistogram); 2] {
+    node.inner.calls.durations()
+}
+
+/// How long the syncs of the log take. The histogram keeps counting.
+#[must_use]
+pub fn sync_durations<S>(node: &Node<S>) -> DurationHistogram {
+    node.inner.sync_durations.clone()
+}
+
+/// The time that the election's timers have skipped since the start, because this node did not run.
+#[must_use]
+pub fn time_stalled<S>(node: &Node<S>) -> Duration {
+    node.inner.symptoms.time_stalled()
+}
+
+/// For the crate `quorate-api`: this certificate is in use.
+pub fn set_api_certificate<S>(node: &Node<S>, tls: ServerTls) {
+    node.inner.network.set_api_certificate(tls);
 }
 
 impl<S: StateMachine> Node<S> {

@@ -12,13 +12,6 @@ use super::node::Node;
 use crate::runtime::inner::Inner;
 
 impl<S> Node<S> {
-    /// Whether load balancers should send requests to this process: see [`readiness`](Self::readiness).
-    #[must_use]
-    #[doc(hidden)]
-    pub fn is_ready(&self) -> bool {
-        self.readiness().is_ok()
-    }
-
     /// Whether this node can serve its callers. `/readyz` and the health checks of the node give the same
     /// answer. The node is ready if it has the data, has caught up, knows a leader and is not stopping, and
     /// if the critical components of the service are healthy. With multi-master data, a node stays ready while it has no

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use quorate_config::internal::keyring_of_config;
 use quorate_config::{Config, ConfigError, PlainGossip};
 use quorate_core::bare;
 use quorate_tokio::{Key, KeyError, KeyId, Plain};
@@ -91,7 +92,7 @@ impl Keyring {
         let file = config.cluster.keyring_file.as_deref().map(platform::anchored);
         let keys = match &file {
             Some(file) => read(file)?,
-            None => config.keyring_of_config()?,
+            None => keyring_of_config(config)?,
         };
         if keys.is_empty() && file.is_none() {
             return Ok(None);

@@ -22,7 +22,8 @@ use std::time::Duration;
 use quorate_config::Config;
 use quorate_core::NodeId;
 use quorate_machine::{NodeInput, NodeStatus};
-use quorate_tokio::{DurationHistogram, Transport};
+use quorate_tokio::Transport;
+use quorate_tokio::internal::DurationHistogram;
 use tokio::time::Sleep;
 
 use crate::runtime::error::StopReason;

@@ -146,7 +146,7 @@ impl MergedData {
 
     /// Where the journal is; `None` if the node has no data directory.
     pub(crate) fn directory(config: &Config) -> Option<PathBuf> {
-        let simulated = || quorate_tokio::simulated_disk().map(|_| PathBuf::new());
+        let simulated = || quorate_tokio::internal::simulated_disk().map(|_| PathBuf::new());
         Some(config.node.data_dir.clone().or_else(simulated)?.join("merged"))
     }
 

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use quorate_dist_state::running::CopyState;
-use quorate_machine::internal::SnapshotError;
-use quorate_machine::{DecodedState, NodeInput, NodeMachine};
+use quorate_machine::internal::{STATE_DAMAGED, SnapshotError, copy_state, split_snapshot};
+use quorate_machine::{NodeInput, NodeMachine};
 use quorate_offline::Backup;
+use quorate_offline::internal::new_backup;
 use quorate_status::internal::has_masters;
 
 use super::embedded::Embedded;
@@ -56,15 +57,15 @@ impl CopyState for Embedded {
 
 impl Embedded {
     async fn copy_shared_state(&self, wait: Duration) -> Result<Backup, BackupError> {
-        let copy = |machine: &NodeMachine| Some(machine.copy_state());
+        let copy = |machine: &NodeMachine| Some(copy_state(machine));
         let (image, newest) = self.in_newest_state(wait, copy).await?;
         let image = image.ok_or(BackupError::Incomplete)?;
         let cluster = self.inner.published.status().cluster.ok_or(BackupError::Incomplete)?;
-        let encoding = quorate_tokio::blocking(move || image.split());
+        let encoding = quorate_tokio::blocking(move || split_snapshot(image));
         match encoding.await.map_err(|_| BackupError::Incomplete)? {
-            Ok(snapshot) => Ok(Backup::new(cluster, newest, snapshot)),
+            Ok(snapshot) => Ok(new_backup(cluster, newest, snapshot)),
             Err(SnapshotError::Damaged) => {
-                let input = NodeInput::Decoded(DecodedState::DAMAGED);
+                let input = NodeInput::Decoded(STATE_DAMAGED);
                 // An error means that the node has stopped.
                 let _ = self.inner.calls.inputs().send(input.into()).await;
                 Err(BackupError::Damaged)

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::future::Either;
 use parking_lot::Mutex;
 use quorate_core::{Asked, BoxFuture, ConsistencyLevel, NodeId, Unanswered};
+use quorate_dist_state::internal::over_own_link;
 use quorate_dist_state::running::{
     self, ChangeSource, Changes, CopyState, Error, ErrorKind, Link, LockQueue, Pools, QueuePlace,
     TakeLock, TakenLock, Turn, poll_turn,
@@ -45,7 +46,7 @@ enum Backend {
 
 impl Local {
     pub(crate) fn state(inner: &Arc<Inner>) -> State {
-        State::over_pooled(Self(Backend::Node(Embedded::new(inner))))
+        over_own_link(Self(Backend::Node(Embedded::new(inner))))
     }
 }
 

@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
+use quorate_dist_state::internal::over_own_link;
 use quorate_dist_state::running::{Link as _, State, unexpected};
 use quorate_dist_state::{
     Command, Failure, Op, Ran, Rejection, Reply, StateMachineOp, UnknownOutcome,
 };
 use quorate_machine::NodeMachine;
-use quorate_raft::internal::{encode_and_read_back, with_enough_stack};
-use quorate_raft::{StateMachine, decode, finalization};
+use quorate_machine::internal::keep_decoded;
+use quorate_raft::internal::{encode_and_read_back, finalization, with_enough_stack};
+use quorate_raft::{StateMachine, decode};
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::embedded::Embedded;
@@ -81,7 +83,7 @@ impl<S> fmt::Debug for StateMachineHandle<S> {
 
 impl<S> StateMachineHandle<S> {
     pub(crate) fn new(inner: &Arc<Inner>) -> Self {
-        let state = State::over_pooled(Embedded::new(inner));
+        let state = over_own_link(Embedded::new(inner));
         Self { state, of: PhantomData }
     }
 
@@ -111,7 +113,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
             .map_err(|error| ApplyError::Encoding(error.0))?;
         drop(command);
         let own = inner.dry_runs.as_ref().map(|runs| &runs.state_machine);
-        let _kept = own.map(|own| own.keep_decoded(encoded.clone(), Box::new(decoded)));
+        let _kept = own.map(|own| keep_decoded(own, encoded.clone(), Box::new(decoded)));
         let end = BootClock.now() + self.state.timeout();
         if !inner.published.status().is_member() {
             // Opening the session waits for the join, or says why this node can't join.

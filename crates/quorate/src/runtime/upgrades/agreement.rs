@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, MemberKind, NodeId};
 use quorate_dist_state::Failure;
 use quorate_machine::NodeStatus;
+use quorate_machine::internal::recode_command;
 use quorate_raft::internal::is_same_data;
 use quorate_tokio::Transport;
 use tokio::time::Sleep;
@@ -60,7 +61,10 @@ pub(crate) async fn agree_on(
             let Some(echo) = echo else { continue };
             let is_lossless = |echo: &&Bytes| {
                 // A type may normalize its value when it is decoded, so both are decoded first.
-                match (runs.state_machine.recode(echo), runs.state_machine.recode(&original)) {
+                match (
+                    recode_command(&runs.state_machine, echo),
+                    recode_command(&runs.state_machine, &original),
+                ) {
                     (Ok(echo), Ok(original)) => is_same_data(&echo, &original),
                     _ => false,
                 }

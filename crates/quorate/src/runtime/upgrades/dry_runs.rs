@@ -13,6 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{BootClock, Clock as _, ConsistencyLevel, Instant, Lane, LogId, NodeId};
 use quorate_dist_state::{Answer, Command, Op, Reply, Request, Revision, StateMachineOp};
+use quorate_machine::internal::recode_command;
 use quorate_machine::{NamedStateMachine, PeerMessage};
 use quorate_tokio::Transport;
 use serde::{Deserialize, Serialize};
@@ -187,7 +188,8 @@ impl DryRuns {
             return None;
         }
         let command = command.strip_prefix(PREFIX)?;
-        let recode = std::panic::AssertUnwindSafe(|| self.state_machine.recode(command).ok());
+        let recode =
+            std::panic::AssertUnwindSafe(|| recode_command(&self.state_machine, command).ok());
         let command = std::panic::catch_unwind(recode).ok().flatten();
         let echo = Echo {
             build: self.build,

@@ -1,6 +1,7 @@
 //! Every public `async fn` of the state, its collections, locks, watches, sessions and failover, over both links:
 //! dropped at each await point and at each moment in between, repeated after each lost response, and always in a
 //! spawned task. Afterwards nothing may be left waiting, held or skipped.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 mod collections;
 mod lossy;

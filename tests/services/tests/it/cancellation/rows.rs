@@ -1,4 +1,5 @@
 //! The table of calls. Each row sets the scene, makes its call, and checks the result.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 #![allow(clippy::unwrap_used, reason = "a failed trial reports its row and its mishap")]
 
 use std::time::Duration;
@@ -10,6 +11,7 @@ use quorate::{
 use quorate_client::Client;
 use quorate_core::{BoxFuture, WriteState};
 use quorate_dist_state::running::State;
+use quorate_failover::internal::stop_for_restart;
 use quorate_failover::{Failover, FailoverOptions};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -352,8 +354,8 @@ fn failover<L: TestLink>() -> Vec<Row<L>> {
         },
         "Failover::stop_for_restart" => {
             let pair = t.pair().await;
-            t.attempt(pair.a.stop_for_restart()).await;
-            pair.a.stop_for_restart().await;
+            t.attempt(stop_for_restart(&pair.a)).await;
+            stop_for_restart(&pair.a).await;
             // No agent follows, so the reservation must end.
             pair.ends_with("b", 2).await;
         },

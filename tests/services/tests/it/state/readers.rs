@@ -1,4 +1,5 @@
 //! A mirror or a watch is current, or says that it isn't.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

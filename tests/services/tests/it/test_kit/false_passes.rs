@@ -1,4 +1,5 @@
 //! A hunt passes only if the service ran, and its report says what happened.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::pending;
 use std::time::{Duration, UNIX_EPOCH};
@@ -174,7 +175,9 @@ fn a_nightly_job_fires_across_a_daylight_saving_change_and_is_counted() {
                 Ok(())
             }
         };
-        anyhow::Ok(node.job("report").cron("0 2 * * *", "Europe/Berlin").run(work).await?)
+        anyhow::Ok(
+            node.state().job("report").cron("0 2 * * *", "Europe/Berlin").try_run(work).await?,
+        )
     };
     let hunt = service(3, u32::default, nightly)
         .starting_at(UNIX_EPOCH + Duration::from_secs(1_774_746_000 - 50))

@@ -1,4 +1,5 @@
 //! The faults that the manual promises really happen.
+#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -25,8 +25,8 @@ use crate::protocol::lock_error::LockError;
 use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::LockReply;
 use crate::protocol::request::{Query, ReadLevel};
-use crate::running::State;
 use crate::running::link::{TakeLock, TakenLock, WriteFailure as _};
+use crate::running::{State, over_own_link};
 use crate::store::locks::CLAIM;
 
 /// Closes when the caller has dropped its future.
@@ -79,7 +79,7 @@ impl<L: LockQueue> Waiter<L> {
         let is_named = owner.is_some();
         let anonymous = || format!("{process}/{:x}", entropy());
         Self {
-            state: State::over_pooled(link.clone()).delaying_stop(!is_remote),
+            state: over_own_link(link.clone()).delaying_stop(!is_remote),
             is_remote,
             name,
             is_named,

@@ -5,7 +5,7 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::Child;
 
 use quorate_core::Instant;
-use quorate_health::descendants;
+use quorate_health::internal::descendants;
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
 use crate::supervisor::lock_deadline::LockDeadline;

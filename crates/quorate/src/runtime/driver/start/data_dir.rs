@@ -3,7 +3,10 @@
 use std::path::PathBuf;
 
 use quorate_config::Config;
-use quorate_core::{Disk, Identity, Record, Recovered, large_state_bytes};
+use quorate_config::internal::temporary_data_dir;
+use quorate_core::internal::large_state_bytes;
+use quorate_core::{Disk, Identity, Record, Recovered};
+use quorate_storage::internal::{detach_above, journal_bytes_on};
 use quorate_storage::{FileDisk, Journal, Options, PutAside};
 
 use super::identity::identify;
@@ -96,9 +99,9 @@ async fn open_journal(
     progress: LoadProgress,
 ) -> Result<(Journal, Recovered), StartError> {
     let options = Options::default().segment_bytes(config.storage.segment_bytes);
-    let options = options.detach_above(large_state_bytes());
+    let options = detach_above(options, large_state_bytes());
     let directory = config.node.data_dir.clone();
-    let is_temporary = directory == config.temporary_data_dir();
+    let is_temporary = directory == temporary_data_dir(config);
     let open = move || {
         let mut disk = match disk {
             Some(Part(disk)) => disk,
@@ -108,7 +111,7 @@ async fn open_journal(
             }
         };
         // If the disk fails, opening the journal says so.
-        progress.checking(Journal::bytes_on(&mut *disk).unwrap_or(0));
+        progress.checking(journal_bytes_on(&mut *disk).unwrap_or(0));
         Ok(Journal::open_or_put_aside(disk, options, new_disk())?)
     };
     run_blocking(open).await?

@@ -1,6 +1,7 @@
 //! The gossip tags with which a node starts.
 
 use quorate_config::Config;
+use quorate_config::internal::ephemeral_replace_after;
 use quorate_core::MemberKind;
 use quorate_machine::internal::publish_state_cap;
 use quorate_membership::Tags;
@@ -22,7 +23,7 @@ pub(super) fn gossip_tags(config: &Config, api: Option<String>, has_peer_source:
     if has_peer_source {
         peer_discovery::forbid_bootstrap(config, &mut tags);
     }
-    if let Some(replace_after) = config.ephemeral_replace_after() {
+    if let Some(replace_after) = ephemeral_replace_after(config) {
         quorate_machine::make_ephemeral(&mut tags, replace_after);
     }
     tags

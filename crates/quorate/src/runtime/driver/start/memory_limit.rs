@@ -8,7 +8,7 @@ use quorate_config::Config;
 pub(super) fn warn_if_cap_exceeds_memory(config: &Config) {
     let holds_state = config.state.enabled && !config.cluster.witness;
     // A simulated run must not depend on the machine that it runs on.
-    if !holds_state || quorate_tokio::simulated_disk().is_some() {
+    if !holds_state || quorate_tokio::internal::simulated_disk().is_some() {
         return;
     }
     // The peak with values of 256 bytes.

@@ -9,7 +9,7 @@ mod identity;
 mod lease_timing_change;
 mod memory_limit;
 mod preflight;
-mod reconfigure;
+pub(crate) mod reconfigure;
 mod replay;
 mod restored_data;
 mod threads;
@@ -19,7 +19,8 @@ use std::sync::Arc;
 
 use quorate_config::ConfigError;
 use quorate_core::LockService;
-use quorate_tokio::{BoxedFuture, Joinable, blocking, entropy};
+use quorate_tokio::internal::{Joinable, set_joinable};
+use quorate_tokio::{BoxedFuture, blocking, entropy};
 
 use self::cluster_port::{ClusterPort, Credentials, close_on_error};
 use self::data_dir::DataDir;
@@ -70,7 +71,7 @@ impl NodeBuilder {
         let port = ClusterPort::bind(&config, identity, credentials, own_thread, seed).await?;
         if peers.is_some() {
             // The node joins no cluster until its peer source has named one.
-            port.transport.set_joinable(Joinable::Nothing);
+            set_joinable(&port.transport, Joinable::Nothing);
         }
 
         let options =

@@ -1,6 +1,7 @@
 //! The checks that a node passes before it touches its disk or the network.
 
 use quorate_config::{Config, ConfigError, ReplicationMode};
+use quorate_machine::internal::check_start;
 use quorate_tokio::Resolver;
 
 use super::gossip_tags::gossip_tags;
@@ -10,7 +11,6 @@ use crate::runtime::driver::start_error::StartError;
 impl NodeBuilder {
     /// The checks of [`start`](Self::start) that need no file, port or other machine. `quorated --check-config` runs them.
     /// Returns the error with which `start` would fail.
-    #[doc(hidden)]
     pub fn check(&self) -> Result<(), StartError> {
         let Self { config, parts, .. } = self;
         parts.check(config)?;
@@ -21,7 +21,7 @@ impl NodeBuilder {
         config.check()?;
         check_features(config)?;
         if let Some(state_machine) = &parts.state_machine {
-            state_machine.check_start().map_err(StartError::StateMachine)?;
+            check_start(state_machine).map_err(StartError::StateMachine)?;
         }
         gossip_tags(config, parts.api.clone(), parts.peers.is_some()).validate()?;
         let srv = config.cluster.seeds.iter().find(|seed| Resolver::is_srv(seed));

@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use quorate_config::Config;
 use quorate_core::{BootstrapProposal, Clock as _, Identity, Instant, Machine as _, Outbox};
-use quorate_machine::internal::LoadedState;
+use quorate_machine::internal::{
+    LoadedState, run_commands_in_batches, start_with_format, stream_large_states,
+};
 use quorate_machine::{Effect, NamedStateMachine, NodeError, NodeInput, NodeMachine, NodeSetup};
 use quorate_membership::Tags;
-use quorate_offline::{LoadError, load_state};
+use quorate_offline::internal::{LoadError, load_state};
 use quorate_storage::Journal;
+use quorate_storage::internal::disk_of;
 use quorate_tokio::{BootClock, Transport};
 
 use super::data_dir::Stored;
@@ -86,7 +89,7 @@ pub(super) async fn replay(
         let config = config.clone();
         let symptoms = symptoms.clone();
         move || {
-            super::restored_data::import(&config, &setup.me, journal.disk())?;
+            super::restored_data::import(&config, &setup.me, disk_of(&mut journal))?;
             let dry_runs = state_machine
                 .map(|state_machine| supervise(state_machine, &config, is_checked, symptoms, seed));
             let state_machine = dry_runs.as_ref().map(|runs| runs.state_machine.clone());
@@ -97,15 +100,8 @@ pub(super) async fn replay(
             }
             let mut out = Outbox::new();
             let now = clock.now();
-            let machine = NodeMachine::with_initial_format(
-                setup,
-                state,
-                initial_format,
-                &recovered,
-                seed,
-                now,
-                &mut out,
-            )?;
+            let machine =
+                start_with_format(setup, state, initial_format, &recovered, seed, now, &mut out)?;
             // A state machine that this program adds has no data of an earlier release.
             if dry_runs.is_some() && !is_checked && machine.state_machine_version().is_none() {
                 mark_checked(&mut journal);
@@ -119,9 +115,9 @@ pub(super) async fn replay(
     #[cfg(feature = "multi-master")]
     let merged = open_multi_master_data(config, &identity.node).await?;
 
-    machine.stream_large_states();
+    stream_large_states(&mut machine);
     if own_thread {
-        machine.run_commands_in_batches();
+        run_commands_in_batches(&mut machine);
     }
     for (id, address) in known_peers.into_iter().filter(|(id, _)| *id != identity.node) {
         let known = quorate_membership::Input::Known { id, address };
@@ -150,7 +146,7 @@ fn load_detached(
     let Some(detached) = journal.opened().detached.clone() else { return Ok(()) };
     let mut reporter = Reporter::new(|text| progress.set(text));
     let report = |what, done, total| reporter.report(what, done, total);
-    load_state(journal.disk(), &detached, state, report).map_err(|error| match error {
+    load_state(disk_of(journal), &detached, state, report).map_err(|error| match error {
         LoadError::Disk(error) => error.into(),
         LoadError::State(why) => NodeError::from(why).into(),
     })

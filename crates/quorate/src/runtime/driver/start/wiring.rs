@@ -8,6 +8,7 @@ use quorate_config::Config;
 use quorate_core::{BootClock, Clock as _, Durability, Instant, MasterSource, PeerSource};
 use quorate_machine::{Effect, NodeInput, NodeMachine};
 use quorate_storage::Journal;
+use quorate_tokio::internal::sync_durations;
 use quorate_tokio::{Resolver, StorageThread, TransportEvent, WithPermit};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -79,7 +80,7 @@ impl WiredNode {
             stop_sender.clone(),
             replayed.symptoms.clone(),
         )?;
-        let sync_durations = storage.sync_durations();
+        let sync_durations = sync_durations(&storage);
         let storage = Storage::new(storage);
         let identity = data_dir.identity;
         let Credentials { keyring, tls } = port.credentials;

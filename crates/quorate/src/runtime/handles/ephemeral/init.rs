@@ -7,6 +7,7 @@ use quorate_config::LimitsConfig;
 use quorate_core::{BootClock, Clock as _, ClusterId, ClusterRecord, NodeId, entropy, since_1970};
 use quorate_machine::internal::{Creator, FirstState};
 use quorate_offline::Backup;
+use quorate_offline::internal::backup_snapshot;
 use tokio::time::sleep;
 
 use super::survey::{ask_source, refresh_contacts, survey};
@@ -151,7 +152,7 @@ pub(crate) async fn first_state(
     let state_machine = inner.dry_runs.as_ref().map(|runs| runs.state_machine.clone());
     let restored = quorate_tokio::blocking(move || {
         let creator = Creator { status: &status, disk, since_1970: since_1970() };
-        FirstState::restored(cluster, creator, backup.snapshot().clone(), state_machine)
+        FirstState::restored(cluster, creator, backup_snapshot(&backup).clone(), state_machine)
     });
     restored.await.unwrap_or_else(|error| Err(error.to_string())).map_err(InitError::Backup)
 }

@@ -58,16 +58,6 @@ impl<S> Node<S> {
         let survey = task.await.unwrap_or_else(|error| Err(error.to_string()));
         begin(&self.inner, &survey.map_err(RecoverError::InDoubt)?)
     }
-
-    /// Like [`recover_live`](Self::recover_live), but relies on the node's last periodic survey, which is a few seconds old.
-    #[doc(hidden)]
-    pub fn recover(&self) -> Result<(), RecoverError> {
-        if !self.config().ephemeral.enabled {
-            return Err(RecoverError::NotEphemeral);
-        }
-        let survey = self.inner.discovery.survey().ok_or(RecoverError::TooEarly)?;
-        begin(&self.inner, &survey)
-    }
 }
 
 async fn survey_all(inner: Arc<Inner>) -> Result<Survey, String> {
@@ -77,7 +67,7 @@ async fn survey_all(inner: Arc<Inner>) -> Result<Survey, String> {
     survey(&inner).await
 }
 
-fn begin(inner: &Inner, survey: &Survey) -> Result<(), RecoverError> {
+pub(crate) fn begin(inner: &Inner, survey: &Survey) -> Result<(), RecoverError> {
     if inner.stop.has_begun() {
         return Err(RecoverError::TooEarly);
     }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, ClusterId, Unanswered, mutant};
 use quorate_machine::internal::{Report, Response, Survey};
-use quorate_tokio::{QueryError, QueryResponse, Resolver};
+use quorate_tokio::Resolver;
+use quorate_tokio::internal::{QueryError, QueryResponse, query_node, report_with};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -17,7 +18,7 @@ use crate::runtime::inner::Inner;
 /// Lets this node respond to the surveys of others.
 pub(crate) fn respond(inner: &Arc<Inner>) {
     let weak = Arc::downgrade(inner);
-    inner.network.transport().report_with(move || {
+    report_with(inner.network.transport(), move || {
         let Some(inner) = weak.upgrade() else { return Bytes::new() };
         let leaderless_for = inner.published.leaderless_for(BootClock.now());
         let report = Report::new(&inner.published.status(), leaderless_for)
@@ -84,7 +85,9 @@ pub(crate) async fn query(
         let mut queries = JoinSet::new();
         for &address in batch {
             let inner = inner.clone();
-            queries.spawn(async move { (address, inner.network.transport().query(address).await) });
+            queries.spawn(async move {
+                (address, query_node(inner.network.transport(), address).await)
+            });
         }
         for (address, result) in queries.join_all().await {
             match result {

@@ -12,9 +12,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::{Clock as _, Instant};
 use quorate_dist_state::{Answer, Found, Query, ReadLevel, Request, Revision};
-use quorate_machine::internal::ReadView;
+use quorate_machine::internal::{ReadView, read_view};
 use quorate_machine::{NodeInput, NodeMachine, RequestId};
-use quorate_tokio::{BootClock, Ended, ViewSlots};
+use quorate_tokio::internal::ViewSlots;
+use quorate_tokio::{BootClock, Ended};
 use tokio::sync::Notify;
 
 use super::{Caller, Calls, Operation};
@@ -46,7 +47,7 @@ impl DirectReads {
     }
 
     pub(crate) fn publish(&self, machine: &NodeMachine) {
-        let view = machine.read_view();
+        let view = read_view(machine);
         self.leads.store(view.is_some() && machine.replicator().is_leading(), Ordering::Relaxed);
         if let Some(view) = view {
             self.view.publish(view);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_dist_state::{Answer, Failure, Request, UnknownOutcome};
-use quorate_tokio::DurationHistogram;
+use quorate_tokio::internal::DurationHistogram;
 
 /// The reads and writes of the shared state that a node has received.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]

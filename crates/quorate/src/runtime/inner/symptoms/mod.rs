@@ -12,6 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::internal::FailingJob;
 use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_machine::internal::{apply_needs_restart, limit_usages};
 use quorate_machine::{LimitUsage, NodeMachine};
 use quorate_status::Problem;
 use quorate_status::internal::StoreCheck;
@@ -132,8 +133,8 @@ impl Symptoms {
 
     /// Records a turn of the node's loop.
     pub(crate) fn turned(&self, now: Instant, machine: &NodeMachine) {
-        *self.limits.lock() = Some(LimitUsage::of(machine.store()));
-        self.apply_needs_restart.store(machine.apply_needs_restart(), Ordering::Relaxed);
+        *self.limits.lock() = Some(limit_usages(machine.store()));
+        self.apply_needs_restart.store(apply_needs_restart(machine), Ordering::Relaxed);
         self.stalls.lock().turned(now, machine.voter().clock().skipped());
     }
 

@@ -8,6 +8,7 @@ use parking_lot::RwLock;
 use quorate_core::{ClusterTime, Instant, LogIndex, millis};
 use quorate_dist_state::{CLAIM, FencingToken, LockImage, Place, Store, TicketState};
 use quorate_machine::NodeMachine;
+use quorate_machine::internal::tickets_after;
 use tokio::sync::Notify;
 
 use super::watch_buffer::{Changes, Reading};
@@ -73,7 +74,7 @@ impl LockTurns {
         self.update(
             machine.store(),
             machine.replicator().own_times(),
-            machine.tickets_after(before),
+            tickets_after(machine, before),
         );
     }
 

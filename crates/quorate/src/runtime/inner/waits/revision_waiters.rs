@@ -6,6 +6,7 @@ use std::fmt;
 use parking_lot::Mutex;
 use quorate_dist_state::Revision;
 use quorate_machine::NodeMachine;
+use quorate_machine::internal::is_state_whole;
 
 /// A call. Its argument is `None` while the state is older than the call needs. Returns whether the call is
 /// over.
@@ -36,7 +37,7 @@ impl RevisionWaiters {
         if calls.is_empty() {
             return;
         }
-        let is_whole = machine.is_state_whole();
+        let is_whole = is_state_whole(machine);
         let here = machine.store().revision();
         calls.retain_mut(|(revision, call)| {
             !call((is_whole && *revision <= here).then_some(machine))

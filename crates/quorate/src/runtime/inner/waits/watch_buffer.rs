@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
-use quorate_core::{BootClock, Clock as _, Instant, limit, mutant};
+use quorate_core::internal::limit;
+use quorate_core::{BootClock, Clock as _, Instant, mutant};
 use quorate_dist_state::{KeyChange, Query, Revision, Seen, Watched, is_reserved};
 use tokio::sync::Notify;
 

@@ -1,6 +1,8 @@
 //! The part of etcd's API that this crate and the benchmarks use. The field numbers are those of the
 //! protocol. Missing fields have their defaults.
 
+mod deprecated;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,18 +61,6 @@ impl Connection {
     /// The same connection, for responses of any cluster.
     pub(crate) fn unchecked(&self) -> Self {
         Self { grpc: self.grpc.clone(), check: None }
-    }
-
-    /// Spreads calls over the nodes at `urls`, and connects when the first call needs it.
-    ///
-    /// # Errors
-    ///
-    /// The first address that is not an `http://` URL.
-    #[deprecated(note = "calls that meet a node that is down fail: use `open` for one node")]
-    pub fn balanced(urls: impl IntoIterator<Item = String>) -> Result<Self, String> {
-        let endpoints = urls.into_iter().map(|url| endpoint_for("http", &url));
-        let endpoints: Vec<Endpoint> = endpoints.collect::<Result<_, _>>()?;
-        Ok(Self { grpc: Grpc::new(Channel::balance_list(endpoints.into_iter())), check: None })
     }
 
     /// Sends a request and waits for its answer.

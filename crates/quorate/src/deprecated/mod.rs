@@ -1,4 +1,8 @@
-//! The old names of renamed items, so that programs written for them keep compiling.
+//! Old names and superseded calls, so that programs written for them keep working.
+
+#[cfg(feature = "tokio")]
+mod node;
+pub(crate) mod old_paths;
 
 use quorate_core::renamed;
 #[allow(
@@ -7,7 +11,6 @@ use quorate_core::renamed;
 )]
 #[doc(hidden)]
 pub use quorate_core::{EpochOnly, EpochSource, Kind, Ticket};
-use quorate_dist_state::UnknownOutcome;
 
 #[cfg(feature = "tokio")]
 use crate::DataDirError;
@@ -20,6 +23,7 @@ renamed!(type HandOverReason = TransferReason);
 renamed!(type NeighbourStatus = PeerStatus);
 renamed!(type Numbers = SequenceNumbers);
 
+pub use old_paths::*;
 #[cfg(feature = "tokio")]
 pub use running::*;
 

@@ -1,0 +1,11 @@
+//! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
+#![doc(hidden)]
+
+pub use crate::config::api_options;
+pub use crate::derived::ephemeral::{
+    check_ephemeral_peers, ephemeral_min_nodes, ephemeral_replace_after, temporary_data_dir,
+};
+#[cfg(feature = "health")]
+pub use crate::derived::health_checks::{configured_checks, with_check_defaults};
+#[cfg(feature = "tokio")]
+pub use crate::derived::keyring::keyring_of_config;

@@ -1,0 +1,14 @@
+//! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
+#![doc(hidden)]
+
+pub use crate::protocol::client_messages::waits_max;
+#[cfg(feature = "tokio")]
+pub use crate::running::jobs::jobs_as_known_here;
+#[cfg(feature = "tokio")]
+pub use crate::running::locks::failover_fencing::with_locks_in;
+#[cfg(feature = "tokio")]
+pub use crate::running::over_own_link;
+pub use crate::store::image_items::{ImageItem, ImageItems, ImageStart};
+pub use crate::store::keys::KeysView;
+pub use crate::store::keys_view;
+pub use crate::store::snapshot::{flip_a_byte, replace_items, take_items};

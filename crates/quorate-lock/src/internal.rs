@@ -1,0 +1,10 @@
+//! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
+#![doc(hidden)]
+
+pub use crate::change_hints::ChangeHints;
+pub use crate::guard::lend;
+pub use crate::job::problems::JobJudge;
+pub use crate::job::when_ready;
+pub use crate::renewal::extend_lock;
+pub use crate::store_id::STORE_ID_PREFIX;
+pub use crate::work::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};

@@ -1,0 +1,17 @@
+//! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
+#![doc(hidden)]
+
+pub use quorate_config::internal::api_options;
+pub use quorate_offline::internal::{BackupFile, backup_file};
+pub use quorate_tokio::internal::DurationHistogram;
+
+pub use crate::runtime::diagnosis::service_work::failing_jobs;
+pub use crate::runtime::diagnosis::unserved_api::set_api_served;
+pub use crate::runtime::driver::builder::{with_load_progress, with_supervised_command};
+pub use crate::runtime::driver::start::reconfigure::reconfigure;
+pub use crate::runtime::handles::failover::set_primary_optional;
+pub use crate::runtime::handles::node::{
+    current_config, request_durations, set_api_certificate, sync_durations, time_stalled,
+};
+pub use crate::runtime::handles::shutdown::{claim_drain_grace, hold_port, stop_without_drain};
+pub use crate::runtime::{LoadProgress, is_primary_failing};
