@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Asked, ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
+use quorate_core::{ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
 use quorate_dist_state::running::{
     self, Changes, Dial, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
 };
@@ -132,31 +132,6 @@ impl Link for Remote {
 
     fn election_max(&self) -> Duration {
         SWITCH_MAX
-    }
-
-    fn has_stopped(&self) -> bool {
-        self.reconnector.replaced().is_some()
-    }
-
-    fn stopped(&self) -> Asked<'_, ()> {
-        let replaced = self.reconnector.replaced();
-        let result = replaced.map_or(Ok(()), |why| Err(Unanswered::Refused(why.to_string())));
-        Box::pin(std::future::ready(result))
-    }
-
-    fn stop(&self) -> Asked<'_, ()> {
-        self.begin_stop();
-        Box::pin(async {
-            self.pools.lifecycle().close().await;
-            self.stopped().await
-        })
-    }
-
-    #[cfg(feature = "simulated")]
-    fn stop_signal(&self) -> std::io::Result<quorate_core::BoxFuture<'static, ()>> {
-        // These also work in the simulator.
-        let mut signals = quorate_tokio::StopSignals::without_hangup()?;
-        Ok(Box::pin(async move { signals.next().await }))
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use quorate_core::{ClusterId, NodeId, Rng, entropy, mutant};
-use quorate_dist_state::running::Lifecycle;
+use quorate_core::{Asked, ClusterId, NodeId, Rng, Unanswered, entropy, mutant};
+use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps};
 use quorate_wire::{ClientHello, ClientRefusal};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
@@ -31,7 +31,7 @@ pub(crate) struct Reconnector {
     failures: AtomicU32,
     /// The refusal of the cluster that has replaced this client's own. Once it is set, every call fails.
     replaced: OnceLock<Unreachable>,
-    lifecycle: Lifecycle,
+    shutdown: ShutdownSteps,
     /// The runtime in which the client has connected. Its tasks serve all callers, whose own runtimes may end sooner.
     pub(crate) runtime: Handle,
 }
@@ -106,7 +106,7 @@ impl Reconnector {
         addresses: Vec<String>,
         hello: ClientHello,
         tls_ca: Option<PathBuf>,
-        lifecycle: Lifecycle,
+        shutdown: ShutdownSteps,
     ) -> Arc<Self> {
         // Start at a random node, so that clients with the same list spread over the nodes.
         let next = random_rng().index(addresses.len());
@@ -129,7 +129,7 @@ impl Reconnector {
             dialed: Notify::new(),
             failures: AtomicU32::new(0),
             replaced: OnceLock::new(),
-            lifecycle,
+            shutdown,
             runtime: Handle::current(),
         })
     }
@@ -197,7 +197,7 @@ impl Reconnector {
     fn fail(&self, why: &Unreachable) {
         let error = self.replaced.get_or_init(|| why.clone());
         tracing::error!(%error, "the cluster of this client has been replaced, so the client has failed");
-        self.lifecycle.begin_stop();
+        self.shutdown.begin_stop();
     }
 
     /// Starts a [`DialTask`] if one is needed. Returns whether one is running.
@@ -233,6 +233,25 @@ impl Reconnector {
     fn pause(&self) -> Duration {
         let nodes = u32::try_from(self.addresses.len()).unwrap_or(u32::MAX);
         pause_between_rounds(self.failures.load(Ordering::Relaxed), nodes)
+    }
+}
+
+impl LifecycleHooks for Reconnector {
+    fn has_stopped(&self) -> bool {
+        self.replaced().is_some()
+    }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        let result =
+            self.replaced().map_or(Ok(()), |why| Err(Unanswered::Refused(why.to_string())));
+        Box::pin(std::future::ready(result))
+    }
+
+    #[cfg(feature = "simulated")]
+    fn stop_signal(&self) -> std::io::Result<quorate_core::BoxFuture<'static, ()>> {
+        // These also work in the simulator.
+        let mut signals = quorate_tokio::StopSignals::without_hangup()?;
+        Ok(Box::pin(async move { signals.next().await }))
     }
 }
 

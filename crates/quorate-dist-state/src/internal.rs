@@ -3,11 +3,15 @@
 
 pub use crate::protocol::client_messages::waits_max;
 #[cfg(feature = "tokio")]
-pub use crate::running::jobs::jobs_as_known_here;
-#[cfg(feature = "tokio")]
-pub use crate::running::locks::failover_fencing::with_locks_in;
-#[cfg(feature = "tokio")]
-pub use crate::running::over_own_link;
+pub use crate::running::{
+    jobs::jobs_as_known_here,
+    lifecycle::{LifecycleHooks, NoHooks},
+    locks::failover_fencing::with_locks_in,
+    over_own_link,
+    pools::new_pools,
+    pools_of,
+    shutdown_steps::{InUse, ShutdownSteps},
+};
 pub use crate::store::image_items::{ImageItem, ImageItems, ImageStart};
 pub use crate::store::keys::KeysView;
 pub use crate::store::keys_view;

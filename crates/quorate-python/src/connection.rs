@@ -6,7 +6,7 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use quorate::ConsistencyLevel;
 use quorate::internal::{current_config, stop_without_drain};
-use quorate_dist_state::running::Link as _;
+use quorate_core::LockService as _;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -94,14 +94,14 @@ impl Connection {
     }
 
     pub(crate) async fn stopping(&self) {
-        self.state.link().stopping().await;
+        self.state.lifecycle().stopping().await;
     }
 
     /// The result of a call that has ended because of a stop: an error if the node or the client has failed.
     pub(crate) async fn end_of_call(&self) -> CallResult {
         tokio::select! {
             biased;
-            () = self.stopping() => self.state.link().stopped().await?,
+            () = self.stopping() => self.state.stopped().await?,
             () = std::future::ready(()) => {}
         }
         Ok(Value::NONE)
@@ -129,11 +129,19 @@ impl Connection {
     /// Waits for the jobs, and then stops the node or the client.
     pub(crate) async fn stop(&self) -> CallResult {
         self.drain().await;
-        Ok(self.state.link().stop().await.map(|()| Value::NONE)?)
+        Ok(self.state.lifecycle().stop().await.map(|()| Value::NONE)?)
+    }
+
+    /// How long a stop may wait for another node to take over.
+    fn leave_timeout(&self) -> Duration {
+        match self.node.as_ref().map(|node| &node.config().ephemeral) {
+            Some(ephemeral) if ephemeral.enabled => ephemeral.leave_timeout,
+            _ => Duration::ZERO,
+        }
     }
 
     async fn drain(&self) {
-        self.state.link().begin_stop();
+        self.state.lifecycle().begin_stop();
         self.running.closed().await;
         self.is_drained.send_replace(true);
         // The node would wait for those jobs. Their locks are never released, so they can only expire.
@@ -167,7 +175,7 @@ pub(crate) fn stop_all() -> Option<Call> {
     connections.is_stopping.send_replace(true);
     let stopped = connections.for_each(|connection| async move {
         connection.drain().await;
-        let wait = STOP_WITHIN.saturating_add(connection.state.link().leave_timeout());
+        let wait = STOP_WITHIN.saturating_add(connection.leave_timeout());
         if timeout(wait, connection.stop()).await.is_err() {
             tracing::error!("the node did not stop within {wait:?}; exiting anyway");
         }

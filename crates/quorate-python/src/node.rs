@@ -6,7 +6,7 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use quorate::internal::{reconfigure, set_primary_optional};
 use quorate::{Check, FailoverError, NodeId, NotReady, Origin};
-use quorate_dist_state::running::Link as _;
+use quorate_core::LockService as _;
 use quorate_health::{ComponentType, Recovery};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -96,7 +96,7 @@ impl Node {
             while let Err(why) = node.readiness() {
                 if matches!(why, NotReady::Stopping) {
                     // This names the cause if the node has failed.
-                    node.state().link().stopped().await?;
+                    node.state().stopped().await?;
                 }
                 if Instant::now() >= end || matches!(why, NotReady::Stopping) {
                     return Err(Raise(

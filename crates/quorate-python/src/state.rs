@@ -9,6 +9,7 @@ use pyo3::prelude::*;
 use quorate::LockError;
 use quorate::parts::adopt;
 use quorate_client::Client;
+use quorate_core::LockService as _;
 use quorate_dist_state::running::Link as _;
 use quorate_dist_state::{Query, ReadLevel};
 use tokio::sync::Notify;
@@ -198,8 +199,8 @@ impl State {
     fn stopped(&self) -> Result<Call, Raise> {
         let state = self.state()?;
         Ok(Call::new(async move {
-            state.link().stopping().await;
-            Ok(state.link().stopped().await.map(|()| Value::NONE)?)
+            state.lifecycle().stopping().await;
+            Ok(state.stopped().await.map(|()| Value::NONE)?)
         }))
     }
 

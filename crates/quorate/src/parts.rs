@@ -6,7 +6,7 @@ pub use quorate_core::{
     FixedMaster, LockService, MasterNomination, MasterSource, NamedMaster, PeerSource,
 };
 pub use quorate_dist_state::running::{
-    ChangeSource, Link, LockQueue, Pools, QueuePlace, State, TakeLock, TakenLock, Turn,
+    ChangeSource, Lifecycle, Link, LockQueue, Pools, QueuePlace, State, TakeLock, TakenLock, Turn,
     WriteFailure, check_link, poll_turn, take_lock,
 };
 pub use quorate_dist_state::{

@@ -24,7 +24,6 @@ use std::time::Duration;
 use quorate::internal::{
     LoadProgress, claim_drain_grace, hold_port, set_api_certificate, with_load_progress,
 };
-use quorate::parts::Link as _;
 use quorate::{Config, Node, NodeBuilder};
 use quorate_tls::ServerTls;
 use tokio::net::TcpListener;
@@ -148,7 +147,7 @@ impl Server {
     /// Ends the server when the node stops. The node answers the open requests first.
     async fn end_with(self, node: Node, mut port: watch::Receiver<bool>) {
         let grace = claim_drain_grace(&node);
-        let delay = node.state().link().delay_stop(grace.saturating_add(self.drain_max));
+        let delay = node.state().lifecycle().delay_stop(grace.saturating_add(self.drain_max));
         let drained = async {
             node.stopping().await;
             // Load balancers still send requests until they have read `/readyz` again.

@@ -1,192 +1,164 @@
-//! [`Lifecycle`]: the progress of a graceful shutdown, which is the same over every link.
+//! [`Lifecycle`]: the health and the shutdown of this process, over every link.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
-use quorate_core::{BootClock, Clock as _, Instant, mutant};
-use tokio::runtime::Handle;
-use tokio::sync::{Notify, watch};
-use tokio::time::{sleep, timeout};
+use quorate_core::{Asked, BoxFuture};
 
-/// How far this process has come in its shutdown. Clones share the state, and no step is ever undone.
+use super::platform;
+use super::shutdown_steps::ShutdownSteps;
+
+/// The health and the shutdown of this process, and of its node or connection: see
+/// [`State::lifecycle`](super::State::lifecycle). It is cheap to clone.
 ///
-/// 1. *Stopping*: jobs and the primary finish, registrations are withdrawn, and long waits for locks end. Requests are
-///    served as usual.
-/// 2. *Draining*: jobs and the primary have finished, and a runner waits for its other tasks, so watches end.
-/// 3. *Closing*: all waits for locks end, and the process waits a moment for the release of those that it holds.
-#[derive(Debug, Clone, Default)]
-pub struct Lifecycle(Arc<Steps>);
-
-#[derive(Debug, Default)]
-struct Steps {
-    stopping: Step,
-    draining: Step,
-    closing: Step,
-    /// Until when [`Lifecycle::close`] waits for releases.
-    close_by: OnceLock<Instant>,
-    /// Has a receiver for each job and failover agent that has not finished yet.
-    work: watch::Sender<()>,
-    /// Has a receiver for each lock and registration that is not released yet.
-    unreleased: watch::Sender<()>,
-    /// Has a receiver for each runner that runs.
-    runners: watch::Sender<()>,
+/// A [`Runner`](super::Runner) takes all steps of a graceful shutdown for you. Use this type if something else owns the
+/// tasks of your service.
+#[derive(Clone)]
+pub struct Lifecycle {
+    steps: ShutdownSteps,
+    hooks: Arc<dyn LifecycleHooks>,
 }
 
-/// Counts a job, a failover agent, a lock, a registration or a runner until all its clones are dropped.
-#[derive(Debug, Clone)]
-pub struct InUse {
-    _counted: watch::Receiver<()>,
-}
-
-// Neither type runs code of a caller, so a panic leaves them intact.
+// The steps are never undone, and the hooks only report the state of a backend or ask it to stop.
 impl UnwindSafe for Lifecycle {}
 impl RefUnwindSafe for Lifecycle {}
-impl UnwindSafe for InUse {}
-impl RefUnwindSafe for InUse {}
 
 impl Lifecycle {
-    /// Begins the shutdown.
+    pub(super) fn new(steps: ShutdownSteps, hooks: Arc<dyn LifecycleHooks>) -> Self {
+        Self { steps, hooks }
+    }
+
+    /// Whether the critical health checks of the node in this process pass, and the program hasn't reported itself as
+    /// unhealthy. Always `true` without a node. Registrations are withdrawn while it is `false`.
+    #[must_use]
+    pub fn is_healthy(&self) -> bool {
+        self.hooks.is_healthy()
+    }
+
+    /// Begins the shutdown: jobs and the primary finish, and registrations are withdrawn. Reads and writes still work.
     pub fn begin_stop(&self) {
-        self.0.stopping.begin();
+        // The backend must know first. A task that is woken asks it for the cause, and a node that is not stopping yet
+        // would take that for its own failure and wait for the reason.
+        self.hooks.begin_stop();
+        self.steps.begin_stop();
     }
 
     /// Whether the shutdown has begun.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
-        self.0.stopping.has_begun()
+        self.hooks.is_stopping() || self.steps.is_stopping()
     }
 
-    /// Returns when the shutdown has begun.
+    /// Returns when the shutdown begins, or the node or connection has failed. This is cancel safe.
     pub async fn stopping(&self) {
-        self.0.stopping.reached().await;
-    }
-
-    /// Makes [`drain_after_work`](Self::drain_after_work) wait until the result is dropped.
-    pub(super) fn add_work(&self) -> InUse {
-        InUse { _counted: self.0.work.subscribe() }
-    }
-
-    /// Waits up to `max` for all jobs and the primary, including those that run outside of the runner, and then ends the
-    /// watches. Work that saw its watch end could take that for the end of its input, and report a half-done run as
-    /// finished.
-    pub(super) async fn drain_after_work(&self, max: Duration) {
-        if timeout(max, self.0.work.closed()).await.is_err() {
-            tracing::warn!("a job or the primary has not finished within the drain timeout");
-        }
-        if !mutant!("drain-waits-for-watches") {
-            self.0.draining.begin();
-        }
-    }
-
-    pub(super) fn is_draining(&self) -> bool {
-        self.0.draining.has_begun()
-    }
-
-    /// Returns when a watch should end.
-    ///
-    /// The pause lets a loop that also selects on `stopping` take that branch, and keeps one that ignores the end from
-    /// spinning.
-    pub(super) fn watches_end(&self) -> impl Future<Output = ()> + Send + use<> {
-        let steps = Arc::clone(&self.0);
-        async move {
-            steps.draining.reached().await;
-            // The watches of an embedded node also work outside of a tokio runtime.
-            if Handle::try_current().is_ok() {
-                sleep(WATCH_END_PAUSE).await;
-            }
-        }
-    }
-
-    /// Returns when a caller that has waited for a lock since `began` must give up. `stopping` resolves when the shutdown
-    /// begins, which a link may know before this lifecycle does.
-    pub async fn lock_wait_ends(&self, began: Instant, stopping: impl Future<Output = ()>) {
         tokio::select! {
             biased;
-            () = self.0.closing.reached() => {}
-            () = long_lock_wait_ends(began, stopping) => {}
+            () = self.steps.stopping() => {}
+            () = self.hooks.stopping() => {}
         }
     }
 
-    /// Ends all waits for locks, now and in the future.
-    pub fn end_lock_waits(&self) {
-        self.0.closing.begin();
-    }
-
-    /// Ends all waits for locks, and waits up to a second until all locks and registrations are released.
-    pub async fn wait_for_releases(&self) {
-        self.end_lock_waits();
-        // After a timeout, the locks of the holders that have not finished expire.
-        let _ = timeout(RELEASE_MAX, self.0.unreleased.closed()).await;
-    }
-
-    /// As [`wait_for_releases`](Self::wait_for_releases), for the last step of a shutdown. The runner and its link both
-    /// take that step, so all calls share one second.
-    pub async fn close(&self) {
-        let now = BootClock.now();
-        let deadline = self.0.close_by.get_or_init(|| now + RELEASE_MAX);
-        let _ = timeout(deadline.since(now), self.wait_for_releases()).await;
-    }
-
-    /// Makes [`close`](Self::close) wait until the result is dropped.
+    /// Keeps the node in this process running for at most `max` after a request to stop, until the result is dropped.
     #[must_use]
-    pub fn delay_close(&self) -> InUse {
-        InUse { _counted: self.0.unreleased.subscribe() }
+    pub fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
+        self.hooks.delay_stop(max)
     }
 
-    pub(super) fn add_runner(&self) -> InUse {
-        InUse { _counted: self.0.runners.subscribe() }
+    /// Completes the shutdown: waits up to a second for the release of locks, and stops the node in this process, if
+    /// there is one. The shutdown continues if the future is dropped.
+    ///
+    /// # Errors
+    ///
+    /// The cause, if the node or connection has failed.
+    pub fn stop(&self) -> Asked<'_, ()> {
+        self.hooks.stop(&self.steps)
     }
 
-    /// Whether a runner will take the steps of the shutdown.
+    /// Whether the node in this process has stopped, or the connection has failed permanently.
     #[must_use]
-    pub fn has_runner(&self) -> bool {
-        !self.0.runners.is_closed()
+    pub fn has_stopped(&self) -> bool {
+        self.hooks.has_stopped()
+    }
+
+    pub(super) const fn steps(&self) -> &ShutdownSteps {
+        &self.steps
+    }
+
+    pub(super) fn hooks(&self) -> &dyn LifecycleHooks {
+        &*self.hooks
     }
 }
 
-/// Returns when the process is `stopping` and the wait that `began` has become long. A request thus still gets its lock,
-/// whereas a standby that has waited for hours gives up at once.
-pub(super) async fn long_lock_wait_ends(began: Instant, stopping: impl Future<Output = ()>) {
-    stopping.await;
-    if mutant!("drain-fails-lock-waits") {
-        return;
-    }
-    let end = began + STOPPING_LOCK_WAIT_MAX;
-    sleep(end.since(BootClock.now())).await;
-}
-
-#[derive(Debug, Default)]
-struct Step {
-    has_begun: AtomicBool,
-    /// Unlike a watch channel, this wakes tasks in a fixed order, which keeps simulations repeatable.
-    waiters: Notify,
-}
-
-impl Step {
-    fn begin(&self) {
-        self.has_begun.store(true, Ordering::SeqCst);
-        self.waiters.notify_waiters();
-    }
-
-    fn has_begun(&self) -> bool {
-        self.has_begun.load(Ordering::SeqCst)
-    }
-
-    async fn reached(&self) {
-        let notified = self.waiters.notified();
-        if !self.has_begun() {
-            notified.await;
-        }
+impl fmt::Debug for Lifecycle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Lifecycle").field("steps", &self.steps).finish_non_exhaustive()
     }
 }
 
-/// How long a shutdown waits for releases. A holder that does not finish must not delay it by much.
-const RELEASE_MAX: Duration = Duration::from_secs(1);
+/// What a backend adds to the [`ShutdownSteps`]. The defaults suit one that has no node in this process, and never fails.
+pub trait LifecycleHooks: Send + Sync {
+    /// See [`Lifecycle::is_healthy`].
+    fn is_healthy(&self) -> bool {
+        true
+    }
 
-/// The longest wait for a lock during a shutdown: more than the default timeout of a call, and well below the default
-/// drain timeout.
-const STOPPING_LOCK_WAIT_MAX: Duration = Duration::from_secs(10);
+    /// The default grace period of a runner. The caller promises to honour it.
+    fn claim_drain_grace(&self) -> Duration {
+        Duration::ZERO
+    }
 
-pub(super) const WATCH_END_PAUSE: Duration = Duration::from_millis(100);
+    /// Installs signal handlers. The future resolves at the next SIGTERM or Ctrl-C.
+    fn stop_signal(&self) -> io::Result<BoxFuture<'static, ()>> {
+        platform::stop_signal()
+    }
+
+    /// Informs a backend that doesn't share the steps.
+    fn begin_stop(&self) {}
+
+    /// Whether the backend is stopping, although the steps may not have begun.
+    fn is_stopping(&self) -> bool {
+        false
+    }
+
+    /// Returns when the backend is stopping or has failed, although the steps may not have begun.
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::pending())
+    }
+
+    /// See [`Lifecycle::delay_stop`].
+    fn delay_stop(&self, _max: Duration) -> Box<dyn Send> {
+        Box::new(())
+    }
+
+    /// How long [`stop`](Self::stop) may wait for another node to take over, on top of the usual time for a stop.
+    fn leave_timeout(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// See [`Lifecycle::stop`].
+    fn stop<'a>(&'a self, steps: &'a ShutdownSteps) -> Asked<'a, ()> {
+        steps.begin_stop();
+        Box::pin(async {
+            steps.close().await;
+            self.stopped().await
+        })
+    }
+
+    /// See [`Lifecycle::has_stopped`].
+    fn has_stopped(&self) -> bool {
+        false
+    }
+
+    /// See [`LockService::stopped`](quorate_core::LockService::stopped).
+    fn stopped(&self) -> Asked<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// The hooks of a backend that needs none.
+#[derive(Debug)]
+pub struct NoHooks;
+
+impl LifecycleHooks for NoHooks {}

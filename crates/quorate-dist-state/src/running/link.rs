@@ -11,10 +11,11 @@ use quorate_core::{
     WriteStatus,
 };
 
+use super::State;
+use super::deprecated::hooks_of;
 use super::error::{Error, ErrorKind, without_effect};
 use super::pools::Pools;
 use super::watch::Changes;
-use super::{State, platform};
 use crate::protocol::answer::{Found, NotDone};
 use crate::protocol::command::Command;
 use crate::protocol::failure::{Failure, UnknownOutcome};
@@ -27,9 +28,12 @@ use crate::protocol::write_result::Ran;
 /// Connects a [`State`] to the cluster, through a node in this process or over the network. Each call ends by its
 /// deadline.
 ///
-/// Locks, jobs and a graceful shutdown work with the required methods alone. For efficient collections, also provide
-/// [`changes`](Self::changes) and [`WriteFailure::failure`]. A link that wraps another should forward all methods,
-/// above all [`pools`](Self::pools). [`check_link`](super::check_link) tests an implementation.
+/// A link only carries commands. Health and shutdown belong to the [`Lifecycle`](super::Lifecycle), which
+/// [`State::map_link`] keeps when it wraps a link.
+///
+/// Locks and jobs work with the required methods alone. For efficient collections, also provide
+/// [`changes`](Self::changes) and [`WriteFailure::failure`]. A wrapper should forward the provided methods too.
+/// [`check_link`](super::check_link) tests an implementation.
 ///
 /// All links to one state together behave as a single [`Store`](crate::Store): they give the same replies to commands
 /// and queries, including those for transactions, sessions and fenced writes. A [`State`] over the link must also keep
@@ -93,21 +97,13 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// Spawns `task`, even if the caller is outside of any runtime.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static);
 
-    /// A copy of this link. Pass `true` if it serves a lock that this process holds: the node in this process then
-    /// waits a moment for the lock's release before it stops.
-    #[must_use]
-    #[doc(hidden)]
-    fn delaying_stop(&self, _delays: bool) -> Self {
-        self.clone()
-    }
-
     /// The node in this process, for the names of jobs' owners.
     fn node_here(&self) -> Option<&NodeId> {
         None
     }
 
-    /// Whether one call of [`write`](Self::write) may send its command again after a lost response.
-    #[doc(hidden)]
+    /// Whether one call of [`write`](Self::write) may send its command again after a lost response. A wrapper that
+    /// retries must return `true`, and may only retry commands that have a tag.
     fn resends_writes(&self) -> bool {
         self.node_here().is_none()
     }
@@ -117,34 +113,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         Duration::ZERO
     }
 
-    /// Returns when a shutdown of this process begins, or its node has failed.
-    #[doc(hidden)]
-    fn stopping(&self) -> BoxFuture<'_, ()> {
-        match self.pools() {
-            Some(pools) => Box::pin(pools.lifecycle().stopping()),
-            None => Box::pin(std::future::pending()),
-        }
-    }
-
-    /// Whether a shutdown of this process has begun.
-    #[doc(hidden)]
-    fn is_stopping(&self) -> bool {
-        self.pools().is_some_and(|pools| pools.lifecycle().is_stopping())
-    }
-
-    /// Whether the node in this process has stopped, so that no call can succeed any more.
-    #[doc(hidden)]
-    fn has_stopped(&self) -> bool {
-        false
-    }
-
-    /// As [`LockService::stopped`](quorate_core::LockService::stopped).
-    #[doc(hidden)]
-    fn stopped(&self) -> Asked<'_, ()> {
-        Box::pin(async { Ok(()) })
-    }
-
-    /// Converts the error of a write.
+    /// Converts the error of a write. Its kind is [`Unknown`](ErrorKind::Unknown) exactly if the outcome is.
     fn write_error(error: Self::WriteError) -> Error {
         match (error.unknown_outcome(), error.failure()) {
             (Some(_), _) => Error::new(ErrorKind::Unknown, error),
@@ -153,12 +122,13 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         }
     }
 
-    /// Converts the error of a read.
+    /// Converts the error of a read. Its kind is never [`Unknown`](ErrorKind::Unknown).
     fn read_error(error: Self::ReadError) -> Error {
         failed(error.into())
     }
 
-    /// What all handles of this link share. Without it, each call of [`State::over`] gets pools of its own.
+    /// What all clones of this link share, including the lifecycle of its node. Without it, each call of [`State::over`]
+    /// gets pools of its own.
     fn pools(&self) -> Option<&Pools> {
         None
     }
@@ -170,57 +140,87 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         Changes::unsupported("this link cannot stream changes", &prefix, since)
     }
 
-    /// Whether this process may be registered as an instance of its service.
+    // The remaining methods have moved to `Lifecycle`. `LinkHooks` still calls them, because a link may override them.
+
     #[doc(hidden)]
+    #[deprecated(note = "use `Lifecycle::is_healthy`")]
     fn is_healthy(&self) -> bool {
-        true
+        hooks_of(self).is_healthy()
     }
 
-    /// The default grace period of a [`Runner`](super::Runner). The caller promises to honour it.
     #[doc(hidden)]
+    #[deprecated(note = "use `State::runner`")]
     fn drain_grace(&self) -> Duration {
-        Duration::ZERO
+        hooks_of(self).claim_drain_grace()
     }
 
-    /// Installs signal handlers. The future resolves at the next SIGTERM or Ctrl-C.
     #[doc(hidden)]
+    #[deprecated(note = "use `Runner::run_until_signal`")]
     fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
-        platform::stop_signal()
+        hooks_of(self).stop_signal()
     }
 
-    /// Keeps the node in this process from stopping, for at most `max`, until the result is dropped.
     #[doc(hidden)]
-    fn delay_stop(&self, _max: Duration) -> Box<dyn Send> {
-        Box::new(())
-    }
-
-    /// Begins a shutdown: [`stopping`](Self::stopping) returns from now on, but reads and writes still work.
-    #[doc(hidden)]
+    #[deprecated(note = "use `Lifecycle::begin_stop`")]
     fn begin_stop(&self) {
         if let Some(pools) = self.pools() {
             pools.lifecycle().begin_stop();
         }
     }
 
-    /// How long [`stop`](Self::stop) may wait for another node to take over, on top of the usual time for a stop.
     #[doc(hidden)]
-    fn leave_timeout(&self) -> Duration {
-        Duration::ZERO
+    #[deprecated(note = "use `Lifecycle::is_stopping`")]
+    fn is_stopping(&self) -> bool {
+        self.pools().is_some_and(|pools| pools.lifecycle().is_stopping())
     }
 
-    /// Completes a shutdown, and stops the node in this process if there is one. Fails with the cause if that has failed.
     #[doc(hidden)]
-    fn stop(&self) -> Asked<'_, ()> {
-        let lifecycle = self.pools().map(Pools::lifecycle);
-        if let Some(lifecycle) = lifecycle {
-            lifecycle.begin_stop();
+    #[deprecated(note = "use `Lifecycle::stopping`")]
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        match self.pools() {
+            Some(pools) => Box::pin(pools.lifecycle().stopping()),
+            None => Box::pin(std::future::pending()),
         }
-        Box::pin(async move {
-            if let Some(lifecycle) = lifecycle {
-                lifecycle.close().await;
-            }
-            Ok(())
-        })
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `Lifecycle::delay_stop`")]
+    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
+        hooks_of(self).delay_stop(max)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `State::runner`")]
+    fn leave_timeout(&self) -> Duration {
+        hooks_of(self).leave_timeout()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `Lifecycle::stop`")]
+    fn stop(&self) -> Asked<'_, ()> {
+        match self.pools() {
+            Some(pools) => pools.lifecycle().stop(),
+            None => Box::pin(async { Ok(()) }),
+        }
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `Lifecycle::has_stopped`")]
+    fn has_stopped(&self) -> bool {
+        hooks_of(self).has_stopped()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `LockService::stopped`")]
+    fn stopped(&self) -> Asked<'_, ()> {
+        hooks_of(self).stopped()
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `State::map_link`, or forward `pools`")]
+    #[must_use]
+    fn delaying_stop(&self, _delays: bool) -> Self {
+        self.clone()
     }
 }
 

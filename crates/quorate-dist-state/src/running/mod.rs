@@ -13,18 +13,19 @@ mod deprecated;
 mod error;
 mod feed;
 pub(crate) mod jobs;
-mod lifecycle;
+pub(crate) mod lifecycle;
 mod link;
 mod listing;
 pub(crate) mod locks;
 mod outage_checks;
 mod platform;
-mod pools;
+pub(crate) mod pools;
 mod reads;
 mod remote_client;
 mod runner;
 mod session_pool;
 mod sessions;
+pub(crate) mod shutdown_steps;
 mod transactions;
 mod update_pace;
 mod update_queue;
@@ -41,8 +42,9 @@ pub use self::collection::Collection;
 pub use self::collection::events::{Event, Events};
 pub use self::collection::mirror::Mirror;
 pub use self::conformance::check_link;
+use self::deprecated::LinkHooks;
 pub use self::error::{Error, ErrorKind};
-pub use self::lifecycle::{InUse, Lifecycle};
+pub use self::lifecycle::Lifecycle;
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::call_number::new_call;
 use self::locks::failover_fencing::FailoverStore;
@@ -51,10 +53,11 @@ pub use self::locks::take_lock::{
     LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for,
 };
 pub use self::pools::Pools;
-use self::pools::SparePools;
+use self::pools::{PoolSource, SparePools};
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::sessions::Session;
 pub use self::sessions::ephemeral_keys::Entry;
+use self::shutdown_steps::{InUse, ShutdownSteps};
 pub use self::watch::{ChangeSource, Changes};
 use crate::protocol::answer::NotDone;
 use crate::protocol::command::Op;
@@ -72,8 +75,7 @@ use crate::protocol::reply::Reply;
 #[derive(Clone)]
 pub struct State<L> {
     link: L,
-    /// `None` if the link is known to have pools.
-    spare_pools: Option<SparePools>,
+    pools: PoolSource,
     /// Set if this handle serves a lock or a registration, whose release a shutdown waits for.
     in_use: Option<InUse>,
     wait: Duration,
@@ -101,11 +103,11 @@ impl<L: fmt::Debug> fmt::Debug for State<L> {
 }
 
 impl<L: Link> State<L> {
-    /// A handle over `link`.
+    /// A handle over `link`. To wrap the link of an existing handle, use [`map_link`](Self::map_link).
     pub const fn over(link: L) -> Self {
         Self {
             link,
-            spare_pools: Some(SparePools::new()),
+            pools: PoolSource::AnyLink(SparePools::new()),
             in_use: None,
             wait: WAIT,
             level: None,
@@ -119,11 +121,12 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// The same handle with all its settings, over a link that forwards every call to this one.
+    /// The same handle over a link that wraps this one, for example to count or trace its calls. It keeps its settings
+    /// and its [`lifecycle`](Self::lifecycle), so health checks and the shutdown work whatever the wrapper forwards.
     pub fn map_link<M>(self, wrap: impl FnOnce(L) -> M) -> State<M> {
         State {
+            pools: PoolSource::Inherited(Arc::new(pools_of(&self))),
             link: wrap(self.link),
-            spare_pools: self.spare_pools,
             in_use: self.in_use,
             wait: self.wait,
             level: self.level,
@@ -137,29 +140,34 @@ impl<L: Link> State<L> {
         }
     }
 
+    /// The health and the shutdown of this process, and of its node or connection.
+    #[must_use]
+    pub fn lifecycle(&self) -> Lifecycle {
+        match self.pools {
+            PoolSource::OwnLink | PoolSource::Inherited(_) => self.pools().lifecycle().clone(),
+            PoolSource::AnyLink(_) => Lifecycle::new(
+                self.shutdown_steps().clone(),
+                Arc::new(LinkHooks(self.link.clone())),
+            ),
+        }
+    }
+
     fn pools(&self) -> &Pools {
-        match self.link.pools() {
-            Some(pools) => pools,
-            None => self.spare_pools.as_ref().expect("a link keeps the pools that it had").get(),
+        match &self.pools {
+            PoolSource::OwnLink => self.link.pools().expect("quorate's own links have pools"),
+            PoolSource::AnyLink(spare) => self.link.pools().unwrap_or_else(|| spare.get()),
+            PoolSource::Inherited(pools) => pools,
         }
     }
 
-    fn lifecycle(&self) -> &Lifecycle {
-        self.pools().lifecycle()
-    }
-
-    /// Returns when a shutdown begins. The link may have a lifecycle of its own, so this waits for either.
-    async fn until_stopping(&self) {
-        tokio::select! {
-            biased;
-            () = self.link.stopping() => {}
-            () = self.lifecycle().stopping() => {}
-        }
+    fn shutdown_steps(&self) -> &ShutdownSteps {
+        self.pools().lifecycle().steps()
     }
 
     /// A copy of this handle. If it `delays` the stop, a shutdown waits a moment until the copy is dropped.
+    #[expect(deprecated, reason = "a link may override it")]
     fn delaying_stop(&self, delays: bool) -> Self {
-        let in_use = delays.then(|| self.lifecycle().delay_close());
+        let in_use = delays.then(|| self.shutdown_steps().delay_close());
         Self { link: self.link.delaying_stop(delays), in_use, ..self.clone() }
     }
 
@@ -233,13 +241,14 @@ impl<L: Link> State<L> {
     }
 }
 
-/// As [`over`](State::over), but if `link` has pools, clones of the handle allocate no spare ones.
+/// As [`State::over`], for a link that has pools and leaves the lifecycle to them.
 pub fn over_own_link<L: Link>(link: L) -> State<L> {
-    let mut state = State::over(link);
-    if state.link.pools().is_some() {
-        state.spare_pools = None;
-    }
-    state
+    State { pools: PoolSource::OwnLink, ..State::over(link) }
+}
+
+/// The pools and the lifecycle of `state`, for a link that wraps its link.
+pub fn pools_of<L: Link>(state: &State<L>) -> Pools {
+    state.pools().clone().with_lifecycle(state.lifecycle())
 }
 
 impl<L: CopyState> State<L> {

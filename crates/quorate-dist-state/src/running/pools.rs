@@ -4,16 +4,24 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, OnceLock};
 
 use super::collection::unknown_fields::warnings::FieldWarnings;
-use super::lifecycle::Lifecycle;
+use super::lifecycle::{Lifecycle, LifecycleHooks, NoHooks};
 use super::outage_checks::NextCheck;
 use super::session_pool::SessionPool;
+use super::shutdown_steps::ShutdownSteps;
 use super::update_queue::UpdateQueues;
 
-/// What all handles of one [`Link`](crate::running::Link) share: the sessions for retried writes, the queues of
-/// concurrent updates, the outage checks of watches, and the progress of a shutdown.
-#[derive(Debug, Default)]
+/// What all handles of one [`Link`](crate::running::Link) share: the [`Lifecycle`], the sessions for retried writes, the
+/// queues of concurrent updates, and the outage checks of watches. Clones share them too.
+#[derive(Debug, Clone)]
 pub struct Pools {
     lifecycle: Lifecycle,
+    shared: Arc<Shared>,
+    /// Whether a handle has created these pools, because its link has none.
+    are_spare: bool,
+}
+
+#[derive(Debug)]
+struct Shared {
     sessions: Arc<SessionPool>,
     updates: UpdateQueues,
     next_check: NextCheck,
@@ -24,33 +32,73 @@ pub struct Pools {
 impl UnwindSafe for Pools {}
 impl RefUnwindSafe for Pools {}
 
-impl Pools {
-    /// For a store in which a session gets slower with each write: none is used for more than `writes`.
-    #[must_use]
-    pub fn with_session_writes_max(writes: u64) -> Self {
-        Self { sessions: Arc::new(SessionPool::new(writes)), ..Self::default() }
+impl Default for Pools {
+    fn default() -> Self {
+        new_pools(ShutdownSteps::default(), Arc::new(NoHooks), None)
     }
+}
 
-    /// For quorate's own links: the progress of the shutdown.
+impl Pools {
+    /// The health and the shutdown of this process.
+    #[must_use]
     pub const fn lifecycle(&self) -> &Lifecycle {
         &self.lifecycle
     }
 
-    pub(super) const fn sessions(&self) -> &Arc<SessionPool> {
-        &self.sessions
+    pub(super) fn with_lifecycle(self, lifecycle: Lifecycle) -> Self {
+        Self { lifecycle, ..self }
     }
 
-    pub(super) const fn next_check(&self) -> &NextCheck {
-        &self.next_check
+    pub(super) const fn are_spare(&self) -> bool {
+        self.are_spare
     }
 
-    pub(super) const fn field_warnings(&self) -> &FieldWarnings {
-        &self.field_warnings
+    pub(super) fn are_shared_with(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared)
     }
 
-    pub(super) const fn updates(&self) -> &UpdateQueues {
-        &self.updates
+    pub(super) fn sessions(&self) -> &Arc<SessionPool> {
+        &self.shared.sessions
     }
+
+    pub(super) fn next_check(&self) -> &NextCheck {
+        &self.shared.next_check
+    }
+
+    pub(super) fn field_warnings(&self) -> &FieldWarnings {
+        &self.shared.field_warnings
+    }
+
+    pub(super) fn updates(&self) -> &UpdateQueues {
+        &self.shared.updates
+    }
+}
+
+/// The pools of one of quorate's own links. `session_writes_max` is for a store in which a session gets slower with each
+/// write.
+pub fn new_pools(
+    steps: ShutdownSteps,
+    hooks: Arc<dyn LifecycleHooks>,
+    session_writes_max: Option<u64>,
+) -> Pools {
+    let shared = Shared {
+        sessions: Arc::new(SessionPool::new(session_writes_max.unwrap_or(u64::MAX))),
+        updates: UpdateQueues::default(),
+        next_check: NextCheck::default(),
+        field_warnings: FieldWarnings::default(),
+    };
+    Pools { lifecycle: Lifecycle::new(steps, hooks), shared: Arc::new(shared), are_spare: false }
+}
+
+/// Where a handle finds its pools.
+#[derive(Clone)]
+pub(super) enum PoolSource {
+    /// In its link, which is one of quorate's own. Creating and cloning such a handle allocates nothing.
+    OwnLink,
+    /// In its link if that has any, and otherwise here.
+    AnyLink(SparePools),
+    /// Here. They belong to the link that this handle's link wraps.
+    Inherited(Arc<Pools>),
 }
 
 /// The pools of a link that has none. They are created on first use, because `State::over` is `const`.
@@ -62,7 +110,7 @@ impl SparePools {
     }
 
     pub(super) fn get(&self) -> &Arc<Pools> {
-        self.0.get_or_init(Arc::default)
+        self.0.get_or_init(|| Arc::new(Pools { are_spare: true, ..Pools::default() }))
     }
 }
 

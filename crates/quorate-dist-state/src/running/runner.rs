@@ -170,12 +170,12 @@ impl<L: Link> Runner<L> {
     ///
     /// Dropping the future aborts the tasks, and leaves the node running. A shutdown that has begun is not undone.
     pub async fn run_until_signal(self) -> Result<(), RunnerError> {
-        let link = self.state.link.clone();
-        let first = link.stop_signal()?;
+        let lifecycle = self.state.lifecycle();
+        let first = lifecycle.hooks().stop_signal()?;
         let (sender, requested) = oneshot::channel::<()>();
         let signals = async {
             first.await;
-            let second = link.stop_signal();
+            let second = lifecycle.hooks().stop_signal();
             drop(sender);
             second?.await;
             Err(RunnerError::Interrupted)
@@ -203,38 +203,35 @@ impl<L: Link> Runner<L> {
 
     async fn run(self, stop: impl Future + Send, running: &mut Running) -> Result<(), RunnerError> {
         let Self { state, tasks, servers, grace, timeout: drain_timeout } = self;
-        let link = &state.link;
         let lifecycle = state.lifecycle();
-        let _runner = lifecycle.add_runner();
+        let steps = lifecycle.steps();
+        let _runner = steps.add_runner();
         let grace = if servers.is_empty() {
             Duration::ZERO
         } else {
-            grace.unwrap_or_else(|| link.drain_grace())
+            grace.unwrap_or_else(|| lifecycle.hooks().claim_drain_grace())
         };
         // The node waits for the tasks even if it is stopped from elsewhere.
-        let delay = link.delay_stop(grace.saturating_add(drain_timeout));
+        let delay = lifecycle.delay_stop(grace.saturating_add(drain_timeout));
         running.start(tasks);
         tokio::select! {
             biased;
             () = running.until_failure() => {}
             _ = stop => {}
-            () = state.until_stopping() => {}
+            () = lifecycle.stopping() => {}
         }
         tracing::info!(?grace, "shutting down");
-        // The link must know first. A task that is woken asks it for the cause, and a node that is not stopping yet
-        // would take that for its own failure and wait for the reason.
-        link.begin_stop();
         lifecycle.begin_stop();
         running.serve_for(grace).await;
         drop(servers);
-        tokio::join!(biased; running.drain(drain_timeout), lifecycle.drain_after_work(drain_timeout));
-        lifecycle.close().await;
+        tokio::join!(biased; running.drain(drain_timeout), steps.drain_after_work(drain_timeout));
+        steps.close().await;
         drop(delay);
         let late = |_| {
             Err(Unanswered::Unknown("the node did not stop in time: check its disk".to_owned()))
         };
         // If the node has failed, that is also why the tasks have.
-        timeout(STOP_TIMEOUT.saturating_add(link.leave_timeout()), link.stop())
+        timeout(STOP_TIMEOUT.saturating_add(lifecycle.hooks().leave_timeout()), lifecycle.stop())
             .await
             .unwrap_or_else(late)
             .map_err(RunnerError::Node)?;

@@ -68,7 +68,7 @@ impl<L: Link> State<L> {
     /// [listing](Self::list), or the position of an earlier stream at any node.
     pub fn changes<M>(&self, prefix: impl IntoKey<M>, since: impl Into<Seen>) -> Changes {
         let changes = self.changes_beyond_drain(prefix.into_key(), since.into());
-        let responses = changes.responses.take_until(self.lifecycle().watches_end()).boxed();
+        let responses = changes.responses.take_until(self.shutdown_steps().watches_end()).boxed();
         Changes { responses, ..changes }
     }
 

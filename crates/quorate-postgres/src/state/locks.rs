@@ -138,7 +138,7 @@ impl Shared {
         let waited = call.wait;
         let name = call.name.clone();
         let (delivered, was_delivered) = oneshot::channel::<()>();
-        let in_use = self.pools.lifecycle().delay_close();
+        let in_use = self.shutdown.delay_close();
         self.runtime.spawn(async move {
             let _in_use = in_use;
             let taken = shared.wait_for_lock(&call, &owner, &mut caller).await;
@@ -162,8 +162,7 @@ impl Shared {
         caller: &mut oneshot::Sender<T>,
     ) -> Result<TakenLock, LockError> {
         let began = Instant::now();
-        let lifecycle = self.pools.lifecycle();
-        let stopping = lifecycle.lock_wait_ends(BootClock.now(), lifecycle.stopping());
+        let stopping = self.shutdown.lock_wait_ends(BootClock.now(), self.shutdown.stopping());
         let mut interrupted = pin!(async {
             tokio::select! {
                 biased;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
-use quorate_dist_state::internal::over_own_link;
+use quorate_dist_state::internal::{NoHooks, ShutdownSteps, new_pools, over_own_link};
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
 use quorate_dist_state::{
     Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Reply, Revision, Seen,
@@ -52,6 +52,7 @@ struct Shared {
     /// The newest commit that the last read has seen.
     last_read: Mutex<Commit>,
     pools: Pools,
+    shutdown: ShutdownSteps,
     seen: AtomicU64,
 }
 
@@ -59,6 +60,7 @@ impl Postgres {
     pub(crate) async fn connect(database: Database) -> Result<State, Unanswered> {
         let runtime = database.runtime();
         let reads = Connection::to(&database);
+        let shutdown = ShutdownSteps::default();
         let shared = Arc::new(Shared {
             runtime: runtime.clone(),
             locks: PostgresLocks::new(&database),
@@ -68,7 +70,8 @@ impl Postgres {
             writer: Writer::start(&database),
             watches: Watches::start(runtime, &reads),
             last_read: Mutex::default(),
-            pools: Pools::with_session_writes_max(SESSION_WRITES_MAX),
+            pools: new_pools(shutdown.clone(), Arc::new(NoHooks), Some(SESSION_WRITES_MAX)),
+            shutdown,
             seen: AtomicU64::default(),
         });
         // Connects, and reports a missing privilege now rather than in the first request.
@@ -80,7 +83,7 @@ impl Postgres {
     /// Begins the shutdown of this process: jobs finish their runs, the primary steps down, and registrations are
     /// withdrawn. Reads and writes keep working. A [`Runner`](quorate_dist_state::running::Runner) calls it for you.
     pub fn stop(&self) {
-        self.begin_stop();
+        self.0.shutdown.begin_stop();
     }
 }
 

@@ -122,9 +122,9 @@ impl<S> Node<S> {
 }
 
 async fn drain(node: Node) {
-    let lifecycle = node.inner.stop.lifecycle();
-    lifecycle.begin_stop();
-    tokio::join!(lifecycle.wait_for_releases(), failover::give_up(&node));
+    let steps = node.inner.stop.steps();
+    steps.begin_stop();
+    tokio::join!(steps.wait_for_releases(), failover::give_up(&node));
 }
 
 /// Keeps a stopping node running until a server of this process has answered its open requests: see

@@ -29,6 +29,7 @@ mod state;
 mod support;
 mod test_kit;
 mod verdict;
+mod wrapped_links;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

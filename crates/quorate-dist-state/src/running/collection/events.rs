@@ -48,7 +48,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         });
         // A batch of changes is ready at once, so let other tasks run in between.
         let events = events.flatten().then(|event| consume_budget().map(|()| event));
-        Events(events.take_until(self.state.lifecycle().watches_end()).fuse().boxed())
+        Events(events.take_until(self.state.shutdown_steps().watches_end()).fuse().boxed())
     }
 }
 

@@ -67,7 +67,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
         if !self.pause.is_zero() {
             sleep(self.pause).await;
         }
-        if self.collection.state.link.has_stopped() {
+        if self.collection.state.lifecycle().has_stopped() {
             return None;
         }
         let listed = self.list().await;

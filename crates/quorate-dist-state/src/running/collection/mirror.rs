@@ -14,8 +14,8 @@ use tokio::time::{Instant, timeout};
 use super::Collection;
 use super::follower::{Follower, Update, Values, apply};
 use crate::running::error::{Error, ErrorKind};
-use crate::running::lifecycle::{Lifecycle, WATCH_END_PAUSE};
 use crate::running::link::Link;
+use crate::running::shutdown_steps::{ShutdownSteps, WATCH_END_PAUSE};
 
 /// A local cache of a collection, which a background task keeps up to date: see [`Collection::mirror`]. Clones share
 /// the cache, and the task ends with the last one.
@@ -28,7 +28,7 @@ use crate::running::link::Link;
 pub struct Mirror<T> {
     cache: watch::Receiver<Cache<T>>,
     wait: Duration,
-    lifecycle: Lifecycle,
+    shutdown_steps: ShutdownSteps,
     /// When a call of `changed` began the pause before it reports the shutdown. A cancelled call must not restart it.
     pause_began: Option<Instant>,
 }
@@ -48,8 +48,8 @@ impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static, L: Link> C
     pub fn mirror(&self) -> Mirror<T> {
         let (sender, cache) = watch::channel(Cache { values: None, error: None, has_ended: false });
         self.state.link.spawn(follow(self.clone(), CacheWriter { sender, why_ended: None }));
-        let lifecycle = self.state.lifecycle().clone();
-        Mirror { cache, wait: self.state.wait, lifecycle, pause_began: None }
+        let shutdown_steps = self.state.shutdown_steps().clone();
+        Mirror { cache, wait: self.state.wait, shutdown_steps, pause_began: None }
     }
 }
 
@@ -58,7 +58,7 @@ where
     T: Serialize + DeserializeOwned + Send + Sync + 'static,
     L: Link,
 {
-    let link = collection.state.link.clone();
+    let lifecycle = collection.state.lifecycle();
     let mut follower = Follower::new(collection);
     loop {
         let next = tokio::select! {
@@ -75,7 +75,7 @@ where
             yield_now().await;
         }
     }
-    let cause = link.stopped().await.err().unwrap_or(Unanswered::Stopped);
+    let cause = lifecycle.hooks().stopped().await.err().unwrap_or(Unanswered::Stopped);
     writer.why_ended = Some(cause.into());
 }
 
@@ -210,13 +210,13 @@ impl<T: Clone> Mirror<T> {
         if self.pause_began.take_if(|began| began.elapsed() >= WATCH_END_PAUSE).is_some() {
             return Err(shutting_down());
         }
-        if self.lifecycle.is_draining() {
+        if self.shutdown_steps.is_draining() {
             self.pause_began.get_or_insert_with(Instant::now);
         }
         tokio::select! {
             biased;
-            () = self.lifecycle.watches_end() => Err(shutting_down()),
-            changed = self.cache.changed(), if !self.lifecycle.is_draining() => {
+            () = self.shutdown_steps.watches_end() => Err(shutting_down()),
+            changed = self.cache.changed(), if !self.shutdown_steps.is_draining() => {
                 changed.map_err(|_| self.error().unwrap_or_else(shutting_down))
             }
         }
@@ -253,12 +253,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_loop_that_keeps_cancelling_its_wait_learns_of_the_shutdown() {
-        let lifecycle = Lifecycle::default();
-        lifecycle.drain_after_work(Duration::ZERO).await;
+        let shutdown_steps = ShutdownSteps::default();
+        shutdown_steps.drain_after_work(Duration::ZERO).await;
         let (_sender, cache) =
             watch::channel(Cache { values: None, error: None, has_ended: false });
         let mut mirror =
-            Mirror::<u32> { cache, wait: Duration::ZERO, lifecycle, pause_began: None };
+            Mirror::<u32> { cache, wait: Duration::ZERO, shutdown_steps, pause_began: None };
         let tick = Duration::from_millis(20);
         let busy = async { while timeout(tick, mirror.changed()).await.is_err() {} };
         timeout(Duration::from_secs(1), busy).await.unwrap();

@@ -80,11 +80,11 @@ struct Registration<L> {
 
 impl<L: Link> Registration<L> {
     async fn run(mut self, mut caller: oneshot::Sender<Result<(), Error>>) {
-        let state = self.state.clone();
+        let lifecycle = self.state.lifecycle();
         let result = tokio::select! {
             biased;
             () = caller.closed() => Ok(()),
-            () = state.until_stopping() => state.link.stopped().await.map_err(Error::from),
+            () = lifecycle.stopping() => lifecycle.hooks().stopped().await.map_err(Error::from),
             error = self.while_healthy() => Err(error),
         };
         self.withdraw().await;
@@ -93,9 +93,9 @@ impl<L: Link> Registration<L> {
     }
 
     async fn while_healthy(&mut self) -> Error {
-        let link = self.state.link.clone();
+        let lifecycle = self.state.lifecycle();
         let becomes = async |is_healthy| {
-            while link.is_healthy() != is_healthy {
+            while lifecycle.is_healthy() != is_healthy {
                 sleep(CHECK_EVERY).await;
             }
         };

@@ -36,7 +36,7 @@ impl<L: Link> LockService for State<L> {
         ttl: Duration,
     ) -> Asked<'a, Option<FencingToken>> {
         Box::pin(async move {
-            if self.link.is_stopping() || self.lifecycle().is_stopping() {
+            if self.lifecycle().is_stopping() {
                 return Err(Unanswered::Stopped);
             }
             match self.external().await? {
@@ -59,7 +59,7 @@ impl<L: Link> LockService for State<L> {
         Box::pin(async move {
             match self.external().await? {
                 // The role must not outlive its node.
-                Some(_) if self.link.has_stopped() => Err(Unanswered::Stopped),
+                Some(_) if self.lifecycle().has_stopped() => Err(Unanswered::Stopped),
                 Some(store) if store.extends_only_own_locks() => {
                     store.extend_within(name, ticket, wait).await
                 }
@@ -134,14 +134,14 @@ impl<L: Link> LockService for State<L> {
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.until_stopping())
+        Box::pin(async { self.lifecycle().stopping().await })
     }
 
     fn stopped(&self) -> Asked<'_, ()> {
-        self.link.stopped()
+        Box::pin(async { self.lifecycle().hooks().stopped().await })
     }
 
     fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
-        Box::new((self.link.delay_stop(max), self.lifecycle().add_work()))
+        Box::new((self.lifecycle().delay_stop(max), self.shutdown_steps().add_work()))
     }
 }

@@ -32,8 +32,9 @@ use tracing::field::Empty;
 
 use self::call_number::{CallNumber, new_call};
 use self::waiter::RESPONSE_TIMEOUT_MIN;
-use super::lifecycle::long_lock_wait_ends;
 use super::link::{Link, TakeLock, TakenLock};
+use super::pools::Pools;
+use super::shutdown_steps::long_lock_wait_ends;
 use super::{State, unexpected};
 use crate::protocol::command::Op;
 use crate::protocol::failure::Failure;
@@ -110,11 +111,12 @@ impl<L: Link> State<L> {
         let span = tracing::debug_span!("quorate.lock", key = name, outcome = Empty, token = Empty);
         let call = TakeLock { name, owner: self.owner.clone(), ttl, wait, call };
         // A link without pools knows nothing of a runner's shutdown, so the handle has to end its wait.
-        let interrupted = long_lock_wait_ends(BootClock.now(), self.lifecycle().stopping());
+        let lacks_pools = self.link.pools().is_none_or(Pools::are_spare);
+        let interrupted = long_lock_wait_ends(BootClock.now(), self.shutdown_steps().stopping());
         let taken = tokio::select! {
             biased;
             taken = self.link.take_lock(call).instrument(span.clone()) => taken,
-            () = interrupted, if self.link.pools().is_none() => Err(LockError::Failed(Failure::Stopping)),
+            () = interrupted, if lacks_pools => Err(LockError::Failed(Failure::Stopping)),
         };
         match &taken {
             Ok(taken) => span.record("outcome", "ok").record("token", taken.ticket.0),

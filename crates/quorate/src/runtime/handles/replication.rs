@@ -93,7 +93,7 @@ impl Replication {
         let answer = tokio::select! {
             biased;
             answer = self.inner.calls.request(Request::AwaitLevel { log_id, level }, wait) => answer,
-            () = self.inner.stop.lifecycle().stopping() => Answer::Failed(Failure::Stopping),
+            () = self.inner.stop.steps().stopping() => Answer::Failed(Failure::Stopping),
         };
         Ok(answer.result(status)?)
     }

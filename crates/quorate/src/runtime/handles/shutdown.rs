@@ -90,7 +90,7 @@ pub(crate) async fn on_request(node: Node) {
         if !config.api.drain_grace.is_zero() && !stop.is_grace_honoured() {
             tracing::warn!("`api.drain_grace` has no effect: run your server with `State::runner`");
         }
-        stop.lifecycle().begin_stop();
+        stop.steps().begin_stop();
         tokio::join!(
             close_after_requests(&node.inner),
             failover::give_up(&node),
@@ -119,10 +119,10 @@ pub(crate) async fn on_request(node: Node) {
 
 /// Requests still get their locks until a runner has drained them, or without a runner during the grace period.
 async fn close_after_requests(Inner { stop, config, .. }: &Inner) {
-    if stop.lifecycle().has_runner() {
+    if stop.steps().has_runner() {
         stop.servers_ended().await;
     } else {
         let _ = timeout(config.api.drain_grace, stop.servers_ended()).await;
     }
-    stop.lifecycle().close().await;
+    stop.steps().close().await;
 }

@@ -7,6 +7,7 @@ mod current_config;
 mod discovery;
 mod health_reports;
 mod keyring;
+mod lifecycle_hooks;
 #[cfg(feature = "multi-master")]
 mod multi_master;
 mod network;
@@ -21,6 +22,7 @@ use std::time::Duration;
 
 use quorate_config::Config;
 use quorate_core::NodeId;
+use quorate_dist_state::running::Pools;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_tokio::Transport;
 use quorate_tokio::internal::DurationHistogram;
@@ -36,6 +38,7 @@ pub(crate) use self::current_config::CurrentConfig;
 pub(crate) use self::discovery::{CreationIntent, Discovery};
 pub(crate) use self::health_reports::NodeHealth;
 pub use self::keyring::{KeyStatus, Keyring, KeyringError};
+pub(crate) use self::lifecycle_hooks::NodeHooks;
 #[cfg(feature = "multi-master")]
 pub(crate) use self::multi_master::{MergedData, MergedSlot};
 pub(crate) use self::network::Network;
@@ -54,6 +57,7 @@ pub(crate) struct Inner {
     pub(crate) current_config: CurrentConfig,
     pub(crate) me: NodeId,
     pub(crate) calls: Calls,
+    pub(crate) pools: Pools,
     /// `None` without a state machine.
     pub(crate) dry_runs: Option<DryRuns>,
     pub(crate) published: Published,
@@ -62,8 +66,8 @@ pub(crate) struct Inner {
     pub(crate) discovery: Discovery,
     pub(crate) symptoms: Arc<Symptoms>,
     pub(crate) sync_durations: DurationHistogram,
-    pub(crate) health: NodeHealth,
-    pub(crate) stop: Stop,
+    pub(crate) health: Arc<NodeHealth>,
+    pub(crate) stop: Arc<Stop>,
     pub(crate) tasks: Tasks,
     #[cfg(feature = "multi-master")]
     pub(crate) merged: MergedSlot,
@@ -86,7 +90,7 @@ impl Inner {
         self.published.close_events();
         self.waits.revision_waiters().end();
         self.stop.ended().set(reason);
-        self.stop.lifecycle().end_lock_waits();
+        self.stop.steps().end_lock_waits();
     }
 }
 

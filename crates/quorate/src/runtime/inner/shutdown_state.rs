@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::millis;
-use quorate_dist_state::running::Lifecycle;
+use quorate_dist_state::internal::ShutdownSteps;
 use quorate_tokio::Ended;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
@@ -18,7 +18,7 @@ use crate::runtime::error::StopReason;
 #[derive(Debug)]
 pub(crate) struct Stop {
     /// The first steps, which the node shares with all handles of its state.
-    lifecycle: Lifecycle,
+    steps: ShutdownSteps,
     /// Has a receiver for each server that delays the stop of the node.
     delays: watch::Sender<()>,
     /// Whether servers must close their ports now. Has a receiver for each port.
@@ -45,9 +45,9 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    pub(crate) fn new(lifecycle: Lifecycle) -> Self {
+    pub(crate) fn new() -> Self {
         Self {
-            lifecycle,
+            steps: ShutdownSteps::default(),
             delays: watch::Sender::default(),
             ports: watch::Sender::default(),
             delay_max_ms: AtomicU64::new(0),
@@ -70,23 +70,23 @@ impl Stop {
 
     /// Returns when the node begins to stop, or has stopped by itself.
     pub(crate) fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
-        let lifecycle = self.lifecycle.clone();
+        let steps = self.steps.clone();
         let ended = self.ended.clone();
         async move {
             tokio::select! {
                 biased;
-                () = lifecycle.stopping() => {}
+                () = steps.stopping() => {}
                 _ = ended.wait() => {}
             }
         }
     }
 
-    pub(crate) const fn lifecycle(&self) -> &Lifecycle {
-        &self.lifecycle
+    pub(crate) const fn steps(&self) -> &ShutdownSteps {
+        &self.steps
     }
 
     pub(crate) fn has_begun(&self) -> bool {
-        self.lifecycle.is_stopping()
+        self.steps.is_stopping()
     }
 
     pub(crate) fn delay(&self, max: Duration) -> watch::Receiver<()> {
@@ -135,8 +135,8 @@ impl Stop {
 
     /// Begins the stop, and ends all waits for locks.
     pub(crate) fn end_waits(&self) {
-        self.lifecycle.begin_stop();
-        self.lifecycle.end_lock_waits();
+        self.steps.begin_stop();
+        self.steps.end_lock_waits();
     }
 
     pub(crate) fn request_recovery(&self) {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Asked, BoxFuture, NodeId, Unanswered};
+use quorate_core::{NodeId, Unanswered};
+use quorate_dist_state::internal::InUse;
 use quorate_dist_state::running::{
-    self, Changes, Error, InUse, Link, Pools, TakeLock, TakenLock, WriteFailure,
+    self, Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
 };
 use quorate_dist_state::{
     Answer, Command, Failure, Found, LockError, Query, Ran, ReadLevel, Request, Revision, Seen,
@@ -16,7 +17,7 @@ use quorate_dist_state::{
 use quorate_replication::ConsistencyLevel;
 
 use super::watches::NodeWatch;
-use crate::runtime::error::{ReadError, StopReason, WriteError};
+use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;
 
 #[derive(Clone)]
@@ -110,7 +111,7 @@ impl Link for Embedded {
     }
 
     fn delaying_stop(&self, delays: bool) -> Self {
-        let in_use = delays.then(|| self.inner.stop.lifecycle().delay_close());
+        let in_use = delays.then(|| self.inner.stop.steps().delay_close());
         Self { inner: self.inner.clone(), _in_use: in_use }
     }
 
@@ -118,26 +119,8 @@ impl Link for Embedded {
         Some(&self.inner.me)
     }
 
-    fn stopping(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.inner.stop.stopping())
-    }
-
-    fn stopped(&self) -> Asked<'_, ()> {
-        Box::pin(async {
-            // A requested stop waits for the callers of this method, so they must not wait for it.
-            if self.is_stopping() && !self.inner.stop.ended().is_set() {
-                return Ok(());
-            }
-            match tokio::time::timeout(REASON_WITHIN, self.inner.stop.ended().wait()).await {
-                Ok(StopReason::Asked) => Ok(()),
-                Ok(reason) => Err(Unanswered::Refused(format!("the node has stopped: {reason}"))),
-                Err(_) => Err(Unanswered::Refused("the node has stopped by itself".to_owned())),
-            }
-        })
-    }
-
     fn pools(&self) -> Option<&Pools> {
-        Some(self.inner.calls.pools())
+        Some(&self.inner.pools)
     }
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
@@ -157,46 +140,7 @@ impl Link for Embedded {
         }
         Changes::new(self.watch(prefix, since), since)
     }
-
-    fn has_stopped(&self) -> bool {
-        self.inner.stop.ended().is_set()
-    }
-
-    fn is_healthy(&self) -> bool {
-        self.inner.health.is_ready()
-    }
-
-    fn drain_grace(&self) -> Duration {
-        self.inner.stop.honour_grace();
-        self.inner.config.api.drain_grace
-    }
-
-    fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
-        // These also work in the simulator.
-        let mut signals = quorate_tokio::StopSignals::without_hangup()?;
-        Ok(Box::pin(async move { signals.next().await }))
-    }
-
-    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
-        Box::new(self.inner.stop.delay(max))
-    }
-
-    fn leave_timeout(&self) -> Duration {
-        let ephemeral = &self.inner.config.ephemeral;
-        if ephemeral.enabled { ephemeral.leave_timeout } else { Duration::ZERO }
-    }
-
-    fn stop(&self) -> Asked<'_, ()> {
-        Box::pin(async {
-            self.inner.stop.request();
-            self.inner.stop.ended().wait().await;
-            self.stopped().await
-        })
-    }
 }
-
-/// How long a node that has failed may take to close its disk and publish the reason.
-const REASON_WITHIN: Duration = Duration::from_secs(5);
 
 impl WriteFailure for WriteError {
     fn unknown_outcome(&self) -> Option<&UnknownOutcome> {

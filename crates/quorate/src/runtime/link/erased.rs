@@ -14,50 +14,8 @@ use quorate_dist_state::{
 
 use crate::runtime::error::{ReadError, WriteError};
 
-/// Passes the methods that have the same signature in [`Link`] and [`ErasedLink`] to the macro `$each`. There is one
-/// list, so that neither layer can forget a method and silently fall back to its default.
-macro_rules! common_methods {
-    ($each:ident) => {
-        $each!(fn sees_changes() -> bool);
-        $each!(fn seen() -> Revision);
-        $each!(fn node_here() -> Option<&NodeId>);
-        $each!(fn resends_writes() -> bool);
-        $each!(fn election_max() -> Duration);
-        $each!(fn pools() -> Option<&Pools>);
-        $each!(fn changes(prefix: Bytes, since: Seen) -> Changes);
-        $each!(fn stopping() -> BoxFuture<'_, ()>);
-        $each!(fn is_stopping() -> bool);
-        $each!(fn has_stopped() -> bool);
-        $each!(fn stopped() -> Asked<'_, ()>);
-        $each!(fn is_healthy() -> bool);
-        $each!(fn drain_grace() -> Duration);
-        $each!(fn stop_signal() -> std::io::Result<BoxFuture<'static, ()>>);
-        $each!(fn delay_stop(max: Duration) -> Box<dyn Send>);
-        $each!(fn begin_stop() -> ());
-        $each!(fn leave_timeout() -> Duration);
-        $each!(fn stop() -> Asked<'_, ()>);
-    };
-}
-pub(super) use common_methods;
-
-macro_rules! declare {
-    (fn $method:ident($($argument:ident: $type:ty),*) -> $output:ty) => {
-        fn $method(&self, $($argument: $type),*) -> $output;
-    };
-}
-
-macro_rules! forward_to_link {
-    (fn $method:ident($($argument:ident: $type:ty),*) -> $output:ty) => {
-        fn $method(&self, $($argument: $type),*) -> $output {
-            self.0.$method($($argument),*)
-        }
-    };
-}
-
 /// The methods of [`Link`], with boxed futures and without associated types.
 pub(super) trait ErasedLink: fmt::Debug + Send + Sync {
-    common_methods!(declare);
-
     fn write(
         &self,
         command: Command,
@@ -73,26 +31,35 @@ pub(super) trait ErasedLink: fmt::Debug + Send + Sync {
     fn take_lock(&self, call: TakeLock) -> BoxFuture<'_, Result<TakenLock, LockError>>;
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64>;
     fn spawn(&self, task: BoxFuture<'static, ()>);
+    fn sees_changes(&self) -> bool;
+    fn seen(&self) -> Revision;
+    fn node_here(&self) -> Option<&NodeId>;
+    fn resends_writes(&self) -> bool;
+    fn election_max(&self) -> Duration;
+    fn pools(&self) -> Option<&Pools>;
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes;
     fn delaying_stop(&self, delays: bool) -> Arc<dyn ErasedLink>;
 }
 
-pub(super) fn erase(link: impl Link) -> Arc<dyn ErasedLink> {
-    Arc::new(Adopted(link))
+pub(super) fn erase(link: impl Link, pools: Pools) -> Arc<dyn ErasedLink> {
+    Arc::new(Adopted { link, pools })
 }
 
 #[derive(Debug)]
-struct Adopted<L>(L);
+struct Adopted<L> {
+    link: L,
+    /// Those of the adopted handle, with its lifecycle.
+    pools: Pools,
+}
 
 impl<L: Link> ErasedLink for Adopted<L> {
-    common_methods!(forward_to_link);
-
     fn write(
         &self,
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
     ) -> BoxFuture<'_, Result<Ran, WriteError>> {
-        Box::pin(async move { self.0.write(command, level, wait).await.map_err(write_error) })
+        Box::pin(async move { self.link.write(command, level, wait).await.map_err(write_error) })
     }
 
     fn read(
@@ -101,23 +68,52 @@ impl<L: Link> ErasedLink for Adopted<L> {
         level: ReadLevel,
         wait: Duration,
     ) -> BoxFuture<'_, Result<(Found, Revision), ReadError>> {
-        Box::pin(async move { self.0.read(query, level, wait).await.map_err(read_error) })
+        Box::pin(async move { self.link.read(query, level, wait).await.map_err(read_error) })
     }
 
     fn take_lock(&self, call: TakeLock) -> BoxFuture<'_, Result<TakenLock, LockError>> {
-        Box::pin(self.0.take_lock(call))
+        Box::pin(self.link.take_lock(call))
     }
 
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
-        Box::pin(self.0.changed(prefix, seen, wait))
+        Box::pin(self.link.changed(prefix, seen, wait))
     }
 
     fn spawn(&self, task: BoxFuture<'static, ()>) {
-        self.0.spawn(task);
+        self.link.spawn(task);
     }
 
+    fn sees_changes(&self) -> bool {
+        self.link.sees_changes()
+    }
+
+    fn seen(&self) -> Revision {
+        self.link.seen()
+    }
+
+    fn node_here(&self) -> Option<&NodeId> {
+        self.link.node_here()
+    }
+
+    fn resends_writes(&self) -> bool {
+        self.link.resends_writes()
+    }
+
+    fn election_max(&self) -> Duration {
+        self.link.election_max()
+    }
+
+    fn pools(&self) -> Option<&Pools> {
+        Some(&self.pools)
+    }
+
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        self.link.changes(prefix, since)
+    }
+
+    #[expect(deprecated, reason = "a link may override it")]
     fn delaying_stop(&self, delays: bool) -> Arc<dyn ErasedLink> {
-        erase(self.0.delaying_stop(delays))
+        erase(self.link.delaying_stop(delays), self.pools.clone())
     }
 }
 

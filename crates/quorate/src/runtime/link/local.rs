@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::Either;
 use parking_lot::Mutex;
-use quorate_core::{Asked, BoxFuture, ConsistencyLevel, NodeId, Unanswered};
-use quorate_dist_state::internal::over_own_link;
+use quorate_core::{ConsistencyLevel, NodeId, Unanswered};
+use quorate_dist_state::internal::{over_own_link, pools_of};
 use quorate_dist_state::running::{
     self, ChangeSource, Changes, CopyState, Error, ErrorKind, Link, LockQueue, Pools, QueuePlace,
     TakeLock, TakenLock, Turn, poll_turn,
@@ -21,7 +21,7 @@ use quorate_offline::Backup;
 use super::State;
 use super::backup::BackupError;
 use super::embedded::Embedded;
-use super::erased::{ErasedLink, common_methods, erase};
+use super::erased::{ErasedLink, erase};
 use super::watches::NodeWatch;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;
@@ -30,7 +30,8 @@ use crate::runtime::inner::Inner;
 /// fence. Use it where [`connect`](crate::connect) is not enough: with `ClientBuilder`, `connect_with` for PostgreSQL,
 /// or a [`Link`] of your own.
 pub fn adopt<L: Link>(state: running::State<L>) -> State {
-    state.map_link(|link| Local(Backend::Other(erase(link))))
+    let pools = pools_of(&state);
+    state.map_link(|link| Local(Backend::Other(erase(link, pools))))
 }
 
 /// Connects a [`State`] to its backend.
@@ -50,24 +51,11 @@ impl Local {
     }
 }
 
-macro_rules! forward_to_backend {
-    (fn $method:ident($($argument:ident: $type:ty),*) -> $output:ty) => {
-        fn $method(&self, $($argument: $type),*) -> $output {
-            match &self.0 {
-                Backend::Node(node) => node.$method($($argument),*),
-                Backend::Other(link) => link.$method($($argument),*),
-            }
-        }
-    };
-}
-
 impl Link for Local {
     type WriteError = WriteError;
     type ReadError = ReadError;
     type Released = Result<bool, WriteError>;
     type Watch = Watch;
-
-    common_methods!(forward_to_backend);
 
     // Not an `async fn`, which would store the arguments twice in the future of every write. The same goes for reads.
     fn write(
@@ -126,6 +114,56 @@ impl Link for Local {
         }
     }
 
+    fn sees_changes(&self) -> bool {
+        match &self.0 {
+            Backend::Node(node) => node.sees_changes(),
+            Backend::Other(link) => link.sees_changes(),
+        }
+    }
+
+    fn seen(&self) -> Revision {
+        match &self.0 {
+            Backend::Node(node) => node.seen(),
+            Backend::Other(link) => link.seen(),
+        }
+    }
+
+    fn node_here(&self) -> Option<&NodeId> {
+        match &self.0 {
+            Backend::Node(node) => node.node_here(),
+            Backend::Other(link) => link.node_here(),
+        }
+    }
+
+    fn resends_writes(&self) -> bool {
+        match &self.0 {
+            Backend::Node(node) => node.resends_writes(),
+            Backend::Other(link) => link.resends_writes(),
+        }
+    }
+
+    fn election_max(&self) -> Duration {
+        match &self.0 {
+            Backend::Node(node) => node.election_max(),
+            Backend::Other(link) => link.election_max(),
+        }
+    }
+
+    fn pools(&self) -> Option<&Pools> {
+        match &self.0 {
+            Backend::Node(node) => node.pools(),
+            Backend::Other(link) => link.pools(),
+        }
+    }
+
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        match &self.0 {
+            Backend::Node(node) => node.changes(prefix, since),
+            Backend::Other(link) => link.changes(prefix, since),
+        }
+    }
+
+    #[expect(deprecated, reason = "a wrapper without pools may forward it")]
     fn delaying_stop(&self, delays: bool) -> Self {
         Self(match &self.0 {
             Backend::Node(node) => Backend::Node(node.delaying_stop(delays)),

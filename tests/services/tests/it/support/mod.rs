@@ -1,5 +1,6 @@
 //! Helpers that several tests share.
 
 pub(crate) mod bare_link;
+pub(crate) mod legacy_link;
 pub(crate) mod scene;
 pub(crate) mod tricky_link;

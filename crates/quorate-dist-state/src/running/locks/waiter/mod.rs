@@ -25,8 +25,8 @@ use crate::protocol::lock_error::LockError;
 use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
 use crate::protocol::reply::LockReply;
 use crate::protocol::request::{Query, ReadLevel};
+use crate::running::State;
 use crate::running::link::{TakeLock, TakenLock, WriteFailure as _};
-use crate::running::{State, over_own_link};
 use crate::store::locks::CLAIM;
 
 /// Closes when the caller has dropped its future.
@@ -79,7 +79,7 @@ impl<L: LockQueue> Waiter<L> {
         let is_named = owner.is_some();
         let anonymous = || format!("{process}/{:x}", entropy());
         Self {
-            state: over_own_link(link.clone()).delaying_stop(!is_remote),
+            state: State::over(link.clone()).delaying_stop(!is_remote),
             is_remote,
             name,
             is_named,
@@ -303,13 +303,12 @@ impl<L: LockQueue> Waiter<L> {
 
     /// Returns when a shutdown ends this wait.
     async fn interrupted(&self) {
-        let link = self.state.link();
-        match link.pools() {
-            Some(pools) if !self.is_remote => {
-                pools.lifecycle().lock_wait_ends(self.began, self.state.until_stopping()).await;
-            }
-            // A remote client continues at another node, and a link without pools knows no later step.
-            _ => link.stopping().await,
+        let lifecycle = self.state.lifecycle();
+        // A remote client continues at another node, and a link without pools knows no later step.
+        if self.is_remote || self.state.link().pools().is_none() {
+            lifecycle.stopping().await;
+        } else {
+            lifecycle.steps().lock_wait_ends(self.began, lifecycle.stopping()).await;
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use quorate_config::Config;
 use quorate_core::{BootClock, Clock as _, Durability, Instant, MasterSource, PeerSource};
+use quorate_dist_state::internal::new_pools;
 use quorate_machine::{Effect, NodeInput, NodeMachine};
 use quorate_storage::Journal;
 use quorate_tokio::internal::sync_durations;
@@ -35,8 +36,8 @@ use crate::runtime::error::StopReason;
 use crate::runtime::handles::ephemeral::survey;
 use crate::runtime::handles::{Failover, Node, shutdown};
 use crate::runtime::inner::{
-    Calls, CurrentConfig, Discovery, Inner, Network, NodeHealth, Published, Stop, Symptoms, Tasks,
-    Waits,
+    Calls, CurrentConfig, Discovery, Inner, Network, NodeHealth, NodeHooks, Published, Stop,
+    Symptoms, Tasks, Waits,
 };
 
 /// How many inputs the loop queues before their senders must wait.
@@ -85,7 +86,9 @@ impl WiredNode {
         let identity = data_dir.identity;
         let Credentials { keyring, tls } = port.credentials;
         let calls = Calls::new(sender, replayed.state_machine_calls, Handle::current());
-        let stop = Stop::new(calls.pools().lifecycle().clone());
+        let stop = Arc::new(Stop::new());
+        let health = Arc::new(NodeHealth::default());
+        let hooks = NodeHooks::new(&config, health.clone(), stop.clone());
         let tasks =
             Tasks::new(identity.node.clone(), replayed.symptoms.clone(), stop_sender.clone());
         let inner = Arc::new(Inner {
@@ -93,6 +96,7 @@ impl WiredNode {
             config,
             me: identity.node,
             calls,
+            pools: new_pools(stop.steps().clone(), Arc::new(hooks), None),
             dry_runs: replayed.dry_runs,
             published: Published::new(BootClock.now(), replayed.machine.status()),
             waits: Waits::default(),
@@ -105,7 +109,7 @@ impl WiredNode {
             network: Arc::new(Network::new(port.transport, identity.boot, keyring, tls)),
             symptoms: replayed.symptoms,
             sync_durations,
-            health: NodeHealth::default(),
+            health,
             stop,
             tasks,
             #[cfg(feature = "multi-master")]

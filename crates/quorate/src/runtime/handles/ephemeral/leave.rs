@@ -10,7 +10,7 @@ use crate::runtime::inner::Inner;
 
 /// Waits until the node begins to stop, and gives up its vote. Returns the time by which it must have left.
 pub(crate) async fn begin_leaving(inner: &Inner) -> Option<Instant> {
-    inner.stop.lifecycle().stopping().await;
+    inner.stop.steps().stopping().await;
     if !inner.config.ephemeral.enabled || inner.stop.is_recovering() {
         return None;
     }

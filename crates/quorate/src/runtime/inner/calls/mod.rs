@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::Clock as _;
-use quorate_dist_state::running::Pools;
 use quorate_dist_state::{Answer, Failure, Request, Revision, UnknownOutcome};
 use quorate_machine::{NodeInput, RequestId};
 use quorate_tokio::internal::DurationHistogram;
@@ -38,7 +37,6 @@ pub(crate) struct Calls {
     operations: OperationCounts,
     direct: DirectReads,
     state_machine: StateMachineCalls,
-    pools: Pools,
     /// The node's runtime, for callers outside of any runtime.
     runtime: Handle,
 }
@@ -57,7 +55,6 @@ impl Calls {
             operations: OperationCounts::default(),
             direct: DirectReads::default(),
             state_machine,
-            pools: Pools::default(),
             runtime,
         }
     }
@@ -174,10 +171,6 @@ impl Calls {
 
     pub(crate) const fn direct_reads(&self) -> &DirectReads {
         &self.direct
-    }
-
-    pub(crate) const fn pools(&self) -> &Pools {
-        &self.pools
     }
 
     pub(crate) const fn state_machine(&self) -> &StateMachineCalls {
