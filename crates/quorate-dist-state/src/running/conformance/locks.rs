@@ -6,6 +6,8 @@ use quorate_core::{BootClock, Clock as _, LockService as _, certain};
 use tokio::time::timeout;
 
 use super::{PATIENCE, SOON, ends_by_deadline, expect, ok, value};
+use crate::protocol::answer::{Found, TicketState};
+use crate::protocol::request::{Query, ReadLevel};
 use crate::running::link::{Link, TakeLock};
 use crate::running::{State, new_call};
 
@@ -22,7 +24,9 @@ pub(super) async fn check<L: Link>(
 ) -> Result<(), String> {
     handover(one, other, &format!("{prefix}handover")).await?;
     abandoned_waits(one, other, &format!("{prefix}abandoned")).await?;
-    expiry(one, other, prefix).await
+    expiry(one, other, prefix).await?;
+    owners(one, other, &format!("{prefix}owned")).await?;
+    calls_of_one_owner(one, other, &format!("{prefix}shared")).await
 }
 
 async fn handover<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
@@ -34,7 +38,7 @@ async fn handover<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> R
     expect(impatient.lock(name, PATIENCE).await.is_err(), "a held lock must not be given away")?;
     let (second, released) = tokio::join!(other.lock(name, PATIENCE), first.release());
     ok(released)?;
-    let second = ok(second)?;
+    let second = second.map_err(|error| format!("a caller must wait for a release: {error}"))?;
     expect(second.token() > token, "a later holder must get a higher token")?;
     let is_refused = fenced.set(name, "late").await.is_err();
     let is_fenced = is_refused && value(other, name).await? == Some("first".into());
@@ -56,6 +60,37 @@ async fn abandoned_waits<L: Link>(
     ok(held.release().await)?;
     let rule = |error| format!("a dropped or timed-out wait must give its place back: {error}");
     ok(lock(one.clone().within(SOON)).await.map_err(rule)?.release().await)
+}
+
+async fn owners<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
+    let rule = "a lock must belong to the owner of its call";
+    let owner = one.clone().owner("the suite");
+    let ticket = ok(owner.acquire_lock(name, PATIENCE, SOON).await)?.ok_or(rule)?;
+    expect(ok(owner.acquire_lock(name, PATIENCE, SOON).await)? == Some(ticket), rule)?;
+
+    let query = Query::Ticket { name: name.clone().into(), ticket };
+    let while_held = ok(other.read(query.clone(), ReadLevel::Linearizable).await)?;
+    ok(owner.release(name, ticket).await)?;
+    let afterwards = ok(other.read(query, ReadLevel::Linearizable).await)?;
+    let is_reported = while_held == Found::Ticket(TicketState::Holds)
+        && afterwards == Found::Ticket(TicketState::Gone);
+    expect(is_reported, "a query for a ticket must say whether it holds its lock")
+}
+
+async fn calls_of_one_owner<L: Link>(
+    one: &State<L>,
+    other: &State<L>,
+    name: &String,
+) -> Result<(), String> {
+    let owner = one.clone().owner("the suite");
+    let first = ok(owner.lock(name, PATIENCE).await)?;
+    let second = owner.lock(name, PATIENCE).await;
+    ok(first.release().await)?;
+    // A link may refuse a second guard.
+    let Ok(second) = second else { return Ok(()) };
+    let is_held = ok(other.holder(name).await)?.is_some();
+    expect(is_held, "two calls of one owner must hold a lock independently")?;
+    ok(second.release().await)
 }
 
 /// Nothing renews these locks. The long one is taken first, so a link with one TTL for all locks loses it first.

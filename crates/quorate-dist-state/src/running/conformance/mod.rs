@@ -1,25 +1,29 @@
 //! The suite that every [`Link`] must pass.
 
+mod declarations;
+mod levels;
 mod locks;
 mod model;
+mod sessions;
 mod watches;
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::ConsistencyLevel;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::State;
-use super::link::{Link, WriteFailure as _};
-use crate::protocol::command::Op;
+use super::link::Link;
 use crate::protocol::item::Revision;
+use crate::protocol::request::{Query, ReadLevel};
 
 /// Checks an implementation of [`Link`] in about twenty seconds, through two independent handles to the same state. It
 /// uses keys and locks that begin with `prefix`, which must be unused. It includes
 /// [the suite for lock services](quorate_lock::check_lock_service_pair), which runs a real job.
+///
+/// The suite injects no faults, so it can't tell what a link does when its store hangs or a response is lost. Test that
+/// in the simulator.
 ///
 /// # Errors
 ///
@@ -31,15 +35,16 @@ pub async fn check_link<L: Link>(
 ) -> Result<(), String> {
     let name = |name: &str| format!("{prefix}/{name}");
     let suite = async {
-        spawns(one).await?;
+        declarations::check(one).await?;
         keys(one, other, &name("key")).await?;
-        levels(one, &name("level")).await?;
+        read_revisions(one, other, &name("revision")).await?;
+        levels::check(one, other, &name("level")).await?;
         for round in 0..ROUNDS {
             race(one, other, &name(&format!("race {round}"))).await?;
         }
         transactions(one, other, &name("transaction/")).await?;
         ranges(one, other, &name("range/")).await?;
-        sessions(one, other, &name("session")).await?;
+        sessions::check(one, other, &name("session")).await?;
         locks::check(one, other, &name("lock/")).await?;
         let watches = watches::changes(one, other, &name("changes/")).await?;
         model::compare([one, other], &name("model/"), watches).await?;
@@ -81,35 +86,14 @@ async fn ends_by_deadline<L: Link, F: Future>(
     Err(format!("{what} must end by its deadline"))
 }
 
-async fn spawns<L: Link>(state: &State<L>) -> Result<(), String> {
-    let (ran, has_run) = oneshot::channel();
-    state.link().spawn(async {
-        // An error means that the suite has given up.
-        let _ = ran.send(());
-    });
-    expect(matches!(timeout(SOON, has_run).await, Ok(Ok(()))), "`spawn` must run its task")
-}
-
-async fn levels<L: Link>(state: &State<L>, key: &String) -> Result<(), String> {
-    // A link may refuse this level, or miss it while a replica is down.
-    if let Ok(written) = state.clone().at_level(ConsistencyLevel::Strong).set(key, "").await {
-        expect(
-            written.reached == ConsistencyLevel::Strong,
-            "a write must reach its level or fail",
-        )?;
-    }
-    // A link that waits for this revision never gets it.
-    let future = Revision(state.seen().0 + u64::from(u32::MAX));
-    let read = |state: State<L>| async move { state.get_since(key, future).await };
-    ends_by_deadline(state, key, "a read", read).await
-}
-
 async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result<(), String> {
     let mut last = Revision::ZERO;
     let mut created = None;
+    let earlier_clone = one.clone();
     for (version, bytes) in (1..).zip([&b"one"[..], b"", b"\0\xff"]) {
+        let seen_before = one.seen().max(other.seen());
         let written = ok(one.set(key, bytes).await)?;
-        let seen_by_writer = one.seen();
+        let seen_by_writer = one.seen().min(earlier_clone.seen());
         let item = ok(other.get(key).await)?.filter(|item| item.value == bytes);
         let item = item.ok_or("a read must see every write that was acknowledged before it")?;
         expect(item.mod_revision > last, "each write must raise the revision")?;
@@ -117,8 +101,7 @@ async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result
         expect(written.mod_revision == Some(last), "a write must return its revision")?;
         let is_seen = seen_by_writer >= last && other.seen() >= last;
         expect(is_seen, "`seen` must include the revision of each response")?;
-        let read_at = ok(other.list(key).await)?.revision;
-        expect(read_at >= last, "a read must return the revision of the state that it has read")?;
+        expect(seen_before < last, "`seen` must not exceed the revisions in the responses")?;
         let created = *created.get_or_insert(last);
         let is_counted = item.version == version && item.create_revision == created;
         expect(is_counted, "`version` and `create_revision` must count from the key's creation")?;
@@ -126,6 +109,25 @@ async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result
     let deleted = (ok(one.delete(key).await)?, ok(one.delete(key).await)?);
     expect(deleted == (true, false), "`delete` must report whether the key existed")?;
     expect(value(other, key).await?.is_none(), "a deleted key must be gone")
+}
+
+/// A watch that continues from a read would repeat changes if its revision were lower, and skip some if it were higher.
+async fn read_revisions<L: Link>(
+    one: &State<L>,
+    other: &State<L>,
+    key: &String,
+) -> Result<(), String> {
+    let bytes = Bytes::from(key.clone());
+    let get = Query::Get { key: bytes.clone() };
+    let range = Query::Range { prefix: bytes, after: None, limit: 1 };
+    for query in [get, range, Query::Revision] {
+        let before = ok(one.set(key, "before").await)?.mod_revision;
+        let (_, revision) = ok(other.read_at(query, ReadLevel::Linearizable).await)?;
+        let after = ok(one.set(key, "after").await)?.mod_revision;
+        let is_between = (before..after).contains(&Some(revision));
+        expect(is_between, "a read must return the revision of the state that it has read")?;
+    }
+    Ok(())
 }
 
 async fn race<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result<(), String> {
@@ -176,21 +178,6 @@ async fn ranges<L: Link>(one: &State<L>, other: &State<L>, prefix: &String) -> R
     let is_paged = first == (keys[..2].to_vec(), true) && rest == (keys[2..].to_vec(), false);
     expect(is_paged, "a range must return pages of keys in bytewise order")?;
     expect(page(keys[0].clone(), None, 9).await?.0 == keys[..1], "a prefix must be taken literally")
-}
-
-async fn sessions<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result<(), String> {
-    let session = ok(one.session(PATIENCE).await)?;
-    let set = || Op::Set { key: key.to_owned().into(), value: "once".into() };
-    let seq = session.next_seq();
-    let first = ok(session.run(seq, 0, set()).await)?;
-    ok(other.set(key, "later").await)?;
-    let is_same = ok(session.run(seq, 0, set()).await)? == first;
-    let is_once = is_same && value(other, key).await? == Some("later".into());
-    expect(is_once, "a retry in a session must get the first response and change nothing")?;
-    ok(session.close().await)?;
-    let late = session.run(session.next_seq(), seq, set()).await;
-    let is_unknown = late.is_err_and(|error| error.unknown_outcome().is_some());
-    expect(is_unknown, "a write in a closed session must end as unknown")
 }
 
 /// Both links increment one counter with `update`, and another one with plain writes under a lock.

@@ -40,6 +40,10 @@ pub(super) async fn changes<L: Link>(
             matches!(next, Watched::Changed(change) if change.key == key && change.value == value);
         expect(is_next, "a watch must report each change under its prefix once, in order")?;
     }
+    expect(
+        other.link().sees_changes(),
+        "`sees_changes` must be true for a link that streams changes",
+    )?;
     Ok(Watches::Supported)
 }
 

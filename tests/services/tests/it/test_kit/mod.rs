@@ -2,7 +2,8 @@
 
 pub(crate) mod false_passes;
 pub(crate) mod faults;
-pub(crate) mod link_suite;
+pub(crate) mod flawed_link;
+mod link_suite;
 mod pods;
 pub(crate) mod replicas;
 mod report;
