@@ -10,6 +10,7 @@ pub use crate::running::{
     over_own_link,
     pools::new_pools,
     pools_of,
+    sessions::retries::{open_command_session, write_command},
     shutdown_steps::{InUse, ShutdownSteps},
 };
 pub use crate::store::image_items::{ImageItem, ImageItems, ImageStart};

@@ -24,7 +24,7 @@ mod reads;
 mod remote_client;
 mod runner;
 mod session_pool;
-mod sessions;
+pub(crate) mod sessions;
 pub(crate) mod shutdown_steps;
 mod transactions;
 mod update_pace;

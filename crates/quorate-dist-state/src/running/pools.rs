@@ -22,7 +22,8 @@ pub struct Pools {
 
 #[derive(Debug)]
 struct Shared {
-    sessions: Arc<SessionPool>,
+    key_sessions: Arc<SessionPool>,
+    command_sessions: Arc<SessionPool>,
     updates: UpdateQueues,
     next_check: NextCheck,
     field_warnings: FieldWarnings,
@@ -57,8 +58,12 @@ impl Pools {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
 
-    pub(super) fn sessions(&self) -> &Arc<SessionPool> {
-        &self.shared.sessions
+    pub(super) fn key_sessions(&self) -> &Arc<SessionPool> {
+        &self.shared.key_sessions
+    }
+
+    pub(super) fn command_sessions(&self) -> &Arc<SessionPool> {
+        &self.shared.command_sessions
     }
 
     pub(super) fn next_check(&self) -> &NextCheck {
@@ -82,7 +87,8 @@ pub fn new_pools(
     session_writes_max: Option<u64>,
 ) -> Pools {
     let shared = Shared {
-        sessions: Arc::new(SessionPool::new(session_writes_max.unwrap_or(u64::MAX))),
+        key_sessions: Arc::new(SessionPool::for_keys(session_writes_max.unwrap_or(u64::MAX))),
+        command_sessions: Arc::new(SessionPool::for_commands()),
         updates: UpdateQueues::default(),
         next_check: NextCheck::default(),
         field_warnings: FieldWarnings::default(),

@@ -327,7 +327,8 @@ impl<L: Link> Update<'_, L> {
         let (unsent, outcome) = pending.map(|swap| (swap.unsent, swap.outcome)).unzip();
         let state = self.until_deadline();
         // Callers get their sessions in order too. Otherwise all might be lent to successors that wait for this one.
-        let session = start_holding(turn, state.borrow_open_session()).await;
+        let session =
+            start_holding(turn, state.borrow_open_session(state.pools().key_sessions())).await;
         let session = session.map_err(L::write_error)?;
         // The order only saves a retry, so a predecessor that is stuck must not keep this session from other writes.
         let _ = timeout(self.patience().min(self.state.wait / 10), input.sent()).await;

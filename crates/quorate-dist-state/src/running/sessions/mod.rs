@@ -4,7 +4,7 @@
 //! `ephemeral_keys`, which are deleted when it ends.
 
 pub(super) mod ephemeral_keys;
-pub(super) mod retries;
+pub(crate) mod retries;
 
 use std::sync::OnceLock;
 use std::time::Duration;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use quorate_core::{BootClock, Clock as _, Instant, millis, mutant};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -12,9 +13,10 @@ use crate::protocol::answer::NotDone;
 use crate::protocol::command::{Command, Op, Tag};
 use crate::protocol::failure::{Failure, UnknownOutcome};
 use crate::protocol::reply::{Rejection, Reply};
+use crate::protocol::state_machine::StateMachineOp;
 use crate::protocol::write_result::Ran;
 use crate::running::link::{Link, WriteFailure as _};
-use crate::running::session_pool::{Loan, SESSION_TTL, SessionPool};
+use crate::running::session_pool::{Loan, SessionPool, TurnToOpen};
 use crate::running::writes::{record_outcome, write_span};
 use crate::running::{State, unexpected};
 
@@ -33,28 +35,17 @@ impl<L: Link> State<L> {
         self
     }
 
-    /// For a node's state machine, which has sessions of its own: retries `command` as [`with_retries`](Self::with_retries)
-    /// does. It must never have been sent before, and take effect only once however often it is sent.
-    pub async fn write_idempotent(
-        &self,
-        command: Command,
-        deadline: Instant,
-    ) -> Result<Ran, L::WriteError> {
-        let span = write_span(&command.op);
-        let ran =
-            self.repeat(command.tag, &command.op, deadline, &span).instrument(span.clone()).await;
-        record_outcome(&span, &ran);
-        ran
-    }
-
     /// Borrows a session for one write, and opens it if necessary.
-    pub(in crate::running) async fn borrow_open_session(&self) -> Result<Loan, L::WriteError> {
+    pub(in crate::running) async fn borrow_open_session(
+        &self,
+        pool: &Arc<SessionPool>,
+    ) -> Result<Loan, L::WriteError> {
         let now = BootClock.now();
-        let loan = self.borrow_session(now).await?;
-        if loan.is_open() {
-            return Ok(loan);
+        let loan = self.borrow_session(pool, now).await?;
+        if loan.tag().is_none() {
+            Box::pin(self.open_session_of(&loan, now + self.wait)).await?;
         }
-        Box::pin(self.open_session_in_task(loan, now + self.wait)).await
+        Ok(loan)
     }
 
     /// Without a `loan`, this borrows a session for the one write.
@@ -66,35 +57,37 @@ impl<L: Link> State<L> {
     ) -> Result<Ran, L::WriteError> {
         let began = BootClock.now();
         let deadline = began + self.wait;
+        let pool = match op {
+            Op::StateMachine(_) => self.pools().command_sessions(),
+            _ => self.pools().key_sessions(),
+        };
         let mut loan = match loan {
             Some(loan) => loan,
-            None => self.borrow_session(began).await?,
+            None => self.borrow_session(pool, began).await?,
         };
-        let mut now = BootClock.now();
         loop {
-            let Some(tag) = loan.next_tag() else {
-                loan = Box::pin(self.open_session_in_task(loan, deadline)).await?;
-                now = BootClock.now();
+            let Some(tag) = loan.tag() else {
+                Box::pin(self.open_session_of(&loan, deadline)).await?;
                 continue;
             };
+            let sent = BootClock.now();
             let tag = if mutant!("retry-without-session") { None } else { Some(tag) };
             let ran = self.repeat(tag, &op, deadline, span).await;
             match &ran {
-                Ok(_) => loan.renewed(now),
+                Ok(_) => loan.renewed(sent),
                 // The write had no effect, so it can begin again in a new session.
                 Err(error) if error.failure() == Some(&SESSION_EXPIRED) => {
-                    loan.expired(now);
+                    loan.expired(sent, BootClock.now());
                     continue;
                 }
-                Err(error) if has_session_ended::<L>(error) => loan.expired(now),
+                Err(error) if has_session_ended::<L>(error) => loan.expired(sent, BootClock.now()),
                 Err(_) => {}
             }
             return ran;
         }
     }
 
-    async fn borrow_session(&self, now: Instant) -> Result<Loan, NotDone> {
-        let pool = self.pools().sessions();
+    async fn borrow_session(&self, pool: &Arc<SessionPool>, now: Instant) -> Result<Loan, NotDone> {
         match pool.try_borrow(now) {
             Some(loan) => Ok(loan),
             // The rare steps are boxed, so that the future of every write stays small.
@@ -113,29 +106,54 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// The task puts the session into the pool even if the write is cancelled. Otherwise each cancelled write could
-    /// leave another session behind.
-    async fn open_session_in_task(
-        &self,
-        loan: Loan,
-        deadline: Instant,
-    ) -> Result<Loan, L::WriteError> {
-        let opening = self.clone().open_session(loan, deadline);
-        let Ok(runtime) = Handle::try_current() else { return opening.await };
-        match runtime.spawn(opening.in_current_span()).await {
-            Ok(opened) => opened,
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            Err(_) => Err(NotDone::Failed(Failure::Stopping).into()),
+    /// Opens the session of `loan`, unless another borrower does.
+    async fn open_session_of(&self, loan: &Loan, deadline: Instant) -> Result<(), L::WriteError> {
+        let turn = tokio::select! {
+            biased;
+            turn = loan.turn_to_open() => turn,
+            overloaded = self.give_up_at(deadline) => return Err(overloaded.into()),
+        };
+        let Some(turn) = turn else { return Ok(()) };
+        // The opening outlasts a caller that is cancelled, or has spent its time in a queue. Otherwise each caller of a
+        // long queue would open a session and give up before it learns the ID.
+        let opening_deadline = deadline.max(BootClock.now() + self.wait / 10 * 9);
+        tokio::select! {
+            biased;
+            opened = self.open_session_in_task(turn, opening_deadline) => opened,
+            // The error of the opening says more, if it comes in time.
+            overloaded = self.give_up_at(deadline), if deadline < opening_deadline => Err(overloaded.into()),
         }
     }
 
-    async fn open_session(self, mut loan: Loan, deadline: Instant) -> Result<Loan, L::WriteError> {
-        let sent = BootClock.now();
-        let op = Op::OpenSession { ttl_ms: millis(SESSION_TTL) };
+    async fn give_up_at(&self, deadline: Instant) -> NotDone {
+        self.sleep(deadline.since(BootClock.now())).await;
+        NotDone::Failed(Failure::Overloaded)
+    }
+
+    /// Both the caller and a task of the link poll the opening, because either of their runtimes may be idle.
+    async fn open_session_in_task(
+        &self,
+        turn: TurnToOpen,
+        deadline: Instant,
+    ) -> Result<(), L::WriteError> {
+        let state = self.clone();
+        let (caller, opened) = oneshot::channel();
+        let opening = async move {
+            // An error means that the caller has given up.
+            let _ = caller.send(state.open_session(turn, deadline).await);
+        };
+        let opening = opening.in_current_span().boxed().shared();
+        self.link.spawn(opening.clone());
+        opening.await;
+        opened.await.expect("the opening has sent its result")
+    }
+
+    async fn open_session(&self, turn: TurnToOpen, deadline: Instant) -> Result<(), L::WriteError> {
+        let op = Op::OpenSession { ttl_ms: millis(turn.ttl()) };
         match self.repeat(None, &op, deadline, &Span::none()).await {
             Ok(Ran { reply: Reply::Session { session, .. }, .. }) => {
-                loan.opened(session, sent);
-                Ok(loan)
+                turn.opened(session);
+                Ok(())
             }
             Ok(ran) => Err(unexpected(&ran.reply)),
             // The write itself was not sent, and an unused session expires.
@@ -202,6 +220,23 @@ impl<L: Link> State<L> {
         // The channel closes when the task ends.
         let _ = woken.await;
     }
+}
+
+/// Commits a command of a node's state machine exactly once, as [`State::with_retries`] does for keys.
+pub async fn write_command<L: Link>(
+    state: &State<L>,
+    command: StateMachineOp,
+) -> Result<Ran, L::WriteError> {
+    let op = Op::StateMachine(command);
+    let span = write_span(&op);
+    let ran = state.write_in_session(None, op, &span).instrument(span.clone()).await;
+    record_outcome(&span, &ran);
+    ran
+}
+
+/// Returns when a session for [`write_command`] is open.
+pub async fn open_command_session<L: Link>(state: &State<L>) -> Result<(), L::WriteError> {
+    state.borrow_open_session(state.pools().command_sessions()).await.map(drop)
 }
 
 /// Whether another attempt may succeed after `error`.

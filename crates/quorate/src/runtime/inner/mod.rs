@@ -32,7 +32,7 @@ use crate::runtime::error::StopReason;
 use crate::runtime::upgrades::{DryRuns, ThisNode};
 
 pub(crate) use self::background_tasks::Tasks;
-pub(crate) use self::calls::{Caller, Calls, Ready, Responses, StateMachineCalls};
+pub(crate) use self::calls::{Caller, Calls, Ready, Responses};
 pub use self::calls::{OperationKindStats, OperationStats};
 pub(crate) use self::current_config::CurrentConfig;
 pub(crate) use self::discovery::{CreationIntent, Discovery};

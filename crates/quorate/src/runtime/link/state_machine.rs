@@ -7,21 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant, millis};
-use quorate_dist_state::internal::over_own_link;
-use quorate_dist_state::running::{Link as _, State, unexpected};
-use quorate_dist_state::{
-    Command, Failure, Op, Ran, Rejection, Reply, StateMachineOp, UnknownOutcome,
-};
+use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_dist_state::internal::{open_command_session, over_own_link, write_command};
+use quorate_dist_state::running::{State, unexpected};
+use quorate_dist_state::{Failure, Rejection, Reply, StateMachineOp, UnknownOutcome};
 use quorate_machine::NodeMachine;
 use quorate_machine::internal::keep_decoded;
 use quorate_raft::internal::{encode_and_read_back, finalization, with_enough_stack};
 use quorate_raft::{StateMachine, decode};
-use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::embedded::Embedded;
 use crate::runtime::error::{ReadError, WriteError};
-use crate::runtime::inner::{Inner, StateMachineCalls};
+use crate::runtime::inner::Inner;
 use crate::runtime::upgrades;
 
 /// Why [`apply`](StateMachineHandle::apply) returned no reply, and whether the command took effect.
@@ -55,10 +52,6 @@ impl From<WriteError> for ApplyError {
     }
 }
 
-/// How long an unused session of a node lives: longer than a node repeats a command. Commands that come
-/// later use a new session.
-const SESSION_TTL: Duration = Duration::from_secs(10 * 60);
-
 /// A handle to the [`StateMachine`] of the program; cheap to clone.
 ///
 /// Any node accepts any call. Every call ends by its deadline. The methods are cancel safe unless they say otherwise.
@@ -75,9 +68,7 @@ impl<S> Clone for StateMachineHandle<S> {
 
 impl<S> fmt::Debug for StateMachineHandle<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StateMachineHandle")
-            .field("name", &self.calls().name())
-            .finish_non_exhaustive()
+        f.debug_struct("StateMachineHandle").field("name", &self.name()).finish_non_exhaustive()
     }
 }
 
@@ -93,14 +84,27 @@ impl<S> StateMachineHandle<S> {
         Self { state: self.state.within(wait), of: PhantomData }
     }
 
-    fn calls(&self) -> &StateMachineCalls {
-        self.state.link().inner.calls.state_machine()
+    fn name(&self) -> &str {
+        self.state.link().inner.dry_runs.as_ref().map_or("", |runs| runs.state_machine.name())
+    }
+
+    /// Without a leader, the calls that this one has waited behind were not the cause of its failure.
+    fn apply_error(&self, error: WriteError) -> ApplyError {
+        let has_leader = self.state.link().inner.published.status().leader.is_some();
+        match error {
+            WriteError::Failed(Failure::Overloaded) if !has_leader => {
+                ApplyError::Failed(Failure::NoQuorum)
+            }
+            error => error.into(),
+        }
     }
 }
 
 impl<S: StateMachine> StateMachineHandle<S> {
     /// Applies `command` on all nodes, and returns the reply. The command is on the disks of a majority then.
-    /// It takes effect once, also if the leader fails meanwhile and the node sends it again.
+    /// It takes effect once, also if the leader fails meanwhile and the node sends it again. Up to 1,024 commands of a
+    /// node are in flight at once. Further ones wait, and fail as [`Overloaded`](Failure::Overloaded), without effect, if
+    /// their turn doesn't come in time.
     ///
     /// # Cancel safety
     ///
@@ -117,7 +121,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
         let end = BootClock.now() + self.state.timeout();
         if !inner.published.status().is_member() {
             // Opening the session waits for the join, or says why this node can't join.
-            self.open_sessions_until(|| self.calls().newest_session(), end).await?;
+            open_command_session(&self.state).await.map_err(|error| self.apply_error(error))?;
         }
         let agreed = upgrades::agree_on(inner, encoded, required, end).await;
         let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
@@ -150,27 +154,15 @@ impl<S: StateMachine> StateMachineHandle<S> {
 
     /// Commits an encoded command exactly once, and returns the encoded reply.
     async fn propose(&self, command: Bytes, end: Instant) -> Result<Bytes, ApplyError> {
-        let op = Op::StateMachine(StateMachineOp::Apply {
-            name: self.calls().name().to_owned(),
-            command,
-        });
-        loop {
-            let number = self.open_sessions_until(|| self.calls().next_number(), end).await?;
-            let command = Command { tag: Some(number.tag), op: op.clone() };
-            let reply = match self.state.write_idempotent(command, end).await {
-                Err(WriteError::Failed(Failure::Rejected(Rejection::SessionExpired))) => {
-                    number.expired();
-                    continue;
-                }
-                ran => ran?.reply,
-            };
-            return match reply {
-                Reply::StateMachine { answer, .. } => Ok(answer),
-                Reply::Pending => Err(ApplyError::UnreadableReply(
-                    "it is larger than 8 MiB, so only the leader could return it".to_owned(),
-                )),
-                other => Err(unexpected::<WriteError>(&other).into()),
-            };
+        let command = StateMachineOp::Apply { name: self.name().to_owned(), command };
+        let state = self.state.clone().within(end.since(BootClock.now()));
+        let ran = write_command(&state, command).await.map_err(|error| self.apply_error(error))?;
+        match ran.reply {
+            Reply::StateMachine { answer, .. } => Ok(answer),
+            Reply::Pending => Err(ApplyError::UnreadableReply(
+                "it is larger than 8 MiB, so only the leader could return it".to_owned(),
+            )),
+            other => Err(unexpected::<WriteError>(&other).into()),
         }
     }
 
@@ -196,75 +188,5 @@ impl<S: StateMachine> StateMachineHandle<S> {
         };
         let (found, _) = self.state.link().in_newest_state(self.state.timeout(), run).await?;
         Ok(found.unwrap_or_else(|panic| resume_unwind(panic)))
-    }
-
-    /// Returns what `find` needs from this node's sessions, and opens another one whenever it finds nothing.
-    async fn open_sessions_until<T>(
-        &self,
-        find: impl Fn() -> Option<T> + Send,
-        end: Instant,
-    ) -> Result<T, WriteError> {
-        loop {
-            if let Some(found) = find() {
-                return Ok(found);
-            }
-            // One caller opens a session for all that wait.
-            let turn = tokio::select! {
-                biased;
-                turn = self.calls().opening() => turn,
-                error = self.give_up_at(end) => return Err(error),
-            };
-            if let Some(found) = find() {
-                return Ok(found);
-            }
-            self.open_session_in_task(turn, end).await?;
-        }
-    }
-
-    /// The task outlasts a caller that is cancelled, or has spent its time in the queue. Otherwise each caller of a long
-    /// queue would open a session and give up before it learns the ID.
-    async fn open_session_in_task(
-        &self,
-        turn: OwnedMutexGuard<()>,
-        end: Instant,
-    ) -> Result<(), WriteError> {
-        let task_end = end.max(BootClock.now() + self.state.timeout() / 10 * 9);
-        let state = self.state.clone();
-        let (caller, opened) = oneshot::channel();
-        self.state.link().spawn(async move {
-            let opened = open_session(&state, task_end).await;
-            // An error means that the caller has given up.
-            let _ = caller.send(opened);
-            drop(turn);
-        });
-        tokio::select! {
-            biased;
-            opened = opened => opened.unwrap_or(Err(WriteError::Failed(Failure::Stopping))),
-            // The task's own error says more, if it comes in time.
-            error = self.give_up_at(end), if end < task_end => Err(error),
-        }
-    }
-
-    /// Returns at `end`, with the error for a call that has no session by then.
-    async fn give_up_at(&self, end: Instant) -> WriteError {
-        let inner = &self.state.link().inner;
-        inner.calls.sleep(end.since(BootClock.now())).await;
-        // With a leader, the call has only waited behind too many others.
-        let has_leader = inner.published.status().leader.is_some();
-        WriteError::Failed(if has_leader { Failure::Overloaded } else { Failure::NoQuorum })
-    }
-}
-
-async fn open_session(state: &State<Embedded>, end: Instant) -> Result<(), WriteError> {
-    let op = Op::OpenSession { ttl_ms: millis(SESSION_TTL) };
-    match state.write_idempotent(Command { tag: None, op }, end).await {
-        Ok(Ran { reply: Reply::Session { session, .. }, .. }) => {
-            state.link().inner.calls.state_machine().opened(session);
-            Ok(())
-        }
-        Ok(ran) => Err(unexpected(&ran.reply)),
-        // The command itself was not sent yet.
-        Err(WriteError::Unknown(_)) => Err(WriteError::Failed(Failure::NoQuorum)),
-        Err(error) => Err(error),
     }
 }

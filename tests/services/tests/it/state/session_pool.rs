@@ -71,7 +71,7 @@ fn cancelled_writes_leave_no_sessions_behind() {
         for _ in 0..20 {
             assert!(timeout(SECOND / 10, import(&state, 300).join_all()).await.is_err());
         }
-        assert_eq!(state.link().sessions_opened(), 1_024);
+        assert_eq!(state.link().sessions_opened(), 300);
         state.set("later", "1").await?;
         Ok(())
     });

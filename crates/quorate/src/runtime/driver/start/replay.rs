@@ -22,7 +22,7 @@ use crate::runtime::driver::state_machine::{mark_checked, supervise};
 use crate::runtime::error::catching;
 #[cfg(feature = "multi-master")]
 use crate::runtime::inner::MergedData;
-use crate::runtime::inner::{StateMachineCalls, Symptoms};
+use crate::runtime::inner::Symptoms;
 use crate::runtime::upgrades::DryRuns;
 
 /// What the program has chosen for its [`NodeMachine`], apart from the configuration.
@@ -45,7 +45,6 @@ pub(super) struct Replayed {
     /// Where other nodes reach this one.
     pub(super) address: String,
     pub(super) dry_runs: Option<DryRuns>,
-    pub(super) state_machine_calls: StateMachineCalls,
     pub(super) symptoms: Arc<Symptoms>,
     #[cfg(feature = "multi-master")]
     pub(super) merged: Option<MergedData>,
@@ -80,8 +79,6 @@ pub(super) async fn replay(
         autopilot: config.autopilot_config(),
     };
     let address = setup.membership.address.clone();
-    let state_machine_calls =
-        StateMachineCalls::new(state_machine.as_ref().map_or("", NamedStateMachine::name));
     let symptoms = Arc::new(Symptoms::new(clock.now()));
 
     // Applying a large log takes seconds, so it runs outside of the runtime's threads.
@@ -130,7 +127,6 @@ pub(super) async fn replay(
         started_at: now,
         address,
         dry_runs,
-        state_machine_calls,
         symptoms,
         #[cfg(feature = "multi-master")]
         merged,

@@ -85,7 +85,7 @@ impl WiredNode {
         let storage = Storage::new(storage);
         let identity = data_dir.identity;
         let Credentials { keyring, tls } = port.credentials;
-        let calls = Calls::new(sender, replayed.state_machine_calls, Handle::current());
+        let calls = Calls::new(sender, Handle::current());
         let stop = Arc::new(Stop::new());
         let health = Arc::new(NodeHealth::default());
         let hooks = NodeHooks::new(&config, health.clone(), stop.clone());

@@ -196,15 +196,13 @@ mod tests {
     use std::pin::pin;
     use std::task::{Context, Waker};
 
-    use super::super::StateMachineCalls;
     use super::*;
 
     /// Its quorum may have answered before the later read began.
     #[tokio::test]
     async fn a_read_does_not_share_a_round_that_the_loop_may_have_taken() {
         let (inputs, queue) = tokio::sync::mpsc::channel(2);
-        let calls =
-            Calls::new(inputs, StateMachineCalls::new(""), tokio::runtime::Handle::current());
+        let calls = Calls::new(inputs, tokio::runtime::Handle::current());
         let [first, second] = [(); 2].map(|()| calls.round(Duration::MAX));
         assert!(Arc::ptr_eq(&first, &second) && queue.len() == 1);
         calls.direct.withdraw();
@@ -218,8 +216,7 @@ mod tests {
     #[tokio::test]
     async fn a_read_during_a_step_goes_to_the_loop_only_if_the_step_publishes_no_view() {
         let (inputs, queue) = tokio::sync::mpsc::channel(2);
-        let calls =
-            Calls::new(inputs, StateMachineCalls::new(""), tokio::runtime::Handle::current());
+        let calls = Calls::new(inputs, tokio::runtime::Handle::current());
         let mut context = Context::from_waker(Waker::noop());
         calls.direct.withdraw();
         let query = Query::Get { key: "key".into() };

@@ -3,7 +3,6 @@
 mod direct_reads;
 mod operation_stats;
 mod responses;
-mod state_machine_sessions;
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -25,7 +24,6 @@ use self::operation_stats::{Operation, OperationCounts};
 
 pub use self::operation_stats::{OperationKindStats, OperationStats};
 pub(crate) use self::responses::{Caller, Ready, Responses};
-pub(crate) use self::state_machine_sessions::StateMachineCalls;
 
 /// The queue of the node's loop, and the callers that wait for answers.
 pub(crate) struct Calls {
@@ -36,17 +34,12 @@ pub(crate) struct Calls {
     seen: AtomicU64,
     operations: OperationCounts,
     direct: DirectReads,
-    state_machine: StateMachineCalls,
     /// The node's runtime, for callers outside of any runtime.
     runtime: Handle,
 }
 
 impl Calls {
-    pub(crate) fn new(
-        inputs: mpsc::Sender<WithPermit<NodeInput>>,
-        state_machine: StateMachineCalls,
-        runtime: Handle,
-    ) -> Self {
+    pub(crate) fn new(inputs: mpsc::Sender<WithPermit<NodeInput>>, runtime: Handle) -> Self {
         Self {
             inputs,
             callers: Mutex::default(),
@@ -54,7 +47,6 @@ impl Calls {
             seen: AtomicU64::new(0),
             operations: OperationCounts::default(),
             direct: DirectReads::default(),
-            state_machine,
             runtime,
         }
     }
@@ -171,10 +163,6 @@ impl Calls {
 
     pub(crate) const fn direct_reads(&self) -> &DirectReads {
         &self.direct
-    }
-
-    pub(crate) const fn state_machine(&self) -> &StateMachineCalls {
-        &self.state_machine
     }
 
     /// The node's runtime, for callers outside of any runtime.
