@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use quorate_core::internal::Backoff;
 use quorate_core::{Asked, ClusterId, NodeId, Rng, Unanswered, entropy, mutant};
 use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps};
 use quorate_wire::{ClientHello, ClientRefusal};
@@ -109,7 +110,7 @@ impl Reconnector {
         shutdown: ShutdownSteps,
     ) -> Arc<Self> {
         // Start at a random node, so that clients with the same list spread over the nodes.
-        let next = random_rng().index(addresses.len());
+        let next = Rng::seeded(entropy()).index(addresses.len());
         let last = Unreachable { address: addresses[next].clone(), why: DialError::NoAnswer };
         let current = Current {
             connection: None,
@@ -333,15 +334,9 @@ fn pause_between_rounds(failures: u32, nodes: u32) -> Duration {
     pause(failures / nodes - 1)
 }
 
-/// A random pause with exponential backoff: between half of the current maximum and all of it.
+/// The pause after `failures` earlier ones.
 pub(crate) fn pause(failures: u32) -> Duration {
-    let most = PAUSE_MIN.saturating_mul(1 << failures.min(16)).min(PAUSE_MAX);
-    random_rng().duration(most / 2, most)
-}
-
-/// A random generator with a different seed in every process.
-fn random_rng() -> Rng {
-    Rng::seeded(entropy())
+    Backoff::new(PAUSE_MIN, PAUSE_MAX).after(failures).pause()
 }
 
 /// The time limit for a connection attempt, including the handshake.

@@ -13,6 +13,7 @@ use kube::api::{
 use kube::client::Body;
 use kube::core::{Request, Status, WatchEvent};
 use kube::{Client, Config, Resource, ResourceExt as _};
+use quorate_core::internal::with_causes;
 use quorate_core::{BootClock, Clock as _, Unanswered};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -251,14 +252,7 @@ pub(crate) fn failure(status: &Status) -> Unanswered {
 
 /// An error with its causes, each once.
 fn describe(error: &dyn Error) -> String {
-    let causes =
-        std::iter::successors(error.source(), |cause| (*cause).source()).map(ToString::to_string);
-    let mut text = format!("Kubernetes: {error}");
-    for cause in causes {
-        if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
+    let text = format!("Kubernetes: {}", with_causes(error));
     // These errors quote the output of the plugin, which may be a token.
     if text.contains("auth exec") {
         "Kubernetes: the credential plugin of the kubeconfig has failed".to_owned()

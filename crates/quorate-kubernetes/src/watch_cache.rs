@@ -10,6 +10,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
 use kube::core::WatchEvent;
+use quorate_core::internal::Backoff;
 use quorate_core::{BootClock, Clock as _, Instant, Unanswered};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -117,18 +118,17 @@ impl Observed {
 
     /// Lists and watches the objects until the future is dropped.
     pub(crate) async fn follow<K: Observable>(&self, api: &Api) {
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             // A connection can die silently, so the watch also has a deadline on this side.
             match timeout(WATCH_FOR + PAUSE_MAX, self.list_and_watch::<K>(api)).await {
                 Ok(Err(error)) => {
                     tracing::debug!(%error, "a watch has failed; retrying");
                     self.0.send_modify(|objects| objects.problem = Some(error));
-                    pause = (pause * 2).min(PAUSE_MAX);
                 }
-                Ok(Ok(())) | Err(_) => pause = PAUSE_MIN,
+                Ok(Ok(())) | Err(_) => backoff.reset(),
             }
-            sleep(pause).await;
+            sleep(backoff.pause()).await;
         }
     }
 

@@ -5,6 +5,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use quorate_core::internal::Backoff;
 use quorate_core::{
     BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered, certain,
 };
@@ -154,8 +155,9 @@ where
     F: Future<Output = Result<T, Unanswered>>,
 {
     let deadline = BootClock.now() + patience;
-    let mut pause = PAUSE_MIN;
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     loop {
+        let pause = backoff.pause();
         match request().await {
             Err(Unanswered::Unknown(error)) if BootClock.now() + pause < deadline => {
                 tracing::debug!(error, "the lock service did not respond; retrying");
@@ -163,7 +165,6 @@ where
             response => return response,
         }
         sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
     }
 }
 

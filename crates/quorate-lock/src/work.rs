@@ -5,6 +5,7 @@ use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 
+use quorate_core::internal::with_causes;
 use quorate_core::mutant;
 use tokio::task::coop::has_budget_remaining;
 
@@ -55,17 +56,6 @@ pub fn described(
     async move { work.await.map_err(|error| with_causes(&*error)) }
 }
 
-fn with_causes(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(error.source(), |cause| (*cause).source()).take(CAUSES_MAX);
-    let mut text = error.to_string();
-    for cause in causes.map(ToString::to_string) {
-        if !text.contains(&cause) {
-            text = format!("{text}: {cause}");
-        }
-    }
-    text
-}
-
 /// The result of `work`, or the text of its panic. Nothing of `work` is used after a panic.
 async fn catch<W: Future>(work: W) -> Result<W::Output, String> {
     let mut work = pin!(work);
@@ -100,8 +90,6 @@ async fn share_budget<W: Future>(mut work: Pin<&mut W>) -> W::Output {
     })
     .await
 }
-
-const CAUSES_MAX: usize = 16;
 
 /// The records of jobs and of failover keep this many characters of an error.
 pub const ERROR_MAX: usize = 1_000;

@@ -10,13 +10,13 @@ use quorate::{ArbiterConfig, DiskLease, StorageConfig};
 use quorate_client::{
     Client, Command, ConsistencyLevel, DialError, Expected, Op, Reply, Revision, Unreachable,
 };
+use quorate_core::internal::with_causes;
 use quorate_core::{Clock as _, Disk, Instant};
 use quorate_storage::{Cell, CellDisk, CellError};
 use quorate_tokio::{BootClock, entropy, sleep_until};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::error_chain::chain;
 use crate::exit::{Exit, Failure};
 
 /// Small journal segments: each sync sends the whole journal to the other cluster.
@@ -39,8 +39,8 @@ pub(crate) async fn open(config: ArbiterConfig) -> Result<(Box<dyn Disk>, DiskLe
     start_owner(owner, config, received).await?;
     let cell = Box::new(KeyCell { place: place.clone(), requests });
     let disk = tokio::task::spawn_blocking(move || CellDisk::open(cell, entropy())).await;
-    let disk = disk.map_err(|error| (Exit::Internal, chain(&error)))?;
-    let disk = disk.map_err(|error| (exit_of(&error), chain(&error)))?;
+    let disk = disk.map_err(|error| (Exit::Internal, with_causes(&error)))?;
+    let disk = disk.map_err(|error| (exit_of(&error), with_causes(&error)))?;
     if disk.had_previous_owner() {
         tracing::info!(%place, wait = ?LEASE_EXPIRED_AFTER, "waiting for the old lease to expire");
         let clock = BootClock::new();
@@ -60,7 +60,7 @@ async fn start_owner(
     // The owner needs its own runtime, because a disk operation blocks a thread of the main runtime until the owner
     // has responded.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| (Exit::Internal, chain(&error)))?;
+    let runtime = runtime.map_err(|error| (Exit::Internal, with_causes(&error)))?;
     let run = move || {
         runtime.block_on(async {
             match connect(&config).await {
@@ -73,7 +73,7 @@ async fn start_owner(
         });
     };
     let started = thread::Builder::new().name("arbiter".to_owned()).spawn(run);
-    started.map_err(|error| (Exit::Internal, chain(&error)))?;
+    started.map_err(|error| (Exit::Internal, with_causes(&error)))?;
     match is_connected.await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => {

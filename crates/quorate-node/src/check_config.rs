@@ -4,8 +4,8 @@ use std::io::Write as _;
 
 use quorate::internal::with_supervised_command;
 use quorate::{ConfigOption, Node, NodeBuilder};
+use quorate_core::internal::with_causes;
 
-use crate::error_chain::chain;
 use crate::exit::{End, Exit, Failure};
 use crate::external_store::{self, Purpose};
 use crate::flag_hints;
@@ -30,6 +30,6 @@ pub(crate) async fn checked_builder(
 ) -> Result<NodeBuilder, Failure> {
     let node = with_supervised_command(Node::builder(config), cfg!(target_os = "linux"));
     let node = external_store::plug_in(node, purpose).await.map_err(|why| (Exit::Usage, why))?;
-    node.check().map_err(|error| (Exit::Usage, chain(&error)))?;
+    node.check().map_err(|error| (Exit::Usage, with_causes(&error)))?;
     Ok(node)
 }

@@ -3,7 +3,6 @@
 mod arbiter;
 mod check_config;
 mod cli;
-mod error_chain;
 mod exit;
 mod external_store;
 mod flag_hints;
@@ -23,12 +22,12 @@ use std::time::Duration;
 use clap::Parser as _;
 use quorate::Node;
 use quorate_api::Server;
+use quorate_core::internal::with_causes;
 use quorate_tokio::StopSignals;
 use tokio::runtime::{Handle, Runtime};
 
 use crate::check_config::{check_config, checked_builder};
 use crate::cli::Cli;
-use crate::error_chain::chain;
 use crate::exit::{End, Exit, Failure};
 use crate::external_store::Purpose;
 use crate::graceful_shutdown::{ShutdownWaits, run_until_stopped};
@@ -91,7 +90,7 @@ fn main() -> ExitCode {
 
 /// Runs a node until a signal stops it or it fails.
 fn run(cli: &Cli) -> Result<End, Failure> {
-    let config = cli.config().map_err(|error| (Exit::Usage, chain(&*error)))?;
+    let config = cli.config().map_err(|error| (Exit::Usage, with_causes(&*error)))?;
     // The primary renews its lease on the first runtime, where no HTTP client can delay it.
     let runtime = start_runtime("quorated", 1)?;
     let api = start_runtime("quorated-api", workers())?;
@@ -109,7 +108,7 @@ fn run(cli: &Cli) -> Result<End, Failure> {
 fn start_runtime(name: &str, workers: usize) -> Result<Runtime, Failure> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.worker_threads(workers).thread_name(name).enable_all();
-    builder.build().map_err(|error| (Exit::Internal, chain(&error)))
+    builder.build().map_err(|error| (Exit::Internal, with_causes(&error)))
 }
 
 /// The number of threads for the API: half of the cores, because the node's own thread, the storage
@@ -124,7 +123,7 @@ const WORKERS_MAX: usize = 4;
 /// Starts the node with its API, and runs it until it stops.
 async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result<End, Failure> {
     // Installed first, so that a signal also stops a node that is still starting.
-    let mut signals = StopSignals::new().map_err(|error| (Exit::Internal, chain(&error)))?;
+    let mut signals = StopSignals::new().map_err(|error| (Exit::Internal, with_causes(&error)))?;
     file_limit::raise();
     let waits = ShutdownWaits::new(&config, drain);
     // Bound before the node starts: without its API port a node must not join the cluster.
@@ -137,7 +136,7 @@ async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result
         biased;
         node = starting => match node {
             Ok(node) => node?,
-            Err(error) => return Err((Exit::Internal, chain(&error))),
+            Err(error) => return Err((Exit::Internal, with_causes(&error))),
         },
         () = signals.next() => {
             // Safe: the journal survives a crash, and the node has promised nothing to its peers
@@ -168,8 +167,8 @@ async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result
 /// Binds the API. Its connections will run on `runtime`.
 async fn bind(config: quorate::Config, runtime: &Handle) -> Result<Server, Failure> {
     let bound = runtime.spawn(async move { Server::bind(&config).await }).await;
-    let bound = bound.map_err(|error| (Exit::Internal, chain(&error)))?;
-    bound.map_err(|error| (Exit::of_api(&error), chain(&error)))
+    let bound = bound.map_err(|error| (Exit::Internal, with_causes(&error)))?;
+    bound.map_err(|error| (Exit::of_api(&error), with_causes(&error)))
 }
 
 /// Opens the arbiter's disk and the external store if they are configured, and starts the node.
@@ -183,5 +182,5 @@ async fn start(server: Server, mut config: quorate::Config) -> Result<Node, Fail
     if let Some((disk, lease)) = disk {
         node = node.disk(disk).disk_lease(lease);
     }
-    server.start(node).await.map_err(|error| (Exit::of_api(&error), chain(&error)))
+    server.start(node).await.map_err(|error| (Exit::of_api(&error), with_causes(&error)))
 }

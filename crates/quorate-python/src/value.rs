@@ -1,11 +1,10 @@
 //! Results and errors, as plain data that Rust threads can build without the interpreter.
 
-use std::fmt::Write as _;
-
 use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use quorate::ErrorKind;
+use quorate_core::internal::with_causes;
 
 use crate::loan::Loan;
 use crate::node::Node;
@@ -58,14 +57,7 @@ pub(crate) struct Raise(pub(crate) &'static str, pub(crate) String);
 impl Raise {
     /// An error without an effect.
     pub(crate) fn failed(error: &dyn std::error::Error) -> Self {
-        let mut text = error.to_string();
-        for cause in std::iter::successors(error.source(), |cause| cause.source()) {
-            if !text.contains(&cause.to_string()) {
-                // Writing to a string never fails.
-                let _ = write!(text, ": {cause}");
-            }
-        }
-        Self("Failed", text)
+        Self("Failed", with_causes(error))
     }
 }
 

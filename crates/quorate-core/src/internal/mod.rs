@@ -1,8 +1,12 @@
 //! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
 #![doc(hidden)]
 
+mod backoff;
+mod error_chain;
 pub mod reserved_names;
 
+pub use self::backoff::Backoff;
+pub use self::error_chain::with_causes;
 pub use crate::coordination::guard_status::GuardStatus;
 pub use crate::coordination::job_problem::{FailingJob, JobProblem, NOT_OFFERED};
 pub use crate::fault_injection::limit::limit;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use quorate_core::internal::Backoff;
 use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
 use quorate_lock::internal::{Ending, FORGIVE_AFTER, described, run_attempt};
 use quorate_lock::{Lock, RunError, repeat};
@@ -124,25 +125,26 @@ impl Drop for RevokeOnDrop {
 /// Decides when this node competes for the role again. The last primary ranks first, so it must stay away until another
 /// node has had its chance. Work that fails on every node must not keep the role moving either.
 pub(super) struct Pauses {
-    next: Duration,
+    backoff: Backoff,
 }
 
 impl Pauses {
-    pub(super) const fn new() -> Self {
-        Self { next: RESTART_MIN }
+    pub(super) fn new() -> Self {
+        Self { backoff: Backoff::new(RESTART_MIN, RESTART_MAX) }
     }
 
     fn after_failure(&mut self, began: Instant) -> Instant {
-        let pause = if began.elapsed() < FORGIVE_AFTER { self.next } else { RESTART_MIN };
-        self.next = (pause * 2).min(RESTART_MAX);
-        Instant::now() + pause
+        if began.elapsed() >= FORGIVE_AFTER {
+            self.backoff.reset();
+        }
+        Instant::now() + self.backoff.full_pause()
     }
 
     pub(super) fn after_return(&mut self, began: Instant, was_asked_to_end: bool) -> Instant {
         if !was_asked_to_end && began.elapsed() < RESTART_MIN {
             return self.after_failure(began);
         }
-        self.next = RESTART_MIN;
+        self.backoff.reset();
         let from = if was_asked_to_end { began } else { Instant::now() };
         from + RESTART_MIN
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use quorate_core::internal::Backoff;
 use quorate_core::{Asked, BootClock, Clock as _, Instant, LockService, Unanswered};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -54,7 +55,7 @@ impl<S: LockService> RetryingStore<S> {
         Retries {
             job: &self.job,
             has_responded: &self.has_responded,
-            pause: PAUSE_MIN,
+            backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
             warn_at,
             has_warned: false,
         }
@@ -65,7 +66,7 @@ impl<S: LockService> RetryingStore<S> {
 pub(super) struct Retries<'a> {
     job: &'a str,
     has_responded: &'a AtomicBool,
-    pause: Duration,
+    backoff: Backoff,
     warn_at: Instant,
     has_warned: bool,
 }
@@ -102,8 +103,7 @@ impl Retries<'_> {
             }
             Err(error) => tracing::debug!(job, %error, "a call of the job has failed; retrying"),
         }
-        tokio::time::sleep(self.pause).await;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        tokio::time::sleep(self.backoff.pause()).await;
         Ok(None)
     }
 }

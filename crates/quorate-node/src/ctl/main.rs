@@ -1,8 +1,6 @@
 //! `quoratectl`: inspects and manages a running cluster, and repairs the data directory of a stopped node.
 
 mod completions;
-#[path = "../error_chain.rs"]
-mod error_chain;
 mod exit;
 mod offline;
 mod online;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use quorate_core::internal::Backoff;
 use quorate_core::{BootClock, Clock as _, Instant, millis, mutant};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -176,7 +177,7 @@ impl<L: Link> State<L> {
         span: &Span,
     ) -> Result<Ran, L::WriteError> {
         let mut unknown = None;
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let mut attempts = 0_u32;
         let began = BootClock.now();
         let mut now = began;
@@ -196,6 +197,7 @@ impl<L: Link> State<L> {
             if let Some(outcome) = error.unknown_outcome() {
                 unknown = Some(outcome.clone());
             }
+            let pause = backoff.pause();
             let is_late = BootClock.now() + pause >= deadline || self.has_outlasted_fence(began);
             if !is_transient::<L>(&error) || is_late {
                 // A failed attempt says nothing about an earlier one.
@@ -203,7 +205,6 @@ impl<L: Link> State<L> {
             }
             tracing::debug!(%error, "retrying a write");
             self.sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
             now = BootClock.now();
         }
     }

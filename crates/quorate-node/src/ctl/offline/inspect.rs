@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use clap::Args;
 use quorate::OpenError;
 use quorate::offline::{Inspection, inspect};
+use quorate_core::internal::with_causes;
 use quorate_core::{BootstrapProposal, ClusterId, Member, MemberKind, NodeId};
 use serde_json::{Value, json};
 
 use super::join_names;
-use crate::error_chain::chain;
 use crate::exit::CommandError;
 use crate::output::{Output, print_line, printable};
 
@@ -46,7 +46,7 @@ impl Inspect {
                 why @ (OpenError::UnknownFormat { .. }
                 | OpenError::RestoreUnfinished
                 | OpenError::Disk { .. }),
-            ) => Err(CommandError::Failed(chain(why))),
+            ) => Err(CommandError::Failed(with_causes(why))),
             Some(_) if inspection.in_use => Err(CommandError::Failed(
                 "the running node changed its files during the inspection, or the data directory is \
                  damaged: stop the node and inspect again"
@@ -69,7 +69,7 @@ fn rows(inspection: &Inspection) -> Vec<(&'static str, String)> {
         row("in use", "by a running node: the values below may be outdated".to_owned());
     }
     if let Some(damage) = &inspection.damage {
-        row("damage", chain(damage));
+        row("damage", with_causes(damage));
         row("", "the values below come from the records before the damage".to_owned());
     }
     match &inspection.identity {
@@ -120,7 +120,7 @@ fn rows(inspection: &Inspection) -> Vec<(&'static str, String)> {
         let tip = aside.tip;
         let commit = aside.commit;
         row(std::mem::take(&mut name), format!("{files}*: readable up to {tip}, commit {commit};"));
-        let why = aside.damage.as_ref().map(|damage| chain(damage));
+        let why = aside.damage.as_ref().map(|damage| with_causes(damage));
         row(
             "",
             why.unwrap_or_else(|| "its state differed from that of the other nodes".to_owned()),
@@ -187,7 +187,7 @@ fn json(inspection: &Inspection) -> Value {
     });
     json!({
         "in_use": inspection.in_use,
-        "damage": inspection.damage.as_ref().map(|damage| chain(damage)),
+        "damage": inspection.damage.as_ref().map(|damage| with_causes(damage)),
         "torn_end": inspection.torn.as_ref().map(|torn| {
             json!({ "file": torn.segment, "offset": torn.offset })
         }),
@@ -220,7 +220,7 @@ fn json(inspection: &Inspection) -> Value {
                 "files": format!("{}*", aside.prefix),
                 "tip": aside.tip.to_string(),
                 "commit": aside.commit.0,
-                "damage": aside.damage.as_ref().map(|damage| chain(damage)),
+                "damage": aside.damage.as_ref().map(|damage| with_causes(damage)),
             })
         }).collect::<Vec<Value>>(),
         "recoveries": inspection.recoveries,

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use quorate::DataDirError;
 use quorate::offline::{OfflineError, lock};
+use quorate_core::internal::with_causes;
 use quorate_core::{Disk, NodeId};
 
 pub(crate) use bootstrap::Bootstrap;
@@ -17,13 +18,12 @@ pub(crate) use inspect::Inspect;
 pub(crate) use recover::Recover;
 pub(crate) use restore::Restore;
 
-use crate::error_chain::chain;
 use crate::exit::CommandError;
 use crate::output::print_line;
 
 impl From<OfflineError> for CommandError {
     fn from(error: OfflineError) -> Self {
-        let text = chain(&error);
+        let text = with_causes(&error);
         match error {
             OfflineError::Folder(DataDirError::Locked { path }) => Self::Refused(format!(
                 "{} is in use by a running node: stop the node first",

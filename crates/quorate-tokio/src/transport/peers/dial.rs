@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use quorate_core::internal::Backoff;
 use quorate_core::{BootClock, BootEpoch, Clock, DiskId, Lane, NodeId, Rng, mutant};
 use quorate_tls::Stream;
 use quorate_wire::{Refusal, Welcome, confirm};
@@ -15,7 +16,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
-use super::backoff::Backoff;
 use super::duplicate_id::ProcessIdentity;
 use super::lanes::Lanes;
 use crate::net::TcpStream;
@@ -86,7 +86,8 @@ impl Dialer {
 
     async fn run_until_closed(&self, mut targets: watch::Receiver<Target>) -> io::Result<()> {
         let limits = &self.shared.limits;
-        let mut backoff = Backoff::new(self.rng.clone(), limits.backoff_min, limits.backoff_max);
+        let mut rng = self.rng.clone();
+        let mut backoff = Backoff::new(limits.backoff_min, limits.backoff_max);
         let mut reported = Reported::Nothing;
         let mut history = DialHistory::default();
         let mut patience = ATTEMPT_LEAST;
@@ -123,20 +124,22 @@ impl Dialer {
                         return Ok(());
                     }
                     if BootClock.now() - began >= limits.backoff_max {
-                        backoff.restart();
+                        // If the peer has crashed, a refused dial is the fastest sign of that.
+                        backoff.retry_at_once();
                     }
                     Reported::Lost { refused: false }
                 }
                 Err(DialError::NobodyListens) => Reported::Lost { refused: true },
                 Err(DialError::Other | DialError::OlderNode) => Reported::Lost { refused: false },
                 Err(DialError::Refused(at, refusal)) => {
+                    // A peer that has refused this node will probably do so again.
                     backoff.exhaust();
                     Reported::Refused(at, refusal)
                 }
             };
             self.report(&mut reported, news).await?;
             self.drop_queued();
-            self.pause(backoff.pause(), &mut targets).await;
+            self.pause(backoff.pause_drawn_from(&mut rng), &mut targets).await;
         }
     }
 

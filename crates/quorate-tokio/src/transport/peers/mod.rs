@@ -1,7 +1,6 @@
 //! The permanent connections that carry messages between nodes: dialing and reconnecting, the send
 //! queues, and the checks of which node, process and cluster is at the other end.
 
-mod backoff;
 pub(crate) mod dial;
 pub(crate) mod duplicate_id;
 pub(crate) mod inbound_registry;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_core::internal::Backoff;
 use quorate_core::{MasterSource, NodeId};
 use quorate_machine::NodeState;
 use quorate_status::Problem;
@@ -16,7 +17,7 @@ use crate::runtime::handles::Node;
 pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
     let mut stopped = std::pin::pin!(node.stopped());
     let mut named: Option<NodeId> = None;
-    let mut pause = PAUSE_MIN;
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX).after(1);
     let mut not_before = Instant::now();
     loop {
         tokio::select! {
@@ -43,15 +44,14 @@ pub(super) async fn follow(mut source: Box<dyn MasterSource>, node: Node) {
         match node.cluster().transfer_leadership(Some(owner.clone()), TRANSFER_MAX).await {
             Ok(_) => {
                 tracing::info!(%owner, "transferred leadership to the named master");
-                pause = PAUSE_MIN;
+                backoff.reset();
             }
             // The transfer is retried, and each attempt emits events.
             Err(error) => {
                 tracing::debug!(%owner, %error, "the named master cannot lead yet");
-                pause = (pause * 2).min(PAUSE_MAX);
             }
         }
-        not_before = Instant::now() + pause;
+        not_before = Instant::now() + backoff.full_pause();
     }
 }
 
