@@ -5,7 +5,7 @@ pub use crate::protocol::client_messages::waits_max;
 #[cfg(feature = "tokio")]
 pub use crate::running::{
     jobs::jobs_as_known_here,
-    lifecycle::{LifecycleHooks, NoHooks},
+    lifecycle::LifecycleHooks,
     locks::failover_fencing::with_locks_in,
     over_own_link,
     pools::new_pools,

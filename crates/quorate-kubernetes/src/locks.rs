@@ -7,6 +7,7 @@ use std::time::Duration;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Config;
+use quorate_core::internal::Supervisor;
 use quorate_core::internal::reserved_names::job_lock;
 use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered};
 use tokio::task::JoinSet;
@@ -31,6 +32,7 @@ struct Shared {
     records: Observed,
     tokens: Tokens,
     renewer: Renewer,
+    supervisor: Supervisor,
 }
 
 impl fmt::Debug for KubernetesLocks {
@@ -81,6 +83,7 @@ impl KubernetesLocks {
             records: Observed::default(),
             tokens: Tokens::default(),
             renewer: Renewer::default(),
+            supervisor: Supervisor::default(),
         };
         Ok(Self { shared: Arc::new(shared), watches: Arc::default() })
     }
@@ -89,12 +92,15 @@ impl KubernetesLocks {
         self.watches.get_or_init(|| {
             let mut tasks = JoinSet::new();
             let shared = self.shared.clone();
-            tasks.spawn(async move {
+            tasks.spawn(self.shared.supervisor.supervise("watching Kubernetes", async move {
                 let Shared { api, leases, records, .. } = &*shared;
                 tokio::join!(leases.follow::<Lease>(api), records.follow::<ConfigMap>(api));
-            });
+            }));
             tasks
         });
+        if let Some(panic) = self.shared.supervisor.first_panic() {
+            return Err(Unanswered::Refused(format!("{panic}. Restart this process")));
+        }
         let Shared { leases, records, .. } = &*self.shared;
         let prefix = objects::encode(prefix);
         let end = BootClock.now() + wait;

@@ -1,11 +1,10 @@
 //! The contract for work that runs on one node, which jobs and the primary share: how an attempt ends.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 
-use quorate_core::internal::with_causes;
+use quorate_core::internal::{catch_panic, with_causes};
 use quorate_core::mutant;
 use tokio::task::coop::has_budget_remaining;
 
@@ -35,8 +34,8 @@ pub async fn run_attempt<S>(
     work: impl Future<Output = Result<(), String>>,
     is_stopping: impl FnOnce() -> bool,
 ) -> Ending {
-    let work = pin!(catch(work));
-    match share_budget(work).await {
+    let work = pin!(catch_panic(work));
+    match share_budget(work).await.map_err(|message| format!("panicked: {message}")) {
         Ok(Ok(())) => Ending::Succeeded,
         Ok(Err(error)) if mutant!("interruption-is-failure") => Ending::Failed(error),
         Ok(Err(error)) if lock.is_ending() || is_stopping() => {
@@ -54,21 +53,6 @@ pub fn described(
     // Each future around this one would hold further copies of the work, and a large one would overflow the stack.
     let work = Box::pin(work);
     async move { work.await.map_err(|error| with_causes(&*error)) }
-}
-
-/// The result of `work`, or the text of its panic. Nothing of `work` is used after a panic.
-async fn catch<W: Future>(work: W) -> Result<W::Output, String> {
-    let mut work = pin!(work);
-    std::future::poll_fn(|context| {
-        match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
-            Ok(polled) => polled.map(Ok),
-            Err(panic) => Poll::Ready(Err(format!(
-                "panicked: {}",
-                quorate_core::internal::panic_message(&*panic)
-            ))),
-        }
-    })
-    .await
 }
 
 /// Skips one poll of `work` each time that it has used up the task's cooperative budget.

@@ -158,7 +158,6 @@ pub trait LifecycleHooks: Send + Sync {
 }
 
 /// The hooks of a backend that needs none.
-#[derive(Debug)]
-pub struct NoHooks;
+pub(super) struct NoHooks;
 
 impl LifecycleHooks for NoHooks {}

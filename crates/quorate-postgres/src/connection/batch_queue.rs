@@ -2,10 +2,10 @@
 //!
 //! A call joins only a statement that has not been sent, so it sees every write that was acknowledged before it began.
 
-use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::tasks::Tasks;
 use super::{Fault, SLOT_WITHIN, interrupted};
 
 #[derive(Debug)]
@@ -20,7 +20,7 @@ struct Request<K, V> {
 impl<K: Send + 'static, V: Send + 'static> BatchQueue<K, V> {
     /// `send_batch` gets at most `batch_max` keys, and returns their values in the same order.
     pub(crate) fn start<F>(
-        runtime: &Handle,
+        tasks: &Tasks,
         batch_max: usize,
         send_batch: impl Fn(Vec<K>) -> F + Send + 'static,
     ) -> Self
@@ -28,7 +28,7 @@ impl<K: Send + 'static, V: Send + 'static> BatchQueue<K, V> {
         F: Future<Output = Result<Vec<V>, Fault>> + Send + 'static,
     {
         let (sender, requests) = mpsc::channel(QUEUE_MAX);
-        runtime.spawn(run(requests, batch_max, send_batch));
+        tasks.spawn("batching statements", run(requests, batch_max, send_batch));
         Self(sender)
     }
 
@@ -100,7 +100,7 @@ mod tests {
 
     /// Doubles positive numbers. A batch with any other number fails.
     fn slow_queue() -> BatchQueue<i32, i32> {
-        BatchQueue::start(&Handle::current(), 2, |keys: Vec<i32>| async move {
+        BatchQueue::start(&Tasks::on_current_runtime(), 2, |keys: Vec<i32>| async move {
             tokio::time::sleep(STATEMENT_TIME).await;
             if keys.iter().any(|key| *key <= 0) {
                 return Err(Fault::late(Kind::Unavailable));

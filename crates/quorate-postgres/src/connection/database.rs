@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate_core::{BoxFuture, Unanswered};
 use quorate_dist_state::running::BoxError;
-use tokio::runtime::Handle;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
@@ -17,11 +16,12 @@ use super::current_server::{CurrentServer, ServerId};
 use super::fault::{Fault, Kind};
 use super::session::Session;
 use super::sql_parameters::Encoded;
+use super::tasks::Tasks;
 use super::{connection_string, schema};
 
 #[derive(Clone)]
 pub(crate) struct Database {
-    runtime: Handle,
+    tasks: Tasks,
     connect: Arc<dyn Fn() -> BoxFuture<'static, Result<Session, Fault>> + Send + Sync>,
     /// The schema with the tables, once the first connection has created or migrated them.
     schema: Arc<OnceCell<String>>,
@@ -76,15 +76,15 @@ impl Database {
         F: Future<Output = Result<Session, Fault>> + Send + 'static,
     {
         Self {
-            runtime: Handle::current(),
+            tasks: Tasks::on_current_runtime(),
             connect: Arc::new(move || Box::pin(connect())),
             schema: Arc::default(),
             server: Arc::default(),
         }
     }
 
-    pub(crate) const fn runtime(&self) -> &Handle {
-        &self.runtime
+    pub(crate) const fn tasks(&self) -> &Tasks {
+        &self.tasks
     }
 
     /// Whether the newest connection has reached `server`.

@@ -60,7 +60,8 @@ impl Fault {
     }
 
     pub(crate) fn stopped() -> Self {
-        Self::new(Kind::Refused, "the runtime of the connection to PostgreSQL has shut down")
+        let text = "a task of the connection to PostgreSQL has panicked, or its runtime has shut down: see the log";
+        Self::new(Kind::Refused, text)
     }
 
     /// Why `server` did not accept a connection.

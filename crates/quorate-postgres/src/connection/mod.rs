@@ -18,6 +18,7 @@ mod sql_parameters;
 mod sslmode;
 mod statement;
 mod statement_queue;
+mod tasks;
 #[cfg(feature = "tls")]
 mod tls;
 #[cfg(feature = "tls")]
@@ -39,6 +40,7 @@ pub use self::schema::SETUP;
 use self::sql_parameters::Encoded;
 pub(crate) use self::sql_parameters::{Param, param};
 use self::statement::{Access, PROBE, Statement};
+pub(crate) use self::tasks::Tasks;
 
 /// A connection that opens on first use, and again after a failure. It stays open while one of its lanes exists.
 pub(crate) struct Connection(mpsc::UnboundedSender<Statement>);
@@ -55,7 +57,7 @@ pub(crate) struct Lane {
 impl Connection {
     pub(crate) fn to(database: &Database) -> Self {
         let (statements, queue) = mpsc::unbounded_channel();
-        database.runtime().spawn(reconnect::run(database.clone(), queue));
+        database.tasks().spawn("connecting to PostgreSQL", reconnect::run(database.clone(), queue));
         Self(statements)
     }
 
@@ -142,7 +144,7 @@ impl Lane {
     }
 }
 
-/// The runtime has shut down while a statement may have been on its way.
+/// A task has ended while a statement may have been on its way.
 fn interrupted() -> Fault {
     Fault { kind: Kind::Unknown, ..Fault::stopped() }
 }

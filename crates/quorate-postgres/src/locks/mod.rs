@@ -16,7 +16,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::internal::reserved_names;
 use quorate_core::{FencingToken, Unanswered};
-use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::config::Host;
@@ -30,7 +29,7 @@ use self::read_batching::{BatchReader, start_reader};
 use self::renewal::{Renewal, Renewer};
 pub(crate) use self::write_batching::TurnRequest;
 use self::write_batching::{BatchWriter, Write, start_writer};
-use crate::connection::{Connection, Database, Fault, Kind, Lane, malformed};
+use crate::connection::{Connection, Database, Fault, Kind, Lane, Tasks, malformed};
 use crate::scan_pace::ScanPace;
 use crate::sql_values::{bigint, escape, unescape};
 
@@ -55,7 +54,7 @@ struct Table {
     /// Claims and cleanup, which may take seconds.
     background: Lane,
     sweeps: ScanPace,
-    runtime: Handle,
+    tasks: Tasks,
     heartbeats: Heartbeats,
     /// Held during a swap of the index of all jobs.
     index_turn: Semaphore,
@@ -144,24 +143,24 @@ impl PostgresLocks {
     }
 
     pub(crate) fn new(database: &Database) -> Self {
-        let runtime = database.runtime();
+        let tasks = database.tasks();
         let lane = Connection::to(database).lane(SLOTS);
         let table = Arc::new(Table {
-            writer: start_writer(runtime, lane.clone()),
-            lock_reader: start_reader(runtime, lane.clone(), "quorate_read_locks"),
-            record_reader: start_reader(runtime, lane.clone(), "quorate_read_records"),
+            writer: start_writer(tasks, lane.clone()),
+            lock_reader: start_reader(tasks, lane.clone(), "quorate_read_locks"),
+            record_reader: start_reader(tasks, lane.clone(), "quorate_read_records"),
             lane,
             renewer: Renewer::start(database, 1),
             primary_renewer: Renewer::start(database, 2),
             background: Connection::to(database).lane(SLOTS),
             sweeps: ScanPace::new(SWEEP_EVERY),
-            runtime: runtime.clone(),
+            tasks: tasks.clone(),
             heartbeats: Heartbeats::default(),
             index_turn: Semaphore::new(1),
             own: Mutex::default(),
         });
         let (poller, requests) = mpsc::channel(REQUESTS_MAX);
-        runtime.spawn(change_polling::run(Arc::clone(&table), requests));
+        tasks.spawn("polling for changes", change_polling::run(Arc::clone(&table), requests));
         Self { table, poller }
     }
 
@@ -178,7 +177,7 @@ impl PostgresLocks {
     pub(crate) fn sweep_if_due(&self) {
         let Some(began) = self.table.sweeps.try_begin() else { return };
         let table = Arc::clone(&self.table);
-        self.table.runtime.spawn(async move {
+        self.table.tasks.spawn("deleting old locks", async move {
             let swept = table.background.run("quorate_sweep_locks", &[]).await;
             table.sweeps.end(began);
             if let Err(error) = swept {

@@ -2,17 +2,16 @@
 
 use std::ops::Range;
 
-use tokio::runtime::Handle;
 use tokio_postgres::Row;
 
-use crate::connection::{BatchQueue, Fault, Lane, param};
+use crate::connection::{BatchQueue, Fault, Lane, Tasks, param};
 
 /// Reads the rows in a range of names.
 pub(super) type BatchReader = BatchQueue<Range<String>, Vec<Row>>;
 
 /// `function` takes the starts and the ends of ranges of names. Its column `place` numbers the ranges from 1.
-pub(super) fn start_reader(runtime: &Handle, lane: Lane, function: &'static str) -> BatchReader {
-    BatchQueue::start(runtime, BATCH_MAX, move |ranges| read(lane.clone(), function, ranges))
+pub(super) fn start_reader(tasks: &Tasks, lane: Lane, function: &'static str) -> BatchReader {
+    BatchQueue::start(tasks, BATCH_MAX, move |ranges| read(lane.clone(), function, ranges))
 }
 
 async fn read(

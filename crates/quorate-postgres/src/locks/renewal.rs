@@ -57,7 +57,7 @@ impl Renewer {
             requests: BTreeMap::new(),
             sent_at: Instant::now(),
         };
-        database.runtime().spawn(task.run(queue, Arc::clone(&needed)));
+        database.tasks().spawn("renewing locks", task.run(queue, Arc::clone(&needed)));
         Self { requests, needed }
     }
 

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use quorate_core::millis;
-use tokio::runtime::Handle;
 use tokio_postgres::Row;
 
 use super::expiry::Beat;
-use crate::connection::{BatchQueue, Fault, Kind, Lane, param};
+use crate::connection::{BatchQueue, Fault, Kind, Lane, Tasks, param};
 use crate::sql_values::{bigint, escape};
 
 pub(super) type BatchWriter = BatchQueue<Write, Result<Written, Fault>>;
@@ -87,8 +86,8 @@ impl Write {
     }
 }
 
-pub(super) fn start_writer(runtime: &Handle, lane: Lane) -> BatchWriter {
-    BatchQueue::start(runtime, BATCH_MAX, move |writes| write(lane.clone(), writes))
+pub(super) fn start_writer(tasks: &Tasks, lane: Lane) -> BatchWriter {
+    BatchQueue::start(tasks, BATCH_MAX, move |writes| write(lane.clone(), writes))
 }
 
 async fn write(lane: Lane, writes: Vec<Write>) -> Result<Vec<Result<Written, Fault>>, Fault> {

@@ -2,17 +2,16 @@
 
 use bytes::Bytes;
 use quorate_dist_state::Item;
-use tokio::runtime::Handle;
 
 use super::rows::{Commit, Wanted};
-use crate::connection::{BatchQueue, Connection, Fault, Lane};
+use crate::connection::{BatchQueue, Connection, Fault, Lane, Tasks};
 
 /// Reads the item of a key, if one is given, and the newest commit.
 pub(super) type Getter = BatchQueue<Option<Bytes>, (Option<Item>, Commit)>;
 
-pub(super) fn start_getter(runtime: &Handle, connection: &Connection) -> Getter {
+pub(super) fn start_getter(tasks: &Tasks, connection: &Connection) -> Getter {
     let lane = connection.lane(1);
-    BatchQueue::start(runtime, BATCH_MAX, move |keys| read(lane.clone(), keys))
+    BatchQueue::start(tasks, BATCH_MAX, move |keys| read(lane.clone(), keys))
 }
 
 async fn read(lane: Lane, keys: Vec<Option<Bytes>>) -> Result<Vec<(Option<Item>, Commit)>, Fault> {

@@ -138,8 +138,8 @@ impl Shared {
         let waited = call.wait;
         let name = call.name.clone();
         let (delivered, was_delivered) = oneshot::channel::<()>();
-        let in_use = self.shutdown.delay_close();
-        self.runtime.spawn(async move {
+        let in_use = self.tasks.shutdown().delay_close();
+        self.tasks.runtime().spawn(async move {
             let _in_use = in_use;
             let taken = shared.wait_for_lock(&call, &owner, &mut caller).await;
             let may_hold = matches!(taken, Ok(_) | Err(LockError::Unknown { .. }));
@@ -162,7 +162,8 @@ impl Shared {
         caller: &mut oneshot::Sender<T>,
     ) -> Result<TakenLock, LockError> {
         let began = Instant::now();
-        let stopping = self.shutdown.lock_wait_ends(BootClock.now(), self.shutdown.stopping());
+        let shutdown = self.tasks.shutdown();
+        let stopping = shutdown.lock_wait_ends(BootClock.now(), shutdown.stopping());
         let mut interrupted = pin!(async {
             tokio::select! {
                 biased;

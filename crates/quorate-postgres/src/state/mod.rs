@@ -18,13 +18,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
-use quorate_dist_state::internal::{NoHooks, ShutdownSteps, new_pools, over_own_link};
+use quorate_dist_state::internal::{new_pools, over_own_link};
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
 use quorate_dist_state::{
     Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Reply, Revision, Seen,
     UnknownOutcome, is_reserved,
 };
-use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::get_batching::{Getter, start_getter};
@@ -33,7 +32,7 @@ use self::rows::{Commit, limits};
 use self::watches::{Watch, Watches};
 use self::write_batching::Writer;
 use crate::State;
-use crate::connection::{Connection, Database, Fault, Kind, Lane, RESPONSE_WITHIN};
+use crate::connection::{Connection, Database, Fault, Kind, Lane, RESPONSE_WITHIN, Tasks};
 use crate::locks::{PostgresLocks, TICK};
 
 /// The link of a [`State`] to its database. Clones share their connections: one for writes, one for reads, and those of
@@ -42,7 +41,7 @@ use crate::locks::{PostgresLocks, TICK};
 pub struct Postgres(Arc<Shared>);
 
 struct Shared {
-    runtime: Handle,
+    tasks: Tasks,
     locks: PostgresLocks,
     lock_queues: LockQueues,
     getter: Getter,
@@ -52,38 +51,39 @@ struct Shared {
     /// The newest commit that the last read has seen.
     last_read: Mutex<Commit>,
     pools: Pools,
-    shutdown: ShutdownSteps,
     seen: AtomicU64,
 }
 
 impl Postgres {
     pub(crate) async fn connect(database: Database) -> Result<State, Unanswered> {
-        let runtime = database.runtime();
+        let tasks = database.tasks();
         let reads = Connection::to(&database);
-        let shutdown = ShutdownSteps::default();
         let shared = Arc::new(Shared {
-            runtime: runtime.clone(),
+            tasks: tasks.clone(),
             locks: PostgresLocks::new(&database),
             lock_queues: LockQueues::default(),
-            getter: start_getter(runtime, &reads),
+            getter: start_getter(tasks, &reads),
             ranges: reads.lane(RANGES_MAX),
             writer: Writer::start(&database),
-            watches: Watches::start(runtime, &reads),
+            watches: Watches::start(tasks, &reads),
             last_read: Mutex::default(),
-            pools: new_pools(shutdown.clone(), Arc::new(NoHooks), Some(SESSION_WRITES_MAX)),
-            shutdown,
+            pools: new_pools(
+                tasks.shutdown().clone(),
+                Arc::new(tasks.clone()),
+                Some(SESSION_WRITES_MAX),
+            ),
             seen: AtomicU64::default(),
         });
         // Connects, and reports a missing privilege now rather than in the first request.
         shared.revision().await?;
-        shared.runtime.spawn(expiry_sweeper::run(Arc::downgrade(&shared)));
+        tasks.spawn("expiring sessions", expiry_sweeper::run(Arc::downgrade(&shared)));
         Ok(over_own_link(Self(shared)))
     }
 
     /// Begins the shutdown of this process: jobs finish their runs, the primary steps down, and registrations are
     /// withdrawn. Reads and writes keep working. A [`Runner`](quorate_dist_state::running::Runner) calls it for you.
     pub fn stop(&self) {
-        self.0.shutdown.begin_stop();
+        self.0.tasks.shutdown().begin_stop();
     }
 }
 
@@ -229,7 +229,7 @@ impl Link for Postgres {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.runtime.spawn(task);
+        self.0.tasks.runtime().spawn(task);
     }
 
     fn pools(&self) -> Option<&Pools> {

@@ -61,7 +61,7 @@ impl Writer {
             contended: VecDeque::new(),
             progress: Arc::clone(&progress),
         };
-        database.runtime().spawn(committer.run(queue));
+        database.tasks().spawn("committing writes", committer.run(queue));
         Self { requests, progress }
     }
 

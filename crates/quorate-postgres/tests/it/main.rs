@@ -16,6 +16,7 @@ mod proxy;
 mod released;
 mod schemas;
 mod state;
+mod task_panics;
 mod tls;
 mod waiters;
 

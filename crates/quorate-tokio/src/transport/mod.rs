@@ -44,6 +44,7 @@ use peers::duplicate_id::{DuplicateChecks, ProcessIdentity};
 use peers::inbound_registry::Registry;
 use peers::lanes::Lanes;
 use peers::query::Reporter;
+use quorate_core::internal::Supervisor;
 use stats::{Counters, count};
 
 use crate::boxed_future::BoxedFuture;
@@ -74,6 +75,7 @@ pub struct Transport {
     udp: Mutex<Option<Arc<UdpSocket>>>,
     local: SocketAddr,
     runtime: Handle,
+    supervisor: Supervisor,
     /// The tasks that accept connections and read datagrams. Dropping the set aborts them.
     listening: Mutex<JoinSet<()>>,
 }
@@ -134,11 +136,15 @@ impl Transport {
         })?;
         let (events, received) = mpsc::channel(config.limits.events_max.max(1));
         let shared = Arc::new(Shared::new(config, local, events));
+        let supervisor = Supervisor::default();
+        supervisor.on_panic(|panic| tracing::error!(name: "task.panic", "{panic}"));
         let mut listening = JoinSet::new();
         if let Some(tls) = shared.tls.clone() {
-            listening.spawn(tls.follow_files());
+            let task = tls.follow_files();
+            listening.spawn(supervisor.supervise("reloading its certificates", task));
         }
-        listening.spawn(accept::listen(Arc::clone(&shared), listener));
+        let task = accept::listen(Arc::clone(&shared), listener);
+        listening.spawn(supervisor.supervise("accepting connections", task));
         if let Some(udp) = &udp {
             // Tokio reports a new socket as not writable until it was polled once. Without this,
             // the first datagram would be lost.
@@ -147,12 +153,13 @@ impl Transport {
                 protocol: "UDP",
                 source,
             })?;
-            listening.spawn(gossip::udp::receive(Arc::clone(&shared), Arc::clone(udp)));
+            let task = gossip::udp::receive(Arc::clone(&shared), Arc::clone(udp));
+            listening.spawn(supervisor.supervise("receiving gossip", task));
         }
         let runtime = Handle::current();
         let udp = Mutex::new(udp);
         let listening = Mutex::new(listening);
-        Ok((Self { shared, udp, local, runtime, listening }, received))
+        Ok((Self { shared, udp, local, runtime, supervisor, listening }, received))
     }
 
     /// The bound address of both sockets.
@@ -207,7 +214,8 @@ impl Transport {
             answered: Arc::clone(&answered),
             rng: Rng::stream(self.shared.seed, peer.as_str()),
         };
-        let task = self.runtime.spawn(dialer.run(targets)).abort_handle();
+        let dialing = self.supervisor.supervise("sending to a peer", dialer.run(targets));
+        let task = self.runtime.spawn(dialing).abort_handle();
         peers.insert(peer, Peer { target, lanes, peer_alive, answered, task });
     }
 
@@ -326,6 +334,11 @@ impl Transport {
 #[must_use]
 pub fn callers_of(transport: &Transport) -> Vec<(NodeId, String)> {
     transport.shared.inbound.lock().addresses()
+}
+
+/// The supervisor of the transport's tasks.
+pub const fn supervisor_of(transport: &Transport) -> &Supervisor {
+    &transport.supervisor
 }
 
 impl Drop for Transport {

@@ -9,13 +9,12 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_dist_state::running::{ChangeSource, Error};
 use quorate_dist_state::{NotDone, Revision, Seen, Watched};
-use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
 
 use self::inboxes::{Inbox, InboxId, Inboxes, Next};
 use super::Postgres;
-use crate::connection::{Connection, Lane};
+use crate::connection::{Connection, Lane, Tasks};
 
 /// The watches of a process.
 pub(super) struct Watches {
@@ -32,10 +31,10 @@ pub(super) struct Watch {
 }
 
 impl Watches {
-    pub(super) fn start(runtime: &Handle, connection: &Connection) -> Self {
+    pub(super) fn start(tasks: &Tasks, connection: &Connection) -> Self {
         let inboxes = Arc::default();
         let (alarm, alarms) = mpsc::channel(1);
-        runtime.spawn(run(connection.lane(1), Arc::clone(&inboxes), alarms));
+        tasks.spawn("feeding the watches", run(connection.lane(1), Arc::clone(&inboxes), alarms));
         Self { inboxes, alarm }
     }
 

@@ -9,7 +9,7 @@ use quorate_core::{BootClock, Clock as _, Durability, Instant, MasterSource, Pee
 use quorate_dist_state::internal::new_pools;
 use quorate_machine::{Effect, NodeInput, NodeMachine};
 use quorate_storage::Journal;
-use quorate_tokio::internal::sync_durations;
+use quorate_tokio::internal::{supervisor_of, sync_durations};
 use quorate_tokio::{Resolver, StorageThread, TransportEvent, WithPermit};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -89,8 +89,12 @@ impl WiredNode {
         let stop = Arc::new(Stop::new());
         let health = Arc::new(NodeHealth::default());
         let hooks = NodeHooks::new(&config, health.clone(), stop.clone());
-        let tasks =
-            Tasks::new(identity.node.clone(), replayed.symptoms.clone(), stop_sender.clone());
+        let tasks = Tasks::new(
+            identity.node.clone(),
+            replayed.symptoms.clone(),
+            stop_sender.clone(),
+            supervisor_of(&port.transport),
+        );
         let inner = Arc::new(Inner {
             current_config: CurrentConfig::new(config.clone()),
             config,
@@ -161,7 +165,7 @@ impl WiredNode {
         let inputs = inner.calls.inputs().clone();
         let listening =
             listen(self.events, inputs, inner.clone(), clients, self.stop_sender.clone());
-        inner.tasks.spawn_essential(&node_runtime, listening);
+        inner.tasks.spawn_essential(&node_runtime, "receiving messages", listening);
         spawn_pollers(&node, master, self.is_record_settled);
 
         let known_peers =
@@ -191,7 +195,11 @@ impl WiredNode {
                 threads.end().await;
             });
         }
-        node.inner.tasks.spawn_essential(&Handle::current(), shutdown::on_request(node.clone()));
+        node.inner.tasks.spawn_essential(
+            &Handle::current(),
+            "stopping the node",
+            shutdown::on_request(node.clone()),
+        );
         spawn_diagnosis(&node, self.directory);
         node
     }
