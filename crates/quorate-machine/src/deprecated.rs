@@ -2,7 +2,15 @@
 
 use quorate_core::{Instant, renamed};
 
+use crate::applier::background_work::{BackgroundWork, WorkResult};
 use crate::node::NodeMachine;
+
+renamed!(type EncodedState = BackgroundWork);
+renamed!(type DecodedState = WorkResult);
+
+impl BackgroundWork {
+    renamed!(#[must_use] fn decode(self) -> WorkResult = run);
+}
 
 impl NodeMachine {
     renamed!(

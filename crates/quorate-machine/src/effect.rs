@@ -8,7 +8,7 @@ use quorate_membership::{Channel, HealthDigest, Packet};
 use quorate_replication::SnapshotHead;
 
 use crate::applier::StateImage;
-use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
+use crate::applier::background_work::{BackgroundWork, Done, ReplacedState, WorkResult};
 use crate::applier::disk_task::DiskTask;
 use crate::applier::first_state::FirstState;
 use crate::event::NodeEvent;
@@ -48,8 +48,8 @@ pub enum NodeInput {
     /// The metadata of the snapshot in the last [`Encoded`](Self::Encoded), computed outside of the node's loop,
     /// too. Without it the loop stops for 0.2 ms for each MB when it first sends the snapshot.
     Described(SnapshotHead),
-    /// The answer to [`Effect::Decode`].
-    Decoded(DecodedState),
+    /// The result of background work, such as that of an [`Effect::Decode`].
+    Decoded(WorkResult),
     /// Any other input for the gossip.
     Gossip(quorate_membership::Input),
     /// This node's stream to a peer is up.
@@ -93,7 +93,7 @@ pub enum NodeInput {
 impl From<FirstState> for NodeInput {
     fn from(state: FirstState) -> Self {
         // `NodeInput` is exhaustive, so it cannot get a variant for this.
-        Self::Decoded(DecodedState(Done::First(Box::new(state))))
+        Self::Decoded(WorkResult(Done::First(Box::new(state))))
     }
 }
 
@@ -139,9 +139,8 @@ pub enum Effect {
     /// Encode the state outside of the node's loop, because it is large, and answer with
     /// [`NodeInput::Encoded`].
     Encode(StateImage),
-    /// Decode a state of the leader outside of the node's loop, because it is large, and answer with
-    /// [`NodeInput::Decoded`].
-    Decode(EncodedState),
+    /// [Run](BackgroundWork::run) this work outside of the node's loop, and answer with [`NodeInput::Decoded`].
+    Decode(BackgroundWork),
     /// Drop a large state outside of the node's loop.
     Discard(ReplacedState),
     /// Keep a stream to `peer` from now on. A new address replaces the stream. The same address
@@ -178,6 +177,6 @@ pub enum Effect {
 
 impl From<DiskTask> for Effect {
     fn from(task: DiskTask) -> Self {
-        Self::Decode(EncodedState::on_disk(task))
+        Self::Decode(BackgroundWork::on_disk(task))
     }
 }

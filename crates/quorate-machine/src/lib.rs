@@ -48,7 +48,8 @@ mod state_machine;
 mod status;
 
 pub use applier::StateImage;
-pub use applier::background_work::{DecodedState, EncodedState, ReplacedState};
+pub use applier::background_work::{BackgroundWork, ReplacedState, WorkResult};
+pub use deprecated::*;
 pub use effect::{Effect, NodeInput};
 pub use ephemeral::{Remedy, is_ephemeral, make_ephemeral};
 pub use event::{EventDescription, NodeEvent, TransferReason};

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quorate_machine::DecodedState;
+use quorate_machine::WorkResult;
 use quorate_machine::internal::{DiskTask, StateToLoad};
 use quorate_storage::internal::{
     SnapshotReader, compact, open_snapshot, receive_piece, receive_whole,
@@ -36,7 +36,7 @@ pub struct OpenedState {
 impl OpenedState {
     /// Reads the state. `report` is called often, with the bytes read so far and their total. O(state).
     #[must_use]
-    pub fn load(self, report: impl FnMut(u64, u64)) -> DecodedState {
+    pub fn load(self, report: impl FnMut(u64, u64)) -> WorkResult {
         self.state.load(self.file.map(|file| file.reporting(report)).map_err(io::Error::other))
     }
 }

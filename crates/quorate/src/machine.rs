@@ -11,9 +11,11 @@ pub use quorate_dist_state::{
     SequenceNumbers, SessionId, StateMachineOp, Tag, TicketState, WaitCall, lock_calls,
 };
 pub use quorate_machine::{
-    AutopilotConfig, DecodedState, Effect, EncodedState, EventDescription, GossipStatus,
-    MemberChanges, NamedStateMachine, NodeError, NodeEvent, NodeInput, NodeMachine, NodeSetup,
-    NodeState, NodeStatus, PeerMessage, PeerStatus, ReplacedState, RequestId, StateImage,
-    TransferReason, is_ephemeral, make_ephemeral,
+    AutopilotConfig, BackgroundWork, Effect, EventDescription, GossipStatus, MemberChanges,
+    NamedStateMachine, NodeError, NodeEvent, NodeInput, NodeMachine, NodeSetup, NodeState,
+    NodeStatus, PeerMessage, PeerStatus, ReplacedState, RequestId, StateImage, TransferReason,
+    WorkResult, is_ephemeral, make_ephemeral,
 };
 pub use quorate_wire::CLIENT_VERSIONS;
+
+pub use crate::deprecated::old_paths::in_machine::*;

@@ -13,10 +13,10 @@ use super::first_state::FirstState;
 use super::lazy_snapshot::LazySnapshot;
 use crate::state_machine::{NamedStateMachine, Unreadable};
 
-/// Slow work that yields a newer state: a snapshot from the leader, or commands for the program's state machine.
+/// Work that is too slow for the node's loop, such as decoding a leader's snapshot or running commands of the program's
+/// state machine.
 #[derive(Debug, Clone)]
-#[doc(alias = "BackgroundWork")]
-pub struct EncodedState(Work);
+pub struct BackgroundWork(Work);
 
 #[derive(Debug, Clone)]
 enum Work {
@@ -27,7 +27,7 @@ enum Work {
     Disk(DiskTask),
 }
 
-impl EncodedState {
+impl BackgroundWork {
     pub(crate) const fn new(snapshot: Snapshot, own: Option<NamedStateMachine>) -> Self {
         Self(Work::Snapshot(snapshot, own))
     }
@@ -42,8 +42,8 @@ impl EncodedState {
 
     /// Does the work. O(state).
     #[must_use]
-    pub fn decode(self) -> DecodedState {
-        DecodedState(match self.0 {
+    pub fn run(self) -> WorkResult {
+        WorkResult(match self.0 {
             Work::Snapshot(snapshot, own) => {
                 let mut applier = Applier::new(Limits::default()).with(own);
                 Done::Snapshot(
@@ -58,16 +58,16 @@ impl EncodedState {
 }
 
 /// The task, if this is one for a driver that [streams large states](crate::internal::stream_large_states).
-/// Otherwise the work to [`decode`](EncodedState::decode).
+/// Otherwise the work to [`run`](BackgroundWork::run).
 #[expect(clippy::result_large_err, reason = "the error is the usual case")]
-pub fn into_disk_task(work: EncodedState) -> Result<DiskTask, EncodedState> {
+pub fn into_disk_task(work: BackgroundWork) -> Result<DiskTask, BackgroundWork> {
     match work.0 {
         Work::Disk(task) => Ok(task),
         Work::Snapshot(..) | Work::Batch(_) => Err(work),
     }
 }
 
-impl PartialEq for EncodedState {
+impl PartialEq for BackgroundWork {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Work::Snapshot(one, _), Work::Snapshot(other, _)) => one == other,
@@ -78,15 +78,14 @@ impl PartialEq for EncodedState {
     }
 }
 
-impl Eq for EncodedState {}
+impl Eq for BackgroundWork {}
 
-/// The result of [`EncodedState::decode`].
+/// The result of [`BackgroundWork::run`], or of other work outside of the node's loop.
 #[derive(Debug, Clone)]
-#[doc(alias = "WorkResult")]
-pub struct DecodedState(pub(crate) Done);
+pub struct WorkResult(pub(crate) Done);
 
 /// Tells the node that encoding its state has failed with [`SnapshotError::Damaged`](super::SnapshotError::Damaged).
-pub const STATE_DAMAGED: DecodedState = DecodedState(Done::Damaged);
+pub const STATE_DAMAGED: WorkResult = WorkResult(Done::Damaged);
 
 #[derive(Debug, Clone)]
 pub(crate) enum Done {
@@ -101,7 +100,7 @@ pub(crate) enum Done {
     Damaged,
 }
 
-impl PartialEq for DecodedState {
+impl PartialEq for WorkResult {
     fn eq(&self, other: &Self) -> bool {
         match (&self.0, &other.0) {
             (Done::Snapshot(last, one), Done::Snapshot(at, other)) => {
@@ -116,7 +115,7 @@ impl PartialEq for DecodedState {
     }
 }
 
-impl Eq for DecodedState {}
+impl Eq for WorkResult {}
 
 /// A state that a newer one has replaced.
 #[derive(Debug, Clone)]

@@ -9,7 +9,7 @@ use quorate_dist_state::Limits;
 use quorate_dist_state::internal::ImageItems;
 
 use super::Applier;
-use super::background_work::{DecodedState, Done};
+use super::background_work::{Done, WorkResult};
 use super::split_snapshot::SplitSnapshot;
 use crate::state_machine::{NamedStateMachine, Unreadable};
 
@@ -45,10 +45,10 @@ impl StateToLoad {
 
     /// Frees the former state, and then reads the new one from `file`. O(state).
     #[must_use]
-    pub fn load(self, file: io::Result<impl Read>) -> DecodedState {
+    pub fn load(self, file: io::Result<impl Read>) -> WorkResult {
         let Self { snapshot, own, replaced } = self;
         drop(replaced);
-        DecodedState(Done::Snapshot(snapshot.last, load(&snapshot, own, file)))
+        WorkResult(Done::Snapshot(snapshot.last, load(&snapshot, own, file)))
     }
 }
 

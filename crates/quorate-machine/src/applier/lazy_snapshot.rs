@@ -15,7 +15,7 @@ use quorate_replication::SnapshotHead;
 use quorate_replication::internal::head_of_source;
 use quorate_wire::{decode_first, encode_into, encoded_len};
 
-use super::background_work::{DecodedState, Done, STATE_DAMAGED};
+use super::background_work::{Done, STATE_DAMAGED, WorkResult};
 use super::snapshot_format::{SnapshotError, StateImage};
 use super::split_snapshot::SplitSnapshot;
 use crate::applier::snapshot_format::try_encode;
@@ -67,14 +67,14 @@ pub fn encode_for_node(
 pub fn encode_lazily(
     state: StateImage,
     free: impl Fn(Box<dyn Send>) + Send + Sync + 'static,
-) -> Result<DecodedState, SnapshotError> {
+) -> Result<WorkResult, SnapshotError> {
     let StateImage { is_for_journal, is_for_followers, .. } = state;
     let split = split_snapshot(state)?;
     let other_bytes = split.rest.state.len() as u64;
     let source = split.into_source(free);
     let head = is_for_followers.then(|| head_of_source(&source));
     let lazy = LazySnapshot { source, head, is_for_journal, other_bytes };
-    Ok(DecodedState(Done::Lazy(Box::new(lazy))))
+    Ok(WorkResult(Done::Lazy(Box::new(lazy))))
 }
 
 impl SplitSnapshot {

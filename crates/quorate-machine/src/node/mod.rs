@@ -15,7 +15,7 @@ use quorate_membership::{self as membership, HealthDigest};
 use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
-use crate::applier::background_work::{DecodedState, Done};
+use crate::applier::background_work::{Done, WorkResult};
 use crate::applier::first_state::{Creator, FirstState};
 use crate::cluster::autopilot::Autopilot;
 use crate::cluster::bootstrapping::Bootstrapping;
@@ -419,11 +419,11 @@ impl Machine for NodeMachine {
             NodeInput::Described(head) => {
                 self.raft.replicate(now, replication::Input::Described(head));
             }
-            NodeInput::Decoded(DecodedState(Done::First(state))) => {
+            NodeInput::Decoded(WorkResult(Done::First(state))) => {
                 self.bootstrapping.create_alone(now, *state, &mut self.raft, &mut self.peers, out);
             }
             NodeInput::Decoded(state) => {
-                self.raft.decoded(state, out);
+                self.raft.finish_work(state, out);
                 self.apply(now, out);
             }
             NodeInput::Resolved { name, addresses } => {

@@ -9,7 +9,7 @@ use quorate_core::{
 };
 use quorate_dist_state::{Answer, Command, Op, Request};
 use quorate_machine::internal::copy_state;
-use quorate_machine::{Effect, EncodedState, NodeEvent, NodeInput, PeerMessage};
+use quorate_machine::{BackgroundWork, Effect, NodeEvent, NodeInput, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, SnapshotHead};
 
 use crate::stock::stock;
@@ -51,7 +51,7 @@ fn snapshot_of_a_leader() -> Snapshot {
 
 impl TestNode {
     /// b sends a large snapshot. Returns the state that the driver must decode.
-    fn receive_snapshot(&mut self, snapshot: &Snapshot) -> EncodedState {
+    fn receive_snapshot(&mut self, snapshot: &Snapshot) -> BackgroundWork {
         self.effects.clear();
         let term = snapshot.last.term;
         let head = SnapshotHead::of(snapshot);
@@ -107,7 +107,7 @@ fn a_large_state_is_decoded_outside_of_the_loop_and_then_the_log_goes_on() {
     node.receive("b", PeerMessage::Replication(append));
     assert_eq!((node.node.log().commit(), node.node.applied()), (tip, LogId::new(0, 1)));
 
-    node.handle(NodeInput::Decoded(decoding.decode()));
+    node.handle(NodeInput::Decoded(decoding.run()));
     let installed = NodeEvent::Installed { last };
     assert!(node.effects.contains(&Effect::Event(installed)));
     assert!(node.node.applied().index < tip, "5 MiB are too much for one turn");
@@ -121,7 +121,7 @@ fn a_large_state_is_decoded_outside_of_the_loop_and_then_the_log_goes_on() {
     // The next snapshot replaces a large state, which takes time to drop.
     let next = Snapshot { last: LogId { term, index: tip.next() }, ..snapshot };
     let decoding = node.receive_snapshot(&next);
-    node.handle(NodeInput::Decoded(decoding.decode()));
+    node.handle(NodeInput::Decoded(decoding.run()));
     assert_eq!(node.node.applied(), next.last);
     assert!(node.effects.iter().any(|effect| matches!(effect, Effect::Discard(_))));
 }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use quorate_core::{Instant, Rng};
 use quorate_machine::internal::encode_for_node;
-use quorate_machine::{EncodedState, NodeInput, StateImage};
+use quorate_machine::{BackgroundWork, NodeInput, StateImage};
 use quorate_offline::internal::OpenedState;
 
 pub(super) enum Job {
     Encode(Box<StateImage>),
-    Decode(Box<EncodedState>),
+    Decode(Box<BackgroundWork>),
     Load(Box<OpenedState>),
 }
 
@@ -48,7 +48,7 @@ impl Background {
                     inputs
                         .extend(encode_for_node(*image, drop).expect("a simulated state is small"));
                 }
-                Job::Decode(work) => inputs.push(NodeInput::Decoded(work.decode())),
+                Job::Decode(work) => inputs.push(NodeInput::Decoded(work.run())),
                 Job::Load(state) => inputs.push(NodeInput::Decoded(state.load(|_, _| {}))),
             }
         }

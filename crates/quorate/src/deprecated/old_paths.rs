@@ -47,3 +47,9 @@ pub(crate) mod in_status {
         quorate_tokio::{BindError, KeyError, KeyringError as RingError},
     };
 }
+
+pub(crate) mod in_machine {
+    #[allow(deprecated, reason = "the old names of `WorkResult` and `BackgroundWork`")]
+    #[doc(hidden)]
+    pub use quorate_machine::{DecodedState, EncodedState};
+}

@@ -6,7 +6,7 @@
 
 mod facts;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -53,11 +53,44 @@ fn broken<'a>(
     compatible: &str,
 ) -> Vec<&'a String> {
     let reviewed = entries(compatible);
+    let renames = renamed_structs(earlier, current);
     earlier
         .difference(current)
+        .filter(|fact| !current.contains(&after_renames(fact, &renames)))
         .filter(|fact| !reviewed.iter().any(|line| fact.contains(line)))
         .collect()
 }
+
+/// The old and the new names of the structs that have become aliases.
+fn renamed_structs<'a>(
+    earlier: &BTreeSet<String>,
+    current: &'a BTreeSet<String>,
+) -> BTreeMap<&'a str, &'a str> {
+    let mut renames = BTreeMap::new();
+    for (path, new) in current.iter().filter_map(|fact| fact.split_once(IS_ALIAS)) {
+        if earlier.contains(&format!("{path}{IS_STRUCT}")) {
+            renames.insert(last_name(path), new);
+        }
+    }
+    renames
+}
+
+/// What must be true today in place of `fact`: each old path is an alias, and the new name keeps all other promises.
+fn after_renames(fact: &str, renames: &BTreeMap<&str, &str>) -> String {
+    if let Some(path) = fact.strip_suffix(IS_STRUCT)
+        && let Some(new) = renames.get(last_name(path))
+    {
+        return format!("{path}{IS_ALIAS}{new}");
+    }
+    renames.iter().fold(fact.to_owned(), |fact, (old, new)| fact.replace(old, new))
+}
+
+fn last_name(path: &str) -> &str {
+    path.rsplit("::").next().unwrap_or(path)
+}
+
+const IS_ALIAS: &str = " is a type_alias ";
+const IS_STRUCT: &str = " is a struct ";
 
 #[cfg(test)]
 mod tests {
@@ -106,6 +139,17 @@ mod tests {
         let moved = format!("mod private {{ {RELEASED} }} pub use private::*;");
         let moved = facts(&moved, "#[doc(hidden)] pub use back::*; pub fn new() {}");
         assert_eq!(broken(&facts("", RELEASED), &moved, ""), [""; 0]);
+    }
+
+    #[test]
+    fn a_struct_may_be_renamed_if_it_keeps_an_alias_and_its_methods() {
+        let is_compatible =
+            |source: &str| broken(&facts("", RELEASED), &facts("", source), "").is_empty();
+        let renamed = RELEASED.replace("Node", "Peer");
+        let aliased = format!("{renamed} pub type Node = Peer;");
+        assert!(is_compatible(&aliased));
+        assert!(!is_compatible(&renamed));
+        assert!(!is_compatible(&aliased.replace("fn start", "fn begin")));
     }
 
     /// The facts about the crate `name`, whose `module` has the items of `RELEASED`.

@@ -11,7 +11,7 @@ use quorate_core::{
 use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
-use crate::applier::background_work::EncodedState;
+use crate::applier::background_work::BackgroundWork;
 use crate::applier::journal_size::JournalSize;
 use crate::applier::loaded_state::LoadedState;
 use crate::applier::{Applier, Batch};
@@ -153,7 +153,7 @@ impl State {
     /// Passes a new batch to the driver.
     pub(crate) fn send_batch(&mut self, out: &mut Outbox<Effect>) {
         if let Some(batch) = self.batch.take() {
-            out.push(Effect::Decode(EncodedState::of_batch(batch)));
+            out.push(Effect::Decode(BackgroundWork::of_batch(batch)));
         }
     }
 

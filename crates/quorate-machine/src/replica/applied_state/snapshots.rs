@@ -6,7 +6,7 @@ use quorate_dist_state::Store;
 use quorate_replication::Replicator;
 use quorate_replication::internal::awaits_state;
 
-use crate::applier::background_work::{DecodedState, Done, EncodedState, ReplacedState};
+use crate::applier::background_work::{BackgroundWork, Done, ReplacedState, WorkResult};
 use crate::applier::disk_task::{DiskTask, StateToLoad};
 use crate::applier::lazy_snapshot::{LazySnapshot, is_large};
 use crate::applier::snapshot_format::try_encode;
@@ -36,17 +36,17 @@ impl State {
             return out.push(DiskTask::Load(Box::new(state)).into());
         }
         let is_large = snapshot.state.len() as u64 > INLINE_STATE_BYTES_MAX;
-        let encoded = EncodedState::new(snapshot, own);
+        let work = BackgroundWork::new(snapshot, own);
         if is_large || buggify("a state is decoded apart") {
-            out.push(Effect::Decode(encoded));
+            out.push(Effect::Decode(work));
         } else {
-            self.decoded(encoded.decode(), out);
+            self.finish_work(work.run(), out);
         }
     }
 
     /// Replaces the state by a newer one of the leader, or takes back the state machine from a batch.
-    pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
-        match state.0 {
+    pub(crate) fn finish_work(&mut self, result: WorkResult, out: &mut Outbox<Effect>) {
+        match result.0 {
             Done::Snapshot(_, Ok(newer)) => self.replace_state(*newer, out),
             // A later snapshot has replaced this one, and perhaps removed its file.
             Done::Snapshot(last, Err(_)) if last.index < self.installing => {}

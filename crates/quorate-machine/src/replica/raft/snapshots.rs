@@ -7,7 +7,7 @@ use quorate_replication::internal::{
     bootstrap_at, pass_on_snapshots_above, replicator_mut, send_lazily, set_loading, take_pieces,
 };
 
-use crate::applier::background_work::{DecodedState, Done};
+use crate::applier::background_work::{Done, WorkResult};
 use crate::applier::disk_task::DiskTask;
 use crate::applier::lazy_snapshot::LazySnapshot;
 use crate::effect::Effect;
@@ -113,11 +113,11 @@ impl RaftReplica {
     }
 
     /// The driver has finished slow work.
-    pub(crate) fn decoded(&mut self, state: DecodedState, out: &mut Outbox<Effect>) {
+    pub(crate) fn finish_work(&mut self, state: WorkResult, out: &mut Outbox<Effect>) {
         match state.0 {
             Done::Lazy(snapshot) => self.encoded_lazily(&snapshot, out),
             Done::Snapshot(..) | Done::Batch(_) | Done::First(_) | Done::Damaged => {
-                self.state.decoded(state, out);
+                self.state.finish_work(state, out);
             }
         }
         self.note_loading();

@@ -11,7 +11,7 @@ use quorate_core::{
 };
 use quorate_dist_state::{Answer, Op, Request, StateMachineOp};
 use quorate_machine::internal::{CallTimer, Supervision, run_commands_in_batches, supervised};
-use quorate_machine::{DecodedState, Effect, NamedStateMachine, NodeInput, NodeMachine, RequestId};
+use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine, RequestId, WorkResult};
 use quorate_membership::Channel;
 use quorate_raft::StateMachine;
 use quorate_replication::ConsistencyLevel;
@@ -73,7 +73,7 @@ pub(super) struct Cluster {
     pub(super) is_blocked: [bool; 3],
     pub(super) now: Instant,
     /// The running batch of each node, and when it ends.
-    batches: [Option<(Instant, DecodedState)>; 3],
+    batches: [Option<(Instant, WorkResult)>; 3],
     /// The inputs for the next millisecond.
     inputs: Vec<(usize, NodeInput)>,
     answers: BTreeMap<RequestId, Answer>,
@@ -224,7 +224,7 @@ impl Cluster {
                 }
                 Effect::Decode(batch) => {
                     let before = WORKED.get();
-                    let finished = batch.decode();
+                    let finished = batch.run();
                     self.batches[place] = Some((self.now + (WORKED.get() - before), finished));
                 }
                 Effect::Reply { id, answer } => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::Instant;
 use quorate_core::internal::{SnapshotPiece, state_bytes_of};
 use quorate_machine::internal::{DiskTask, into_disk_task};
-use quorate_machine::{DecodedState, Effect, EncodedState, NodeInput, NodeMachine};
+use quorate_machine::{BackgroundWork, Effect, NodeInput, NodeMachine, WorkResult};
 use quorate_offline::internal::{OpenedState, run_disk_task};
 use quorate_status::Problem;
 use quorate_storage::internal::begin_large_format;
@@ -23,12 +23,12 @@ const TRANSFER_SHOWN_FOR: Duration = Duration::from_secs(5);
 
 impl Performer {
     /// Passes `work` to the storage thread if it needs the disk, and to another thread if not.
-    pub(super) fn start_work(&self, now: Instant, work: EncodedState) -> Result<(), StopReason> {
+    pub(super) fn start_work(&self, now: Instant, work: BackgroundWork) -> Result<(), StopReason> {
         match into_disk_task(work) {
             Ok(task) => self.run_on_disk(now, task),
             Err(work) => {
                 let stop_sender = self.stop_sender.clone();
-                tokio::spawn(decode(|| work.decode(), self.inner.clone(), stop_sender));
+                tokio::spawn(run_in_background(|| work.run(), self.inner.clone(), stop_sender));
                 Ok(())
             }
         }
@@ -83,7 +83,7 @@ impl Performer {
                 node.symptoms.set_problem(Problem::LoadingState, None);
                 loaded
             };
-            decode(load, inner, stop_sender).await;
+            run_in_background(load, inner, stop_sender).await;
         });
     }
 
@@ -114,8 +114,8 @@ impl Performer {
 }
 
 /// Runs `work` outside of the loop, and passes the state to the node.
-async fn decode(
-    work: impl FnOnce() -> DecodedState + Send + 'static,
+async fn run_in_background(
+    work: impl FnOnce() -> WorkResult + Send + 'static,
     inner: Arc<Inner>,
     stop_sender: mpsc::Sender<StopReason>,
 ) {
