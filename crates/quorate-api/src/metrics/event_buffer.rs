@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::response::sse::Event;
 use parking_lot::Mutex;
+use quorate::machine::TransferReason;
 use quorate::{MemberEvent, Node, NodeEvent};
 use quorate_core::{millis, since_1970};
 use serde_json::{Value, json};
@@ -117,7 +118,14 @@ fn fields(event: &NodeEvent) -> Option<Value> {
         NodeEvent::BecameLeader { term } => json!({ "term": term.0 }),
         NodeEvent::BecameFollower { term, leader } => json!({ "term": term.0, "leader": leader }),
         NodeEvent::HandingOver { to, why } => {
-            json!({ "to": to, "why": format!("{why:?}").to_lowercase() })
+            let why = match why {
+                TransferReason::Asked => "asked",
+                TransferReason::Stopping => "stopping",
+                TransferReason::Preferred => "preferred",
+                TransferReason::Moved => "moved",
+                TransferReason::Unwell => "unwell",
+            };
+            json!({ "to": to, "why": why })
         }
         NodeEvent::HandedOver { to, term } => json!({ "to": to, "term": term.0 }),
         NodeEvent::NotHandedOver { to } => json!({ "to": to }),

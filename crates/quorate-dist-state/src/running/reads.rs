@@ -6,7 +6,7 @@ use tracing::field::Empty;
 
 use super::State;
 use super::link::Link;
-use super::writes::record_value;
+use super::writes::{key_field, record_value};
 use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::{Found, NotDone};
 use crate::protocol::failure::Failure;
@@ -73,9 +73,7 @@ impl<L: Link> State<L> {
             Box::pin(self.tickets(under, &mut wait)).await?;
         }
         let key = || match &query {
-            Query::Get { key } | Query::Range { prefix: key, .. } => {
-                Some(tracing::field::debug(key))
-            }
+            Query::Get { key } | Query::Range { prefix: key, .. } => Some(key_field(key)),
             _ => None,
         };
         let span = tracing::debug_span!(

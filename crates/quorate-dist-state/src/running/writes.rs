@@ -103,10 +103,18 @@ fn check_reserved(op: &Op) -> Result<(), NotDone> {
     op.check_reserved().map_err(|why| NotDone::Failed(Failure::Rejected(why)))
 }
 
+/// A key in a span: as text, unless it isn't UTF-8.
+pub(super) fn key_field(key: &Bytes) -> Box<dyn tracing::Value + '_> {
+    match str::from_utf8(key) {
+        Ok(text) => Box::new(text),
+        Err(_) => Box::new(tracing::field::debug(key)),
+    }
+}
+
 pub(super) fn write_span(op: &Op) -> Span {
     let key = || match op {
-        Op::Lock(op) => op.name().map(tracing::field::debug),
-        op => op.key_write().map(|write| tracing::field::debug(write.key)),
+        Op::Lock(op) => op.name().map(key_field),
+        op => op.key_write().map(|write| key_field(write.key)),
     };
     let span = tracing::debug_span!(
         "quorate.write",

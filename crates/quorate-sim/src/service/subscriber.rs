@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::{Debug, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use quorate_core::internal::reserved_names;
 use quorate_sim_engine::{OperationOutcome, Seat};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -91,7 +92,11 @@ impl Log {
 struct Fields {
     needs_key: bool,
     op: String,
+    /// The key or name, as the timeline shows it.
     key: String,
+    is_reserved: bool,
+    /// Every candidate for the primary role holds a lock that only says that it is ready.
+    is_candidacy: bool,
     /// The value that was read or written.
     value: Option<String>,
     has_conflict: bool,
@@ -109,7 +114,12 @@ impl Visit for Fields {
             ("outcome", "ok") => self.outcome = Some(OperationOutcome::Ok),
             ("outcome", "unknown") => self.outcome = Some(OperationOutcome::Unknown),
             ("outcome", _) => self.outcome = Some(OperationOutcome::Failed),
-            _ => self.record_debug(field, &value),
+            ("key" | "name", _) if self.needs_key => {
+                self.is_reserved = value.starts_with(reserved_names::PREFIX);
+                self.is_candidacy = self.is_reserved && value.contains("/ready/");
+                self.record_debug(field, &value);
+            }
+            _ => {}
         }
     }
 
@@ -131,7 +141,7 @@ impl Visit for Fields {
 
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         if self.needs_key && matches!(field.name(), "key" | "name") {
-            self.key = format!("{value:?}").trim_start_matches('b').to_owned();
+            self.key = format!("{value:?}");
         }
     }
 }
@@ -154,12 +164,11 @@ impl Fields {
         let unfinished =
             if op == "read" { OperationOutcome::Failed } else { OperationOutcome::Unknown };
         let outcome = self.outcome.unwrap_or(unfinished);
-        // Every candidate for the primary role holds a lock that only says that it is ready.
         let holds_lock = outcome == OperationOutcome::Ok
             && ["lock", "extend_lock"].contains(&&*op)
-            && !key.contains("/ready/");
+            && !self.is_candidacy;
         let is_routine = ["session", "extend_lock"].contains(&&*op)
-            || key.starts_with(r#""\0quorate/"#)
+            || self.is_reserved
             || op == "read" && key.is_empty();
         let label = (is_traced && !is_routine).then(|| {
             let numbers: String =

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
+use quorate::status::Role;
 use serde::Serialize;
 
 use super::member_fields::kind;
@@ -16,7 +17,7 @@ struct StatusBody {
     node_id: String,
     release: ReleaseBody,
     kind: Option<&'static str>,
-    role: String,
+    role: &'static str,
     term: u64,
     voted_for: Option<String>,
     tip: LogIdBody,
@@ -42,7 +43,7 @@ pub(crate) async fn status(State(app): State<App>) -> Response {
         node_id: status.node.to_string(),
         release: ReleaseBody::current(),
         kind: status.committed_configuration().kind(&status.node).map(kind),
-        role: format!("{:?}", status.role).to_uppercase(),
+        role: role_name(status.role),
         term: status.term.0,
         voted_for: status.voted_for.as_ref().map(ToString::to_string),
         tip: status.tip.into(),
@@ -58,4 +59,13 @@ pub(crate) async fn status(State(app): State<App>) -> Response {
         format_3_waits_for: status.format_3_waits_for.iter().map(ToString::to_string).collect(),
     };
     ok(&app, body)
+}
+
+const fn role_name(role: Role) -> &'static str {
+    match role {
+        Role::Follower => "FOLLOWER",
+        Role::PreCandidate => "PRECANDIDATE",
+        Role::Candidate => "CANDIDATE",
+        Role::Leader => "LEADER",
+    }
 }

@@ -27,6 +27,7 @@ use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::Loan;
 use crate::running::sessions::retries::has_session_ended;
 use crate::running::update_queue::{Input, Outcome, Place, Turn};
+use crate::running::writes::key_field;
 use crate::running::{State, unexpected};
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
@@ -117,8 +118,12 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         mut change: impl FnMut(&mut T) -> Result<(), E> + Send,
     ) -> Result<Result<T, E>, Error> {
         let key = self.full(key);
-        let span =
-            tracing::debug_span!("quorate.update", key = ?key, attempts = Empty, outcome = Empty);
+        let span = tracing::debug_span!(
+            "quorate.update",
+            key = key_field(&key),
+            attempts = Empty,
+            outcome = Empty
+        );
         let update = Update {
             state: &self.state,
             key: &key,
