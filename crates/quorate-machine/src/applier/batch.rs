@@ -130,6 +130,8 @@ impl Applier {
 
     /// Hands the state machine to a batch of the next `entries`.
     pub(crate) fn start_batch(&mut self, entries: Vec<Entry>) -> Batch {
+        debug_assert!(self.is_whole(), "only one batch runs at a time");
+        debug_assert!(!entries.is_empty(), "the replay of an empty batch would never end");
         let own = self.own.as_mut().map(NamedStateMachine::take);
         self.mode = Mode::Waiting;
         Batch {

@@ -114,6 +114,12 @@ impl Applier {
             self.applied.index.next(),
             "entries are applied one by one, each once"
         );
+        debug_assert!(entry.id.term >= self.applied.term, "terms never decrease in a log");
+        debug_assert!(entry.time >= self.time, "the cluster's time never goes back");
+        debug_assert!(
+            !self.waits_for_batch() && !self.is_unloaded(),
+            "a part of the state is away"
+        );
         self.changes = None;
         let reply = match &entry.payload {
             // `Withheld` entries exist only in logs of witnesses, which apply nothing.
@@ -134,7 +140,10 @@ impl Applier {
         };
         self.applied = entry.id;
         self.time = entry.time;
-        if matches!(self.mode, Mode::Replaying(last, _) if last == entry.id) {
+        if let Mode::Replaying(last, answers) = &self.mode
+            && *last == entry.id
+        {
+            debug_assert!(answers.is_empty(), "a batch and its replay run the same commands");
             self.mode = Mode::Direct;
         }
         Ok(reply)
@@ -177,6 +186,7 @@ impl Applier {
         });
 
         let revision = self.store.revision();
+        debug_assert!(revision >= before, "the revision never decreases");
         if revision != before {
             let mut changes = KeyChange::of(&op, &reply, revision);
             let deleted = session_keys.into_iter().filter(|key| self.store.get(key).is_none());
@@ -233,6 +243,10 @@ impl Applier {
 
     /// The state as it is now, for a snapshot.
     pub fn image(&self) -> StateImage {
+        debug_assert!(
+            self.is_whole(),
+            "a snapshot has the keys and the state machine of one entry"
+        );
         StateImage {
             last: self.applied,
             time: self.time,
@@ -270,6 +284,7 @@ impl Applier {
     /// Like [`install`](Self::install), with the same errors.
     pub fn install_split(&mut self, snapshot: SplitSnapshot) -> Result<(), Unreadable> {
         let SplitSnapshot { items, rest: snapshot } = snapshot;
+        debug_assert!(self.is_whole(), "a snapshot is installed in a state that is at rest");
         let Decoded { mut image, parts, state } = decode(&snapshot)?;
         if !items.is_empty() {
             replace_items(&mut image, items);

@@ -1,7 +1,7 @@
 //! Takes snapshots of the applied state, and replaces the state by a leader's snapshot.
 
 use quorate_core::internal::{is_detached, state_bytes_of};
-use quorate_core::{LogIndex, Outbox, Snapshot, buggify, mutant};
+use quorate_core::{LogIndex, LogView as _, Outbox, Snapshot, buggify, mutant};
 use quorate_dist_state::Store;
 use quorate_replication::Replicator;
 use quorate_replication::internal::awaits_state;
@@ -24,6 +24,7 @@ impl State {
     /// The leader sent a newer state. The driver decodes a large one; until then no entry is applied, because
     /// the log begins after the snapshot.
     pub(crate) fn install(&mut self, snapshot: Snapshot, out: &mut Outbox<Effect>) {
+        debug_assert!(snapshot.last.index >= self.installing, "the log installs no older snapshot");
         self.snapshot_at = None;
         self.installing = snapshot.last.index;
         self.journal.restart(state_bytes_of(&snapshot));
@@ -70,6 +71,7 @@ impl State {
 
     fn replace_state(&mut self, mut state: Applier, out: &mut Outbox<Effect>) {
         let index = state.applied().index;
+        debug_assert!(index <= self.installing, "the log has installed this snapshot");
         // Snapshots may be decoded in any order.
         let is_outdated = if self.applier.is_unloaded() {
             index < self.installing
@@ -123,6 +125,11 @@ impl State {
         if !is_wanted && !is_upgraded && !has_shrunk {
             return None;
         }
+        let applied = self.applier.applied().index;
+        debug_assert!(
+            applied <= replicator.log().commit(),
+            "a snapshot has only committed entries"
+        );
         let must_store = std::mem::take(&mut self.must_store) || is_upgraded || has_shrunk;
         let mut image = self.applier.image();
         let store = self.applier.store();
