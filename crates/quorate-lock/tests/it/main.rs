@@ -10,6 +10,7 @@ mod jobs;
 mod locks;
 mod partial_outages;
 #[cfg(feature = "cron")]
+mod renewals;
 mod scheduled;
 mod sources;
 

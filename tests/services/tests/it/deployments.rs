@@ -1,6 +1,9 @@
 //! Everyday events of a Deployment, with the real transport: reused addresses, registries, `init` and recovery.
 #![allow(deprecated, reason = "superseded calls must keep working")]
 
+mod creation;
+mod recovery;
+
 use std::time::Duration;
 
 use quorate::internal::stop_without_drain;

@@ -2,6 +2,7 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod format;
+pub(crate) mod leaving;
 pub(crate) mod members;
 pub(crate) mod rollback_check;
 pub(crate) mod two_nodes;

@@ -214,3 +214,14 @@ fn asks_to_lose_its_vote(node: &mut TestNode, term: Term) {
     }
     assert!(!node.node.is_transferring_leadership());
 }
+
+#[test]
+fn a_stopping_follower_is_not_finished_while_its_vote_is_needed() {
+    let mut node = two_voters();
+    let term = Term(1);
+    node.follow("b", term);
+    node.handle(NodeInput::Stop);
+    assert!(node.node.is_finishing());
+    asks_to_lose_its_vote(&mut node, term);
+    assert!(!node.node.is_finishing());
+}

@@ -9,6 +9,7 @@ mod listings;
 mod readers;
 pub(crate) mod reads_in_the_loop;
 mod refused_writes;
+mod retried_writes;
 mod session_pool;
 
 /// Runs `$check(state)` in process 1: through its own node, and as a client of node 2. `n0` leads.

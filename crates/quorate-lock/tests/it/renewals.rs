@@ -1,0 +1,28 @@
+//! How long a holder may rely on a lock that it has renewed.
+
+use std::time::Duration;
+
+use quorate_core::{BootClock, Clock as _, LockService as _};
+use quorate_lock::{MemoryLocks, hold};
+use tokio::time::{Instant, sleep};
+
+use crate::clocks::in_simulated_time;
+
+const TTL: Duration = Duration::from_secs(10);
+
+#[test]
+fn z1_a_renewed_guard_never_counts_on_more_than_its_ttl() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let sent = BootClock.now();
+        let ticket = service.try_lock("x", "a", TTL).await.unwrap().unwrap();
+        let (lock, keeping) = hold(service, ("x".to_owned(), ticket), sent, TTL);
+        tokio::spawn(keeping);
+
+        for second in 1..=30 {
+            sleep(Duration::from_secs(1)).await;
+            let left = lock.until() - Instant::now();
+            assert!(Duration::ZERO < left && left < TTL, "{left:?} left after {second} s");
+        }
+    });
+}
