@@ -136,7 +136,8 @@ async fn measure(
     size: f64,
     state: &State,
 ) -> anyhow::Result<(f64, f64)> {
-    let mut changes = state.watch("").await?;
+    state.get("the newest revision").await?;
+    let mut changes = state.changes("", state.seen());
     let name = format!("{call:?}").to_lowercase();
     let mut processes = JoinSet::new();
     for _ in 0..PROCESSES {

@@ -66,7 +66,7 @@ impl Bench {
     ) -> Result<f64, String> {
         let mut watching = JoinSet::new();
         for _ in 0..watchers {
-            let mut watch = state.watch(prefix).await.map_err(text)?;
+            let mut watch = state.changes(prefix, state.seen());
             watching.spawn(async move { while watch.next().await.is_some() {} });
         }
         let end = now() + Duration::from_secs(self.seconds);

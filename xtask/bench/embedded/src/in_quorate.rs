@@ -31,7 +31,7 @@ pub(crate) fn builder(number: usize, directory: &Path, ports: &[u16]) -> Result<
 
 fn status<S>(node: &Node<S>) -> Status {
     let is_leader = node.status().leader.as_ref() == Some(node.id());
-    Status { is_ready: node.is_ready(), is_leader }
+    Status { is_ready: node.readiness().is_ok(), is_leader }
 }
 
 #[derive(Debug, Clone)]
