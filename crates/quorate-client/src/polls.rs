@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quorate_core::internal::limit;
-use quorate_core::{Rng, entropy, mutant};
+use quorate_core::{Rng, entropy};
 use quorate_dist_state::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -25,7 +25,6 @@ pub(crate) struct PollSlots {
 impl PollSlots {
     pub(crate) fn new() -> Self {
         let long = limit("small-waits", LONG_POLLS_MAX, 4);
-        let long = if mutant!("polls-take-all-waits") { Semaphore::MAX_PERMITS } else { long };
         let short = limit("small-waits", SHORT_POLLS_MAX, 2);
         Self { long: Semaphore::new(long), short: Semaphore::new(short) }
     }

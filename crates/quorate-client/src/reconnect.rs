@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::internal::Backoff;
-use quorate_core::{Asked, ClusterId, NodeId, Rng, Unanswered, entropy, mutant};
+use quorate_core::{Asked, ClusterId, NodeId, Rng, Unanswered, entropy};
 use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps};
 use quorate_wire::{ClientHello, ClientRefusal};
 use tokio::runtime::Handle;
@@ -300,9 +300,7 @@ impl DialTask {
             let mut refused = refusals >= reconnector.addresses.len();
             reconnector.current.send_if_modified(|current| {
                 current.last = Unreachable { address, why };
-                if current.finds_replacement(reconnector.addresses.len())
-                    && !mutant!("client-outlives-cluster")
-                {
+                if current.finds_replacement(reconnector.addresses.len()) {
                     reconnector.fail(&current.last);
                     refused = true;
                 }

@@ -341,10 +341,7 @@ pub(crate) async fn keep_until(
         }
         extended
     };
-    let renewed = |lease: &Lease| {
-        let surplus = if mutant!("guard-outlives-lock") { 3 * ttl } else { Duration::ZERO };
-        keeper.extended(lease.until() + surplus);
-    };
+    let renewed = |lease: &Lease| keeper.extended(lease.until());
     let stopping = async {
         tokio::select! {
             biased;

@@ -199,10 +199,8 @@ impl Detector<'_> {
         if view.status.is_behind && view.members().has_witness() {
             self.here(Problem::MayBeBehind);
         }
-        if !mutant!("summary-ignores-jobs") {
-            for job in &view.facts.jobs {
-                self.in_cluster(job.problem.into());
-            }
+        for job in &view.facts.jobs {
+            self.in_cluster(job.problem.into());
         }
     }
 

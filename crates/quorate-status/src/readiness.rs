@@ -111,8 +111,7 @@ impl Readiness<'_> {
             && self.multi_master_level == ConsistencyLevel::Eventual;
         // A restarted node must first find its cluster. Otherwise a rolling restart could stop a majority.
         let needs_log = status.leader.is_some() || !writes_alone || !self.has_caught_up_once;
-        let has_other_store = self.store_check == StoreCheck::Failed
-            && !quorate_core::mutant!("other-store-is-ready");
+        let has_other_store = self.store_check == StoreCheck::Failed;
         // A rollout stops the next node as soon as this one is ready.
         let is_joining = !status.is_member() || self.store_check == StoreCheck::Pending;
         let checks = [

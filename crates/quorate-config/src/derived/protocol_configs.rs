@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_core::mutant;
 use quorate_election::BootstrapConfig;
 use quorate_machine::AutopilotConfig;
 
@@ -24,7 +23,7 @@ impl Config {
     /// create one.
     #[must_use]
     pub fn min_nodes(&self) -> u32 {
-        if self.cluster.join || (self.ephemeral.enabled && !mutant!("seeds-create-ephemeral")) {
+        if self.cluster.join || self.ephemeral.enabled {
             return 1;
         }
         let has_source = self.store.uses.contains(&StoreUse::Peers);

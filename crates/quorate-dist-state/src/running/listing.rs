@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, mutant};
+use quorate_core::{BootClock, Clock as _};
 
 use super::State;
 use super::error::ErrorKind;
@@ -141,7 +141,6 @@ impl<'a, L: Link> Scan<'a, L> {
     pub(super) async fn next(&mut self) -> Result<Option<Part>, ScanError<L>> {
         let mut part = match std::mem::replace(&mut self.step, Step::Done) {
             Step::PageAfter(key) => self.next_page(key).await?,
-            Step::LastChanges if mutant!("listing-does-not-catch-up") => return Ok(None),
             Step::LastChanges => Part { items: Vec::new(), changes: self.catch_up().await? },
             Step::Done => return Ok(None),
         };

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use parking_lot::Mutex;
-use quorate_core::mutant;
 use tokio::sync::{mpsc, oneshot};
 
 use super::error::Error;
@@ -56,7 +55,7 @@ async fn check<L: Link>(link: L, first: Waiter, mut others: mpsc::UnboundedRecei
     while let Some(waiter) = others.recv().await {
         waiters.push(waiter);
     }
-    if waiters.iter().all(Waiter::is_closed) || mutant!("watch-hides-outage") {
+    if waiters.iter().all(Waiter::is_closed) {
         return;
     }
     let result = read_newest(&link).await.map_err(L::read_error);

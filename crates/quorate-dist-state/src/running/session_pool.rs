@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::internal::limit;
-use quorate_core::{BootClock, Clock as _, Instant, mutant};
+use quorate_core::{BootClock, Clock as _, Instant};
 use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
 
 use crate::protocol::command::{SessionId, Tag};
@@ -67,7 +67,6 @@ impl SessionPool {
 
     fn new(window: u64, ttl: Duration, writes_max: u64) -> Self {
         let loans = limit("small-sessions", LOANS_MAX, 4);
-        let loans = if mutant!("pool-unbounded") { Semaphore::MAX_PERMITS } else { loans };
         Self { sessions: Mutex::default(), permits: Semaphore::new(loans), window, ttl, writes_max }
     }
 

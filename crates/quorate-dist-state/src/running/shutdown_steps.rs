@@ -75,9 +75,7 @@ impl ShutdownSteps {
         if timeout(max, self.0.work.closed()).await.is_err() {
             tracing::warn!("a job or the primary has not finished within the drain timeout");
         }
-        if !mutant!("drain-waits-for-watches") {
-            self.0.draining.begin();
-        }
+        self.0.draining.begin();
     }
 
     pub(super) fn is_draining(&self) -> bool {

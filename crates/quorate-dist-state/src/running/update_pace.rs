@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{entropy, mutant};
+use quorate_core::entropy;
 
 /// A process that has met no competitor pauses after this many rounds.
 const WINS_MAX: u32 = 6;
@@ -34,7 +34,7 @@ impl Pace {
     pub(super) fn won(&mut self, took: Duration) -> Option<Duration> {
         self.wins += 1;
         let must_yield = self.losses > 0 || self.wins >= WINS_MAX;
-        if !must_yield || mutant!("winner-never-pauses") {
+        if !must_yield {
             self.losses = 0;
             return None;
         }

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use quorate_core::internal::limit;
-use quorate_core::{BootClock, Clock as _, Instant, mutant};
+use quorate_core::{BootClock, Clock as _, Instant};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tokio::time::sleep;
 
@@ -270,8 +270,7 @@ impl Rounds {
 
 impl Round {
     fn admits(&self, arrival: u64) -> bool {
-        let is_in_time = arrival < self.arrivals
-            || (self.swaps.is_empty() && mutant!("update-joins-earlier-read"));
+        let is_in_time = arrival < self.arrivals;
         let swaps_max = limit("small-sessions", SWAPS_MAX, 3);
         is_in_time && self.swaps.len() < swaps_max && self.bytes < BYTES_MAX
     }
@@ -296,9 +295,6 @@ impl Input {
     /// The condition for a swap that was computed from this input.
     pub(super) fn expected(&self) -> Expected {
         match (&self.source, &self.value) {
-            (Source::Swap { .. }, _) if mutant!("swap-predicts-revision") => {
-                Expected::Revision(self.base.next())
-            }
             (Source::Swap { .. }, Some(value)) => Expected::Value(value.clone()),
             (Source::Read, _) | (_, None) => Expected::Revision(self.base),
         }
@@ -311,9 +307,7 @@ impl Input {
 
     /// Waits until the swap of this value is on its way, or never will be. It is cancel safe.
     pub(super) async fn sent(&self) {
-        if let Source::Swap { unsent, .. } = &self.source
-            && !mutant!("swap-overtakes-predecessor")
-        {
+        if let Source::Swap { unsent, .. } = &self.source {
             drop(unsent.lock().await);
         }
     }
@@ -322,9 +316,7 @@ impl Input {
     pub(super) async fn is_committed(&self) -> bool {
         match &self.source {
             Source::Read => true,
-            Source::Swap { outcome, .. } => {
-                *outcome.lock().await == Outcome::Swapped || mutant!("refusal-trusts-failed-swap")
-            }
+            Source::Swap { outcome, .. } => *outcome.lock().await == Outcome::Swapped,
         }
     }
 }

@@ -38,7 +38,7 @@ impl Agent {
         }
         self.order_since = now;
         let is_target = order.is_some_and(|order| order.to == *self.me() && !order.is_accepted);
-        if is_target && !mutant!("target-trusts-old-checks") {
+        if is_target {
             self.standing.request_recheck();
         }
     }

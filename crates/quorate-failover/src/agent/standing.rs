@@ -1,6 +1,6 @@
 //! [`Standing`]: how the fitness of this node compares with that of the others, and since when.
 
-use quorate_core::{Instant, mutant};
+use quorate_core::Instant;
 
 use crate::fitness::{Assessment, Fitness};
 
@@ -56,7 +56,7 @@ impl Standing {
 
     pub(super) fn compare(&mut self, now: Instant, rival: Fitness) {
         // A dependency of all nodes may have recovered, which the other node has merely noticed first.
-        if rival > self.rival && !mutant!("primary-trusts-old-checks") {
+        if rival > self.rival {
             self.request_recheck();
         }
         self.rival = rival;

@@ -260,11 +260,8 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         let hints = ChangeHints::default();
         let mut seen = 0;
         loop {
-            let next = hints.wait(&store.service, &key, seen, WATCH_FOR).await?;
-            if !(mutant!("eviction-hides-change") && next == seen) {
-                self.commands_changed.notify_one();
-            }
-            seen = next;
+            seen = hints.wait(&store.service, &key, seen, WATCH_FOR).await?;
+            self.commands_changed.notify_one();
         }
     }
 
@@ -278,7 +275,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
     async fn while_held<T>(&self, step: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
-            () = self.job_lock.guard.lost(), if !mutant!("job-outlives-lock") => {
+            () = self.job_lock.guard.lost() => {
                 tracing::warn!(job = self.job(), "this node has lost the job's lock");
                 None
             }

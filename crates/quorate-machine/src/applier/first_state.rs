@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::internal::SnapshotSource;
-use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, mutant};
+use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member};
 use quorate_dist_state::{Limits, Revision};
 
 use super::Applier;
@@ -83,7 +83,7 @@ impl FirstState {
         if !members.may_lead(&status.node) {
             return Err("this node can never lead".to_owned());
         }
-        let now = if mutant!("tokens-start-over") { 1 } else { since_1970.as_micros() as u64 };
+        let now = since_1970.as_micros() as u64;
         // The clock may be behind that of the cluster which wrote a backup.
         let index = now.max(state.applied().index.0 + 1);
         let revision = now.max(state.store().revision().0 + 1);

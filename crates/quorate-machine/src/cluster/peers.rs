@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{
-    ClusterId, Configuration, Instant, Machine as _, MemberKind, NodeId, Outbox, mutant,
-};
+use quorate_core::{ClusterId, Configuration, Instant, Machine as _, MemberKind, NodeId, Outbox};
 use quorate_election::{Candidate, Discovery};
 use quorate_membership::{self as membership, HealthDigest, MemberView, Membership, State, Tags};
 
@@ -286,9 +284,7 @@ impl Peers {
     pub(crate) fn discovery(&self, raft: &RaftReplica) -> Discovery {
         let seeds = match self.tags.get(BOOTSTRAP_TAG) {
             // New nodes cannot tell a first installation from the loss of all data.
-            _ if is_ephemeral(self.tags.essential()) && !mutant!("seeds-create-ephemeral") => {
-                vec![None]
-            }
+            _ if is_ephemeral(self.tags.essential()) => vec![None],
             Some(value) => vec![(value == MAY_CREATE).then(|| raft.me().clone())],
             None => self.membership.seeds().into_iter().map(|seed| seed.node).collect(),
         };
@@ -305,7 +301,7 @@ impl Peers {
                 discovery.cluster.get_or_insert(tags.cluster);
             } else if member.state == State::Alive
                 && tags.kind == MemberKind::Voter
-                && (!is_ephemeral(tags) || mutant!("seeds-create-ephemeral"))
+                && !is_ephemeral(tags)
                 && (id == raft.me() || raft.connected().contains_key(id))
             {
                 let priority = tags.priority;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{Change, ChangeRefused, ClusterId, Instant, Lane, Outbox, Rng, mutant};
+use quorate_core::{Change, ChangeRefused, ClusterId, Instant, Lane, Outbox, Rng};
 use quorate_dist_state::{Answer, Failure, Request};
 
 use super::{CREATE, DRAINED, LEAVING};
@@ -62,17 +62,10 @@ impl Lifecycle {
 
     /// Whether the cluster no longer needs this node.
     pub(crate) fn has_left(&self, raft: &RaftReplica) -> bool {
-        let configuration = raft.configuration();
-        let me = raft.me();
-        let loses_vote = configuration.members.get(me).is_none_or(|me| !me.kind.votes());
         match self.removal {
             Removal::NotWanted => false,
             // A node without a log cannot have been chosen as a successor.
-            Removal::Wanted(_) => {
-                configuration.is_empty()
-                    || (configuration.is_joint() && loses_vote && mutant!("leaves-during-joint"))
-                    || (!configuration.votes(me) && mutant!("learner-leaves-at-once"))
-            }
+            Removal::Wanted(_) => raft.configuration().is_empty(),
             Removal::Committed => true,
         }
     }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use quorate_core::{ClusterId, Instant, LogId, MemberKind, NodeId, mutant};
+use quorate_core::{ClusterId, Instant, LogId, MemberKind, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::operator_advice::{self, Remedy};
@@ -125,9 +125,7 @@ impl Survey {
         let is_silent = |id: &NodeId| responses.iter().all(|response| response.node != *id);
         let restarting = status
             .nodes_with_data(now)
-            .find(|(id, peer)| {
-                is_silent(id) && (!peer.state.is_live() || mutant!("suspects-block-recovery"))
-            })
+            .find(|(id, peer)| is_silent(id) && !peer.state.is_live())
             .map(|(id, _)| id.clone());
         let is_empty_voter = |response: &&Response| {
             let peer = status.neighbours.get(&response.node).filter(|peer| peer.state.is_live());
@@ -148,13 +146,11 @@ impl Survey {
         }
         let newest = self.in_a_cluster().max_by_key(|response| response.last_index());
         let cluster = self.cluster.or_else(|| newest?.cluster);
-        if self.nodes_of(cluster).any(Response::may_have_leader)
-            && !mutant!("recovery-beside-a-leader")
-        {
+        if self.nodes_of(cluster).any(Response::may_have_leader) {
             return None;
         }
         let successor = cluster.and_then(|cluster| self.successor_of(cluster));
-        if successor.is_some() && !mutant!("recovery-beside-another-cluster") {
+        if successor.is_some() {
             return self.cluster.is_some().then_some(Remedy::Replace);
         }
         if self.restarting.is_some() {
@@ -178,9 +174,6 @@ impl Survey {
     /// Of the other nodes that are creating a cluster, the one with the lowest name.
     #[must_use]
     pub fn other_creator(&self) -> Option<&NodeId> {
-        if mutant!("inits-ignore-each-other") {
-            return None;
-        }
         let is_creator =
             |response: &&Response| response.report.is_some_and(|report| report.is_creator);
         self.responses.iter().filter(is_creator).map(|response| &response.node).min()

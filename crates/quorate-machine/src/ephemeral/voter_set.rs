@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::{Change, MemberKind, NodeId, mutant};
+use quorate_core::{Change, MemberKind, NodeId};
 
 /// A data member, as the leader sees it.
 #[derive(Debug, Clone)]
@@ -52,7 +52,7 @@ pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Chan
     let size = match candidates.min(seats_max) {
         0 => return None,
         // A second voter would make the cluster depend on a new node, which is the more likely one to fail.
-        2 if voters > 1 || mutant!("single-voter-grows-to-two") => 2,
+        2 if voters > 1 => 2,
         even if even.is_multiple_of(2) => even - 1,
         odd => odd,
     };
@@ -62,11 +62,8 @@ pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Chan
         .iter()
         .filter(|seat| seat.votes && matches!(seat.standing, Standing::Away | Standing::Lost));
     // Two voters need each other. With a third seat, either of them may fail once its owner is back.
-    if size == 2 && max_voters > 2 && !mutant!("third-seat-dropped") {
+    if size == 2 && max_voters > 2 {
         chosen.extend(unreachable.take(1).map(|seat| seat.id));
-    } else if mutant!("only-the-leaver-is-replaced") {
-        chosen
-            .extend(unreachable.filter(|seat| seat.standing == Standing::Away).map(|seat| seat.id));
     }
     let changed = seats.iter().filter(|seat| seat.votes != chosen.contains(&seat.id));
     let kind = |seat: &Seat<'_>| if seat.votes { MemberKind::Learner } else { MemberKind::Voter };

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::time::Duration;
 
-use quorate_core::{Instant, LogId, MemberKind, NodeId, mutant};
+use quorate_core::{Instant, LogId, MemberKind, NodeId};
 use quorate_election::Voter;
 use quorate_membership::Membership;
 use quorate_replication::{self as replication, Replicator};
@@ -210,7 +210,7 @@ impl NodeMachine {
         let is_applying =
             if self.has_left() { !is_state_whole(self) } else { self.raft.state().is_finishing() };
         let has_open = self.leadership.is_stopping() && (self.requests.has_open() || is_applying);
-        (self.is_transferring_leadership() && !mutant!("leaves-during-joint")) || has_open
+        self.is_transferring_leadership() || has_open
     }
 }
 
@@ -223,7 +223,7 @@ pub fn read_view(machine: &NodeMachine) -> Option<ReadView> {
     machine.requests.read_view(&machine.raft)
 }
 
-/// From now on, commands of the program's state machine run in [`Effect::Decode`], outside of the node's loop.
+/// From now on, commands of the program's state machine run in [`Effect::Decode`](crate::Effect::Decode), outside of the node's loop.
 pub const fn run_commands_in_batches(machine: &mut NodeMachine) {
     machine.raft.use_batches();
 }

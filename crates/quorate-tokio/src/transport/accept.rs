@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, ClusterId, DiskId, NodeId, mutant};
+use quorate_core::{BootClock, Clock as _, ClusterId, DiskId, NodeId};
 use quorate_tls::Stream;
 use quorate_wire::{Hello, Refusal, Welcome, negotiate};
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
@@ -316,7 +316,7 @@ async fn admit<'a>(shared: &'a Shared, hello: &Hello) -> Result<(Welcome, Admiss
     }
     shared.check_duplicate(hello).await?;
     let is_unconfirmed = hello.wanted().is_none() && shared.inbound.lock().has_process_of(hello);
-    if is_unconfirmed && !mutant!("address-taken-for-identity") {
+    if is_unconfirmed {
         return Ok((welcome, Admission::Unconfirmed));
     }
     let (registration, replaced) = register(shared, hello)?;

@@ -86,31 +86,29 @@ fn check(scene: fn() -> Notes, text: &str, seeded_bug: &str) {
 
 #[test]
 fn a_new_node_at_the_address_of_a_dead_member_replaces_it_without_a_lost_connection() {
-    let scene = || {
-        play((1, 60), &[(5_000, crash(2, 1_000))], |me| async move {
-            let is_replacement = now() > 1_000;
-            let config = config(&me, if is_replacement { "new" } else { "old" }, 7001)
-                .seeds(seeds(7001))
-                .flag("cluster.replace_after", "20s");
-            let node = on_new_disk(config)?.start().await?;
-            if is_replacement {
-                at(12_000).await;
-                let term = node.status().term;
-                let mut is_steady = true;
-                for tick in 0..500 {
-                    at(12_000 + 20 * tick).await;
-                    is_steady &= node.transport_stats().inbound >= 2 && node.readiness().is_ok();
-                }
-                at(55_000).await;
-                let status = node.status();
-                if is_steady && status.term == term && status.configuration.votes(node.id()) {
-                    note(&me, "replaced");
-                }
+    let notes = play((1, 60), &[(5_000, crash(2, 1_000))], |me| async move {
+        let is_replacement = now() > 1_000;
+        let config = config(&me, if is_replacement { "new" } else { "old" }, 7001)
+            .seeds(seeds(7001))
+            .flag("cluster.replace_after", "20s");
+        let node = on_new_disk(config)?.start().await?;
+        if is_replacement {
+            at(12_000).await;
+            let term = node.status().term;
+            let mut is_steady = true;
+            for tick in 0..500 {
+                at(12_000 + 20 * tick).await;
+                is_steady &= node.transport_stats().inbound >= 2 && node.readiness().is_ok();
             }
-            Ok(())
-        })
-    };
-    check(scene, "replaced", "address-taken-for-identity");
+            at(55_000).await;
+            let status = node.status();
+            if is_steady && status.term == term && status.configuration.votes(node.id()) {
+                note(&me, "replaced");
+            }
+        }
+        Ok(())
+    });
+    notes.time("replaced");
 }
 
 #[test]
@@ -149,24 +147,22 @@ fn a_single_replica_without_min_nodes_starts_with_a_warning() {
 
 #[test]
 fn a_rollout_from_seeds_to_a_registry_stalls() {
-    let scene = || {
-        play((1, 60), &[], |me| async move {
-            let _old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;
-            if me.index() == 0 {
-                let new = on_new_disk(pod(&me, "new", 7002))?.peers(registry()).start().await?;
-                at(55_000).await;
-                let advice = advice(&new).await;
-                if new.readiness().is_err()
-                    && advice.contains("cluster.seeds")
-                    && !advice.contains("init")
-                {
-                    note(&me, "stalls");
-                }
+    let notes = play((1, 60), &[], |me| async move {
+        let _old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;
+        if me.index() == 0 {
+            let new = on_new_disk(pod(&me, "new", 7002))?.peers(registry()).start().await?;
+            at(55_000).await;
+            let advice = advice(&new).await;
+            if new.readiness().is_err()
+                && advice.contains("cluster.seeds")
+                && !advice.contains("init")
+            {
+                note(&me, "stalls");
             }
-            Ok(())
-        })
-    };
-    check(scene, "stalls", "registry-ignores-min-nodes");
+        }
+        Ok(())
+    });
+    notes.time("stalls");
 }
 
 #[test]
@@ -220,31 +216,28 @@ fn a_registry_of_an_older_release_leads_to_its_cluster() {
 
 #[test]
 fn staging_does_not_join_production_at_a_reused_address() {
-    let scene = || {
-        let production = registry();
-        let staging = registry();
-        play((1, 60), &[], move |me| {
-            let production = production.clone();
-            let staging = staging.clone();
-            async move {
-                production.peers(&NodeId::new("gone")?, &address(0, 7002)).await?;
-                let builder = on_new_disk(pod(&me, "production", 7001))?;
-                let production = builder.peers(production).start().await?;
-                write(&production, "production").await?;
-                // Production announces itself to the first pod while that waits for the others.
-                at(if me.index() == 0 { 5_000 } else { 30_000 }).await;
-                let staging =
-                    on_new_disk(pod(&me, "staging", 7002))?.peers(staging).start().await?;
-                at(50_000).await;
-                let is_apart = production.status().neighbours.len() == 3;
-                if is_apart && staging.readiness().is_ok() && read(&staging).await?.is_empty() {
-                    note(&me, "apart");
-                }
-                Ok(())
+    let production = registry();
+    let staging = registry();
+    let notes = play((1, 60), &[], move |me| {
+        let production = production.clone();
+        let staging = staging.clone();
+        async move {
+            production.peers(&NodeId::new("gone")?, &address(0, 7002)).await?;
+            let builder = on_new_disk(pod(&me, "production", 7001))?;
+            let production = builder.peers(production).start().await?;
+            write(&production, "production").await?;
+            // Production announces itself to the first pod while that waits for the others.
+            at(if me.index() == 0 { 5_000 } else { 30_000 }).await;
+            let staging = on_new_disk(pod(&me, "staging", 7002))?.peers(staging).start().await?;
+            at(50_000).await;
+            let is_apart = production.status().neighbours.len() == 3;
+            if is_apart && staging.readiness().is_ok() && read(&staging).await?.is_empty() {
+                note(&me, "apart");
             }
-        })
-    };
-    check(scene, "apart", "joins-any-cluster");
+            Ok(())
+        }
+    });
+    notes.time("apart");
 }
 
 #[test]
@@ -379,84 +372,74 @@ fn inits_on_all_pods_create_one_cluster_however_they_overlap() {
         assert_eq!(clusters_after_inits(gap_ms, None), 1, "{gap_ms} ms apart");
         assert_eq!(clusters_after_inits(gap_ms, Some(registry())), 1, "{gap_ms} ms apart");
     }
-    choose_mutant(Some("inits-ignore-each-other"));
-    let clusters = clusters_after_inits(0, None);
-    choose_mutant(None);
-    assert!(clusters > 1, "the seeded bug was not found");
 }
 
 #[test]
 fn init_is_refused_while_no_seed_resolves() {
-    let scene = || {
-        play((1, 10), &[], |me| async move {
-            // On an IPv4 node this fails to resolve, and needs no name server for that.
-            let node = on_new_disk(
-                pod(&me, "pod", 7001).seeds(["[fd00::1]:7001", &address(me.index(), 7001)]),
-            )?
-            .start()
-            .await?;
-            at(3_000).await;
-            let advice = advice(&node).await;
-            if matches!(node.init().await, Err(InitError::InDoubt(_))) {
-                assert!(advice.contains("cluster.seeds") && !advice.contains("init"), "{advice}");
-                note(&me, "refused");
-            }
-            Ok(())
-        })
-    };
-    check(scene, "refused", "unresolved-seeds-count-as-silent");
+    let notes = play((1, 10), &[], |me| async move {
+        // On an IPv4 node this fails to resolve, and needs no name server for that.
+        let node = on_new_disk(
+            pod(&me, "pod", 7001).seeds(["[fd00::1]:7001", &address(me.index(), 7001)]),
+        )?
+        .start()
+        .await?;
+        at(3_000).await;
+        let advice = advice(&node).await;
+        if matches!(node.init().await, Err(InitError::InDoubt(_))) {
+            assert!(advice.contains("cluster.seeds") && !advice.contains("init"), "{advice}");
+            note(&me, "refused");
+        }
+        Ok(())
+    });
+    notes.time("refused");
 }
 
 #[test]
 fn init_is_refused_in_a_rollout_that_changes_the_cluster_name() {
-    let scene = || {
-        play((1, 12), &[], |me| async move {
-            let _old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;
-            let config = pod(&me, "new", 7002).cluster_name("renamed").seeds(seeds(7001));
-            let new = on_new_disk(config)?.start().await?;
-            at(9_000).await;
-            let advice = advice(&new).await;
-            if matches!(new.init().await, Err(InitError::InDoubt(_))) {
-                assert!(advice.contains("undo") && !advice.contains("init"), "{advice}");
-                assert!(!advice.contains("reset"), "{advice}");
-                note(&me, "refused");
-            }
-            Ok(())
-        })
-    };
-    check(scene, "refused", "strangers-count-as-silent");
+    let notes = play((1, 12), &[], |me| async move {
+        let _old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;
+        let config = pod(&me, "new", 7002).cluster_name("renamed").seeds(seeds(7001));
+        let new = on_new_disk(config)?.start().await?;
+        at(9_000).await;
+        let advice = advice(&new).await;
+        if matches!(new.init().await, Err(InitError::InDoubt(_))) {
+            assert!(advice.contains("undo") && !advice.contains("init"), "{advice}");
+            assert!(!advice.contains("reset"), "{advice}");
+            note(&me, "refused");
+        }
+        Ok(())
+    });
+    notes.time("refused");
 }
 
 #[test]
 fn a_pod_that_crashed_before_it_had_any_data_can_create_a_cluster() {
-    let scene = || {
-        play((1, 12), &[], |me| async move {
-            // The ID of a cluster is written before its first state.
-            let disk = SimDisk::new();
-            let config = pod(&me, "pod", 7001).seeds(seeds(7001)).build()?;
-            let identity = Identity {
-                node: NodeId::new(&format!("pod{}", me.index()))?,
-                cluster: ClusterId(7),
-                boot: BootEpoch::ZERO,
-                disk: DiskId(me.index() as u64 + 1),
-                lease: config.replication_config().lease_terms(),
-            };
-            let (mut journal, _) = Journal::open(disk.attach(), Options::default())?;
-            journal.write(&Record::Identity(identity))?;
-            journal.sync()?;
-            drop(journal);
+    let notes = play((1, 12), &[], |me| async move {
+        // The ID of a cluster is written before its first state.
+        let disk = SimDisk::new();
+        let config = pod(&me, "pod", 7001).seeds(seeds(7001)).build()?;
+        let identity = Identity {
+            node: NodeId::new(&format!("pod{}", me.index()))?,
+            cluster: ClusterId(7),
+            boot: BootEpoch::ZERO,
+            disk: DiskId(me.index() as u64 + 1),
+            lease: config.replication_config().lease_terms(),
+        };
+        let (mut journal, _) = Journal::open(disk.attach(), Options::default())?;
+        journal.write(&Record::Identity(identity))?;
+        journal.sync()?;
+        drop(journal);
 
-            let node = Node::builder(config).disk(disk.attach()).start().await?;
-            at(3_000).await;
-            if me.index() == 0 && node.init().await.is_err() {
-                return Ok(());
-            }
-            write(&node, "new").await?;
-            note(&me, "written");
-            Ok(())
-        })
-    };
-    check(scene, "written", "empty-pod-keeps-cluster");
+        let node = Node::builder(config).disk(disk.attach()).start().await?;
+        at(3_000).await;
+        if me.index() == 0 && node.init().await.is_err() {
+            return Ok(());
+        }
+        write(&node, "new").await?;
+        note(&me, "written");
+        Ok(())
+    });
+    notes.time("written");
 }
 
 #[test]
@@ -483,25 +466,22 @@ fn a_pod_whose_registry_is_down_points_to_it_and_not_to_init() {
 
 #[test]
 fn a_registry_forgets_retired_pods() {
-    let scene = || {
-        let registry = registry();
-        play((1, 30), &[], move |me| {
-            let registry = registry.clone();
-            async move {
-                let node =
-                    on_new_disk(pod(&me, "pod", 7001))?.peers(registry.clone()).start().await?;
-                at(12_000).await;
-                if me.index() == 2 {
-                    node.shutdown().await;
-                } else if me.index() == 0 {
-                    at(28_000).await;
-                    note(&me, &registry.peers(node.id(), &address(0, 7001)).await?.join(" "));
-                }
-                Ok(())
+    let registry = registry();
+    let notes = play((1, 30), &[], move |me| {
+        let registry = registry.clone();
+        async move {
+            let node = on_new_disk(pod(&me, "pod", 7001))?.peers(registry.clone()).start().await?;
+            at(12_000).await;
+            if me.index() == 2 {
+                node.shutdown().await;
+            } else if me.index() == 0 {
+                at(28_000).await;
+                note(&me, &registry.peers(node.id(), &address(0, 7001)).await?.join(" "));
             }
-        })
-    };
-    check(scene, &address(1, 7001), "registry-keeps-retired-nodes");
+            Ok(())
+        }
+    });
+    notes.time(&address(1, 7001));
 }
 
 /// The leader of three pods stops while another pod is away for `away_ms`. Notes how many voters it leaves.

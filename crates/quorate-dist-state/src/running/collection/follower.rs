@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_core::mutant;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
@@ -54,7 +53,6 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
                 Ok(FeedItem::Reached | FeedItem::Quiet) => {
                     return Some(Ok(Update::Changes(Vec::new())));
                 }
-                Ok(FeedItem::Gap) if mutant!("mirror-ignores-gap") => {}
                 Ok(FeedItem::Gap) => self.feed = None,
                 // This link cannot watch, for example on a witness, so poll instead.
                 Err(error) if error.kind() == ErrorKind::Rejected => {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, mutant};
+use quorate_core::{BootClock, Clock as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -156,9 +156,6 @@ impl<L: Link> Registration<L> {
 
     /// Returns when the key does not exist.
     async fn deleted(&self) -> Result<(), Error> {
-        if mutant!("registration-not-restored") {
-            return std::future::pending().await;
-        }
         loop {
             let query = Query::Get { key: self.key.clone() };
             let read = self.state.read_at(query, ReadLevel::Linearizable).await;

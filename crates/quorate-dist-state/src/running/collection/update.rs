@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant, mutant};
+use quorate_core::{BootClock, Clock as _, Instant};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::coop::unconstrained;
@@ -163,10 +163,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             Some(Versions { stored, before: before.as_ref()?, after: str::from_utf8(&new).ok()? })
         };
         let merged = match versions() {
-            Some(versions) if !mutant!("update-drops-unknown-fields") => {
-                self.merged(key, versions)?
-            }
-            _ => None,
+            Some(versions) => self.merged(key, versions)?,
+            None => None,
         };
         Ok(Ok((value, merged.map_or(new, Bytes::from))))
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_core::internal::Backoff;
-use quorate_core::{BootClock, Clock as _, Instant, millis, mutant};
+use quorate_core::{BootClock, Clock as _, Instant, millis};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
@@ -72,8 +72,7 @@ impl<L: Link> State<L> {
                 continue;
             };
             let sent = BootClock.now();
-            let tag = if mutant!("retry-without-session") { None } else { Some(tag) };
-            let ran = self.repeat(tag, &op, deadline, span).await;
+            let ran = self.repeat(Some(tag), &op, deadline, span).await;
             match &ran {
                 Ok(_) => loan.renewed(sent),
                 // The write had no effect, so it can begin again in a new session.

@@ -12,7 +12,7 @@ pub(super) mod next_due_time;
 
 use std::time::Duration;
 
-use quorate_core::{millis, mutant};
+use quorate_core::millis;
 
 #[cfg(feature = "cron")]
 use self::missed_runs::Cron;
@@ -145,7 +145,7 @@ impl Rules {
         // A continuous job that has given up waits for an operator, whereas a scheduled one has moved on.
         record.gave_up = 0;
         record.given_up_run = None;
-        if was_continuous && !mutant!("new-schedule-keeps-run") {
+        if was_continuous {
             // Continuous work always leaves its run open. No due time stands behind it.
             record.run = None;
         }
@@ -302,7 +302,7 @@ impl Rules {
             return Some(request);
         };
         let is_for_this_run = match commands.retry {
-            _ if self.is_continuous() || mutant!("takeover-spends-request") => true,
+            _ if self.is_continuous() => true,
             // The previous holder opened this run for the request, and never began it.
             _ if run.request == Some(request) => true,
             Some(due) => due == run.due,

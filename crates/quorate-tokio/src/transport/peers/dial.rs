@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::internal::Backoff;
-use quorate_core::{BootClock, BootEpoch, Clock, DiskId, Lane, NodeId, Rng, mutant};
+use quorate_core::{BootClock, BootEpoch, Clock, DiskId, Lane, NodeId, Rng};
 use quorate_tls::Stream;
 use quorate_wire::{Refusal, Welcome, confirm};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
@@ -243,7 +243,6 @@ impl Dialer {
     async fn is_another_node_at(&self, address: SocketAddr) -> bool {
         let response = self.shared.query(address).await;
         matches!(response, Ok(Some(response)) if response.node != self.peer)
-            && !mutant!("address-taken-for-identity")
     }
 
     async fn handshake(&self, stream: TcpStream, at: SocketAddr) -> Result<Connection, DialError> {
@@ -251,10 +250,7 @@ impl Dialer {
         socket::tune_outbound(&stream, self.shared.limits.write_max).map_err(broken)?;
         let stream = self.shared.secure_dialled(stream, at).await.ok_or(DialError::Other)?;
         let (read, mut write) = tokio::io::split(stream);
-        let mut ours = framing::hello(&self.shared);
-        if !mutant!("address-taken-for-identity") {
-            ours = ours.wanting(&self.peer);
-        }
+        let ours = framing::hello(&self.shared).wanting(&self.peer);
         let frame = Handshake::Hello(&ours).frame(ours.cluster).ok_or(DialError::Other)?;
         send(&mut write, &frame).await.map_err(broken)?;
         let mut reader = FrameReader::new(read);

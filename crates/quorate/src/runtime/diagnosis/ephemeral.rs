@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, mutant};
+use quorate_core::{BootClock, Clock as _};
 use quorate_machine::internal::{Survey, remedy_tag};
 use quorate_status::Problem;
 
@@ -30,7 +30,7 @@ async fn update_survey(inner: &Arc<Inner>) {
     let is_needed = match inner.published.status().cluster {
         Some(_) => leaderless_for() >= ELECTION_MAX,
         // A survey of nobody would find no data, and advise an `init` beside a running cluster.
-        None => !inner.discovery.awaits_source() || mutant!("new-pod-advises-init"),
+        None => !inner.discovery.awaits_source(),
     };
     let result = if is_needed { Some(survey(inner).await) } else { None };
     let failure = result.as_ref().and_then(|result| result.as_ref().err().cloned());

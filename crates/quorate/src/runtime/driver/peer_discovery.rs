@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_config::Config;
 use quorate_config::internal::ephemeral_min_nodes;
-use quorate_core::{ClusterId, ClusterRecord, PeerSource, mutant};
+use quorate_core::{ClusterId, ClusterRecord, PeerSource};
 use quorate_machine::NodeInput;
 use quorate_machine::internal::{BOOTSTRAP_TAG, MAY_CREATE};
 use quorate_membership::{Input, Tags};
@@ -125,7 +125,7 @@ impl<'a> Poller<'a> {
                     None => tracing::info!("peer discovery works again"),
                 }
             }
-            if self.inner.published.status().cluster.is_none() && !mutant!("joiner-polls-late") {
+            if self.inner.published.status().cluster.is_none() {
                 // A leader may reach this node over an older connection. Its gossip is dropped until the next poll has
                 // found its cluster in the source.
                 if let Ok(Err(_)) = timeout(Duration::from_secs(1), leadership.changed()).await {
@@ -165,7 +165,6 @@ impl<'a> Poller<'a> {
     async fn restrict_joining(&self, record: Option<ClusterRecord>) -> Result<(), String> {
         let transport = self.inner.network.transport();
         let joinable = match record {
-            _ if mutant!("joins-any-cluster") => Joinable::Any,
             Some(ClusterRecord::NotKept) => Joinable::Any,
             Some(ClusterRecord::Cluster(cluster)) => Joinable::Only(cluster),
             // An older release records no ID, so its nodes have to tell.
@@ -240,7 +239,7 @@ impl<'a> Poller<'a> {
     /// Lets the leader remove retired nodes from the source, because other clusters may get their addresses.
     async fn forget_retired(&self) -> Result<(), String> {
         let status = self.inner.published.status();
-        if status.leader.as_ref() != Some(&status.node) || mutant!("registry-keeps-retired-nodes") {
+        if status.leader.as_ref() != Some(&status.node) {
             return Ok(());
         }
         let live = status.neighbours.iter().filter(|(_, peer)| peer.state.is_live());
@@ -343,7 +342,7 @@ impl<'a> Poller<'a> {
         }
         let found = survey.empty_voters();
         let needed = ephemeral_min_nodes(&self.inner.config) as usize;
-        Ok((found < needed && !mutant!("registry-ignores-min-nodes")).then(|| {
+        Ok((found < needed).then(|| {
             format!(
                 "A new cluster needs {needed} nodes (`cluster.min_nodes`), and this node sees {found}. In a new \
                  installation, start the others. If a cluster is already running, add its nodes to \

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Unanswered, mutant};
+use quorate_core::{BootClock, Clock as _, Unanswered};
 
 use crate::runtime::inner::Inner;
 
@@ -66,7 +66,7 @@ impl Inner {
 
     /// Whether this node's own state is too old to stand in for that of the cluster.
     pub(crate) fn is_lagging(&self) -> bool {
-        self.published.lags_for(BootClock.now()) >= LAG_MAX && !mutant!("lag-hides-change")
+        self.published.lags_for(BootClock.now()) >= LAG_MAX
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_dist_state::running::{Link, LockQueue, State, TakeLock, TakenLock, t
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
-use super::{assert_found, over_both_links};
+use super::over_both_links;
 use crate::support::scene::{at, client_of, crash, node, note, now, play};
 use crate::support::tricky_link::{Trick, Tricky};
 
@@ -135,14 +135,9 @@ where
     notes.time("done");
 }
 
-fn let_the_release_overtake() {
-    on_a_node(|state| lose_the_turn(state, Trick::DelayJoin));
-}
-
 #[test]
 fn an_owner_queues_again_if_the_release_of_its_stand_in_overtakes_its_join() {
-    let_the_release_overtake();
-    assert_found("shared-call-trusts-turn", let_the_release_overtake);
+    on_a_node(|state| lose_the_turn(state, Trick::DelayJoin));
 }
 
 #[test]
@@ -171,7 +166,6 @@ fn keep_the_turn_of_a_client(trick: Trick) {
 fn a_client_keeps_its_turn_if_its_join_is_late_or_lost() {
     keep_the_turn_of_a_client(Trick::DelayJoin);
     keep_the_turn_of_a_client(Trick::LoseJoin);
-    assert_found("client-releases-with-join", || keep_the_turn_of_a_client(Trick::DelayJoin));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use quorate_sim::Direction;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::{assert_found, over_both_links};
+use super::over_both_links;
 use crate::support::scene::{at, crash, node, note, now, partition, play};
 use crate::support::tricky_link::{Trick, Tricky};
 
@@ -214,7 +214,6 @@ fn a_reader_that_falls_behind_gets_the_contents_again() {
         Ok(())
     }
     over_both_links!(&[], check);
-    assert_found("mirror-ignores-gap", || over_both_links!(&[], check));
 }
 
 #[test]
@@ -271,7 +270,6 @@ fn a_registration_is_restored_outlasts_an_election_and_never_removes_a_successor
         Ok(())
     }
     over_both_links!(&[(5_000, crash(0, 5_000))], check);
-    assert_found("registration-not-restored", || over_both_links!(&[], check));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use quorate_dist_state::running::{Collection, Link, State};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::{assert_found, over_both_links};
+use super::over_both_links;
 use crate::support::scene::{at, client_of, crash, node, note, now, play};
 use crate::support::tricky_link::{Trick, Tricky};
 
@@ -76,18 +76,13 @@ async fn attempts_behind_a_slow_session(state: State<impl Link>, delay_ms: u64) 
     tokio::join!(look, burst).1
 }
 
-fn open_sessions_out_of_order() {
+#[test]
+fn swaps_leave_in_order_even_if_their_sessions_open_out_of_order() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         assert_eq!(attempts_behind_a_slow_session(state, 200).await, [1, 1, 1]);
         Ok(())
     }
     over_both_links!(&[], check);
-}
-
-#[test]
-fn swaps_leave_in_order_even_if_their_sessions_open_out_of_order() {
-    open_sessions_out_of_order();
-    assert_found("swap-overtakes-predecessor", open_sessions_out_of_order);
 }
 
 #[test]
@@ -187,7 +182,8 @@ fn a_full_state_rejects_a_burst_after_at_most_two_attempts_each() {
 }
 
 /// The leader's process and a follower's keep the key busy, while a client of the third node updates it now and then.
-fn share_a_key() {
+#[test]
+fn no_process_starves_another() {
     let notes = play((3, 10), &[], |me| async move {
         let counters = node(&me).await?.state().collection::<u32>("n/");
         let keep_updating = |counters: Collection<u32, _>| async move {
@@ -218,12 +214,6 @@ fn share_a_key() {
         Ok(())
     });
     assert_eq!(notes.all("done").len(), 3);
-}
-
-#[test]
-fn no_process_starves_another() {
-    share_a_key();
-    assert_found("winner-never-pauses", share_a_key);
 }
 
 /// The value that came with the conflict is old by then, and a swap that expected it would lose again.
@@ -279,7 +269,8 @@ fn each_result_is_committed_once_under_cancellation_competition_and_a_crash() {
 }
 
 /// Another writer gets in just before the first of two swaps.
-fn overtake_a_round() {
+#[test]
+fn no_swap_of_a_round_overwrites_another_writer() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         state.set("n/a", "10").await?;
         let link = Tricky::new(state.link().clone(), Trick::SetFirst("20"));
@@ -294,14 +285,9 @@ fn overtake_a_round() {
     over_both_links!(&[], check);
 }
 
-#[test]
-fn no_swap_of_a_round_overwrites_another_writer() {
-    overtake_a_round();
-    assert_found("swap-predicts-revision", overtake_a_round);
-}
-
 /// Another writer restocks just before the first buyer's swap, so the stock is never zero.
-fn restock_before_the_last_sale() {
+#[test]
+fn a_refusal_of_a_value_that_was_never_committed_does_not_count() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         state.set("n/tea", "1").await?;
         let link = Tricky::new(state.link().clone(), Trick::SetFirst("5"));
@@ -315,14 +301,9 @@ fn restock_before_the_last_sale() {
     over_both_links!(&[], check);
 }
 
-#[test]
-fn a_refusal_of_a_value_that_was_never_committed_does_not_count() {
-    restock_before_the_last_sale();
-    assert_found("refusal-trusts-failed-swap", restock_before_the_last_sale);
-}
-
 /// The second buyer comes after the restocking, but before the response to the first buyer's read.
-fn restock_during_a_read() {
+#[test]
+fn a_refusal_never_rests_on_a_read_from_before_the_call() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         state.set("n/tea", "0").await?;
         let link = Tricky::new(state.link().clone(), Trick::DelayReadResponses);
@@ -336,12 +317,6 @@ fn restock_during_a_read() {
         Ok(())
     }
     over_both_links!(&[], check);
-}
-
-#[test]
-fn a_refusal_never_rests_on_a_read_from_before_the_call() {
-    restock_during_a_read();
-    assert_found("update-joins-earlier-read", restock_during_a_read);
 }
 
 /// Their swaps are refused, and spoil all later ones of the same round.

@@ -11,7 +11,7 @@ use quorate_dist_state::{Item, Revision};
 use tokio::task::coop::unconstrained;
 use tokio::time::{sleep, timeout};
 
-use super::{assert_found, over_both_links};
+use super::over_both_links;
 
 const KEYS: usize = 2_100;
 
@@ -86,7 +86,6 @@ async fn check(state: State<impl Link>) -> anyhow::Result<()> {
 #[test]
 fn a_listing_under_steady_writes_has_exactly_the_items_of_its_revision() {
     over_both_links!(&[], check);
-    assert_found("listing-does-not-catch-up", || over_both_links!(&[], check));
 }
 
 #[test]

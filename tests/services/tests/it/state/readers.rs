@@ -51,7 +51,6 @@ fn an_outage_is_reported_and_so_is_its_end() {
         (6_000, partition(1, Direction::Both, 15_000)),
     ];
     over_both_links!(&FAULTS, check);
-    assert_found("watch-hides-outage", || over_both_links!(&FAULTS, check));
 }
 
 #[test]
@@ -189,9 +188,7 @@ fn a_mirror_shows_whole_transactions_from_its_first_listing_on() {
         Ok(())
     }
     over_both_links!(&[], check);
-    for bug in ["mirror-splits-transaction", "listing-does-not-catch-up"] {
-        assert_found(bug, || over_both_links!(&[], check));
-    }
+    assert_found("mirror-splits-transaction", || over_both_links!(&[], check));
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use quorate_core::{BootClock, Clock as _, Instant, Lease, mutant};
+use quorate_core::{BootClock, Clock as _, Instant, Lease};
 use tokio::time::sleep;
 
 use super::{Caller, RETRY, Waiter, is_final};
@@ -56,10 +56,6 @@ impl<L: LockQueue> Waiter<L> {
 
         match joined {
             Ok(Some(_)) => {}
-            Ok(None) if mutant!("shared-call-trusts-turn") => {
-                let place = QueuePlace { call: DEFAULT_CALL, ..stand_in.clone() };
-                joined = Ok(Some((place, Lease::new(self.ttl, BootClock.now()))));
-            }
             Err(LockError::Unknown { .. }) => joined = self.repeat_join().await,
             Ok(None) | Err(_) => self.may_have_joined = may_have_joined_before,
         }
@@ -74,7 +70,7 @@ impl<L: LockQueue> Waiter<L> {
     /// If the release overtakes the join, the lock passes to the next waiter, so the caller relies only on the response
     /// to the join. A link that resends each command by itself would often reorder them in an election.
     async fn first_join(&mut self, stand_in: &QueuePlace) -> Result<Joined, LockError> {
-        if self.state.link().resends_writes() && !mutant!("client-releases-with-join") {
+        if self.state.link().resends_writes() {
             return self.request_join().await;
         }
         let (joined, is_released) = join(self.request_join(), self.release(stand_in)).await;

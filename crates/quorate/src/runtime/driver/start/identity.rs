@@ -1,7 +1,7 @@
 //! The identity of a starting node: its id, boot number and disk id.
 
 use quorate_config::Config;
-use quorate_core::{BootEpoch, ClusterId, Identity, NodeId, Recovered, mutant};
+use quorate_core::{BootEpoch, ClusterId, Identity, NodeId, Recovered};
 use quorate_tokio::{boot_by_clock, entropy};
 
 use crate::runtime::driver::disk_id::new_disk;
@@ -36,10 +36,10 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
 
 /// Whether the node is ephemeral and has no data. It may still have a cluster's ID, if it crashed while it created or
 /// joined that cluster. With that ID it would keep `init` from running, although it has nothing to recover.
-fn is_empty_pod(config: &Config, recovered: &Recovered) -> bool {
+const fn is_empty_pod(config: &Config, recovered: &Recovered) -> bool {
     let Recovered { snapshot, entries, pledge, .. } = recovered;
     let is_empty = snapshot.is_none() && entries.is_empty() && pledge.accepted.is_none();
-    config.ephemeral.enabled && is_empty && !mutant!("empty-pod-keeps-cluster")
+    config.ephemeral.enabled && is_empty
 }
 
 /// `host-xxxxxx`, generated once and kept in the data directory.

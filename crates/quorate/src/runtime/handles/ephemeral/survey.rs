@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, ClusterId, Unanswered, mutant};
+use quorate_core::{BootClock, Clock as _, ClusterId, Unanswered};
 use quorate_machine::internal::{Report, Response, Survey};
 use quorate_tokio::Resolver;
 use quorate_tokio::internal::{QueryError, QueryResponse, query_node, report_with};
@@ -44,7 +44,7 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
     match seeds.at_least_one() {
         Ok(seeds) => addresses.extend(seeds),
         // A member knows its cluster without the seeds, whose names may have vanished with their nodes.
-        Err(_) if status.cluster.is_some() || mutant!("unresolved-seeds-count-as-silent") => {}
+        Err(_) if status.cluster.is_some() => {}
         Err(why) => return Err(format!("no other node in `cluster.seeds` resolves: {why}")),
     }
     let Queried { responses, stranger } = query(inner, addresses).await?;
@@ -55,7 +55,6 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
     // In a rollout that changes these settings, the stranger has the data.
     if let Some(address) = stranger
         && survey.node_with_data().is_none()
-        && !mutant!("strangers-count-as-silent")
     {
         return Err(format!(
             "the process at {address} refuses this node. If it is a node with another `cluster.name` or other TLS \

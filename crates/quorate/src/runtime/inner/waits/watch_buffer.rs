@@ -205,9 +205,7 @@ impl Reading {
         let recent = self.recent.read();
         self.reader.unseen.store(0, Ordering::Relaxed);
         let last = recent.changes.iter().rfind(|change| change.key.starts_with(&self.prefix));
-        let turnover =
-            if mutant!("eviction-hides-change") { Revision::ZERO } else { recent.turnover };
-        last.map_or(turnover, |change| change.revision)
+        last.map_or(recent.turnover, |change| change.revision)
     }
 }
 
