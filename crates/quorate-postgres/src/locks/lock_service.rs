@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService};
+use quorate_core::{Asked, BoxFuture, FencingToken, LockService};
+use quorate_dist_state::internal::LifecycleHooks as _;
 
 use super::PostgresLocks;
 use super::write_batching::TurnRequest;
@@ -61,6 +62,14 @@ impl LockService for PostgresLocks {
 
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
         Box::pin(async move { Ok(self.wait(prefix, seen, wait).await?) })
+    }
+
+    fn stopping(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.table.tasks.shutdown().stopping())
+    }
+
+    fn stopped(&self) -> Asked<'_, ()> {
+        self.table.tasks.stopped()
     }
 
     fn election_max(&self) -> Duration {
