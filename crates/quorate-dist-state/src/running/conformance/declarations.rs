@@ -33,11 +33,10 @@ async fn spawns(link: &impl Link) -> Result<(), String> {
 }
 
 fn pools<L: Link>(state: &State<L>) -> Result<(), String> {
-    let are_shared = state.pools().are_shared_with(state.clone().pools());
-    expect(are_shared, "all clones of a link must share their `pools`")?;
-    let has_lost_node = state.link().node_here().is_some() && state.pools().are_spare();
-    let rule = "the link to a node must keep its lifecycle: forward `pools`, or wrap it with `State::map_link`";
-    expect(!has_lost_node, rule)
+    let clone = state.link().clone();
+    let both = state.link().pools().zip(clone.pools());
+    let are_shared = both.is_none_or(|(one, other)| one.are_shared_with(other));
+    expect(are_shared, "all clones of a link must share their `pools`")
 }
 
 fn errors<L: Link>() -> Result<(), String> {

@@ -49,10 +49,12 @@ pub async fn check_link<L: Link>(
         let watches = watches::changes(one, other, &name("changes/")).await?;
         model::compare([one, other], &name("model/"), watches).await?;
         watches::mirror(one, other, &name("mirror/")).await?;
-        counters(one, other, &name("counter/")).await
+        counters(one, other, &name("counter/")).await?;
+        sessions::abandon_key(one, &name("abandoned")).await
     };
     timeout(PATIENCE, Box::pin(suite)).await.map_err(|_| "a call does not return")??;
-    quorate_lock::check_lock_service_pair(one, other, &name("service")).await
+    quorate_lock::check_lock_service_pair(one, other, &name("service")).await?;
+    sessions::key_expires(other, &name("abandoned")).await
 }
 
 fn ok<T>(result: Result<T, impl Display>) -> Result<T, String> {
@@ -90,9 +92,10 @@ async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result
     let mut last = Revision::ZERO;
     let mut created = None;
     let earlier_clone = one.clone();
-    for (version, bytes) in (1..).zip([&b"one"[..], b"", b"\0\xff"]) {
+    let large = vec![b'x'; 100_000];
+    for (version, bytes) in (1..).zip([&b"one"[..], b"", b"\0\xff", &large]) {
         let seen_before = one.seen().max(other.seen());
-        let written = ok(one.set(key, bytes).await)?;
+        let written = ok(one.set(key, bytes.to_vec()).await)?;
         let seen_by_writer = one.seen().min(earlier_clone.seen());
         let item = ok(other.get(key).await)?.filter(|item| item.value == bytes);
         let item = item.ok_or("a read must see every write that was acknowledged before it")?;

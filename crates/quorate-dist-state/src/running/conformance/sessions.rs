@@ -1,8 +1,11 @@
 //! The rules for sessions and their keys.
 
-use bytes::Bytes;
+use std::time::Duration;
 
-use super::{PATIENCE, expect, ok, value};
+use bytes::Bytes;
+use tokio::time::{sleep, timeout};
+
+use super::{PATIENCE, SOON, expect, ok, value};
 use crate::protocol::command::Op;
 use crate::running::State;
 use crate::running::link::{Link, WriteFailure as _};
@@ -25,6 +28,9 @@ async fn retries<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Res
     let is_same = ok(session.run(seq, 0, set()).await)? == first;
     let is_once = is_same && value(other, key).await? == Some("later".into());
     expect(is_once, "a retry in a session must get the first response and change nothing")?;
+    ok(session.run(session.next_seq(), seq, set()).await)?;
+    let is_forgotten = session.run(seq, 0, set()).await.is_err();
+    expect(is_forgotten, "a session must forget the numbers that a later write has acknowledged")?;
     ok(session.close().await)?;
     let late = session.run(session.next_seq(), seq, set()).await;
     let is_unknown = late.is_err_and(|error| error.unknown_outcome().is_some());
@@ -44,4 +50,24 @@ async fn session_keys<L: Link>(
     let is_bound = while_open == Some(Bytes::from("kept")) && value(other, key).await?.is_none();
     expect(is_bound, "the key of a session must exist exactly as long as the session")?;
     expect(session.keep_alive().await.is_err(), "a closed session must not be renewed")
+}
+
+/// Writes `key` in a short session that nothing renews.
+pub(super) async fn abandon_key<L: Link>(state: &State<L>, key: &str) -> Result<(), String> {
+    let session = ok(state.session(Duration::from_secs(2)).await)?.id();
+    // If this machine stalls, the session may have expired already.
+    let _ = state.run(Op::Keep { session, key: key.to_owned().into(), value: Bytes::new() }).await;
+    Ok(())
+}
+
+pub(super) async fn key_expires<L: Link>(state: &State<L>, key: &String) -> Result<(), String> {
+    let expired = async {
+        while value(state, key).await?.is_some() {
+            sleep(Duration::from_millis(500)).await;
+        }
+        Ok(())
+    };
+    timeout(2 * SOON, expired)
+        .await
+        .map_err(|_| "a session and its keys must expire after its TTL")?
 }

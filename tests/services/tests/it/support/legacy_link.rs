@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Asked, BoxFuture, ConsistencyLevel, Unanswered};
+use quorate_core::{Asked, BoxFuture, ConsistencyLevel, NodeId, Unanswered};
 use quorate_dist_state::running::{Link, TakeLock, TakenLock};
 use quorate_dist_state::{Command, Found, LockError, Query, Ran, ReadLevel, Revision, Seen};
 
@@ -57,6 +57,10 @@ impl<L: Link> Link for Legacy<L> {
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.0.spawn(task);
+    }
+
+    fn node_here(&self) -> Option<&NodeId> {
+        self.0.node_here()
     }
 
     fn is_healthy(&self) -> bool {

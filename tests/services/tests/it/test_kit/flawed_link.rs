@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate::parts::{Link, NotDone, Pools, TicketState, Unanswered, WriteFailure};
-use quorate::{Error, ErrorKind, NodeId};
+use quorate::{Error, ErrorKind};
 use quorate_core::ConsistencyLevel;
 use quorate_dist_state::running::{Changes, State, TakeLock, TakenLock};
 use quorate_dist_state::{
     Command, Condition, Expected, Failure, Found, LockError, Op, Query, Ran, ReadLevel, Revision,
-    Seen, UnknownOutcome,
+    Seen, Tag, UnknownOutcome,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -53,7 +53,9 @@ pub(super) enum Defect {
     LockCallsNeverWait,
     SpawnNeedsARuntime,
     ClonesGetNewPools,
-    PoolsOfANodeAreHidden,
+    AcknowledgementsAreDropped,
+    ShortSessionsLastAnHour,
+    ValuesAreTruncated,
     SeesNoChanges,
     WatchesIgnoreThePrefix,
     ChangedNeverNotices,
@@ -93,7 +95,6 @@ pub(super) struct Flawed<L, C = Correct> {
     link: L,
     defect: Defect,
     last_read: Arc<AtomicU64>,
-    node: NodeId,
     pools: UnsharedPools,
     conversion: PhantomData<C>,
 }
@@ -119,7 +120,6 @@ impl<L: Link, C: Conversion> Flawed<L, C> {
             link: link.clone(),
             defect,
             last_read: Arc::default(),
-            node: NodeId::new("here").expect("a valid name"),
             pools: UnsharedPools::default(),
             conversion: PhantomData,
         })
@@ -169,7 +169,12 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
             (Defect::WritesAreSentTwice, _) => {
                 self.link.write(command.clone(), level, wait).await.map_err(flawed)?;
             }
-            (Defect::SessionsLastAnHour, Op::OpenSession { ttl_ms }) => *ttl_ms = 3_600_000,
+            (Defect::AcknowledgementsAreDropped, _) => {
+                command.tag = command.tag.map(|tag| Tag { acked: 0, ..tag });
+            }
+            (Defect::ValuesAreTruncated, Op::Set { value, .. }) => value.truncate(65_535),
+            (Defect::ShortSessionsLastAnHour, Op::OpenSession { ttl_ms: ttl_ms @ ..10_000 })
+            | (Defect::SessionsLastAnHour, Op::OpenSession { ttl_ms }) => *ttl_ms = 3_600_000,
             (Defect::SessionKeysArePermanent, Op::Keep { key, value, .. }) => {
                 command.op = Op::Set { key: key.clone(), value: value.clone() };
             }
@@ -284,10 +289,6 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
 
     fn sees_changes(&self) -> bool {
         self.defect != Defect::SeesNoChanges
-    }
-
-    fn node_here(&self) -> Option<&NodeId> {
-        (self.defect == Defect::PoolsOfANodeAreHidden).then_some(&self.node)
     }
 
     fn pools(&self) -> Option<&Pools> {

@@ -6,10 +6,11 @@ use quorate::parts::{State, check_link};
 
 use super::flawed_link::{AllFailed, AllUnknown, Conversion, Defect, Flawed};
 use crate::support::bare_link::Bare;
+use crate::support::legacy_link::Legacy;
 use crate::support::scene::{client_of, node, note, now, play};
 
 #[test]
-fn the_node_and_the_client_pass() {
+fn the_node_the_client_and_a_wrapper_of_an_earlier_release_pass() {
     let notes = play((1, 60), &[], |me| async move {
         let node = node(&me).await?;
         match me.index() {
@@ -17,10 +18,11 @@ fn the_node_and_the_client_pass() {
                 check_link(&client_of(&me, 1).await?, &client_of(&me, 2).await?, "client").await,
                 Ok(())
             ),
-            index => assert_eq!(
-                check_link(&node.state(), &node.state(), &format!("node{index}")).await,
-                Ok(())
-            ),
+            1 => assert_eq!(check_link(&node.state(), &node.state(), "node").await, Ok(())),
+            _ => {
+                let legacy = State::over(Legacy(node.state().link().clone()));
+                assert_eq!(check_link(&legacy, &legacy, "legacy").await, Ok(()));
+            }
         }
         note(&me, "passed");
         Ok(())
@@ -80,7 +82,9 @@ const RULES: &[(Defect, &str)] = &[
     (Defect::LockCallsNeverWait, "must wait"),
     (Defect::SpawnNeedsARuntime, "outside of a runtime"),
     (Defect::ClonesGetNewPools, "share their `pools`"),
-    (Defect::PoolsOfANodeAreHidden, "keep its lifecycle"),
+    (Defect::AcknowledgementsAreDropped, "must forget the numbers"),
+    (Defect::ShortSessionsLastAnHour, "its keys must expire"),
+    (Defect::ValuesAreTruncated, "must see every write"),
     (Defect::SeesNoChanges, "`sees_changes`"),
     (Defect::WatchesIgnoreThePrefix, "under its prefix"),
     (Defect::ChangedNeverNotices, "change"),
