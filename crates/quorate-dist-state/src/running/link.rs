@@ -128,7 +128,8 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     }
 
     /// What all clones of this link share, including the lifecycle of its node. Without it, each call of [`State::over`]
-    /// gets pools of its own.
+    /// gets pools of its own. A wrapper that changes keys or their destination must not forward it, because concurrent
+    /// updates of one key share their reads.
     fn pools(&self) -> Option<&Pools> {
         None
     }
@@ -149,7 +150,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `State::runner`")]
+    #[deprecated(note = "use `Runner::drain_grace`")]
     fn drain_grace(&self) -> Duration {
         hooks_of(self).claim_drain_grace()
     }

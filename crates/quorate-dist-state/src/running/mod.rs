@@ -123,10 +123,16 @@ impl<L: Link> State<L> {
 
     /// The same handle over a link that wraps this one, for example to count or trace its calls. It keeps its settings
     /// and its [`lifecycle`](Self::lifecycle), so health checks and the shutdown work whatever the wrapper forwards.
-    pub fn map_link<M>(self, wrap: impl FnOnce(L) -> M) -> State<M> {
+    ///
+    /// The handles also share their sessions and their queues of updates if the wrapper forwards [`Link::pools`]. Its
+    /// own versions of the deprecated methods for health and shutdown are not called.
+    pub fn map_link<M: Link>(self, wrap: impl FnOnce(L) -> M) -> State<M> {
+        let wrapped = pools_of(&self);
+        let link = wrap(self.link);
+        let pools = link.pools().cloned().unwrap_or_default().with_lifecycle_of(wrapped);
         State {
-            pools: PoolSource::Inherited(Arc::new(pools_of(&self))),
-            link: wrap(self.link),
+            link,
+            pools: PoolSource::Mapped(Arc::new(pools)),
             in_use: self.in_use,
             wait: self.wait,
             level: self.level,
@@ -144,7 +150,7 @@ impl<L: Link> State<L> {
     #[must_use]
     pub fn lifecycle(&self) -> Lifecycle {
         match self.pools {
-            PoolSource::OwnLink | PoolSource::Inherited(_) => self.pools().lifecycle().clone(),
+            PoolSource::OwnLink | PoolSource::Mapped(_) => self.pools().lifecycle().clone(),
             PoolSource::AnyLink(_) => Lifecycle::new(
                 self.shutdown_steps().clone(),
                 Arc::new(LinkHooks(self.link.clone())),
@@ -156,7 +162,7 @@ impl<L: Link> State<L> {
         match &self.pools {
             PoolSource::OwnLink => self.link.pools().expect("quorate's own links have pools"),
             PoolSource::AnyLink(spare) => self.link.pools().unwrap_or_else(|| spare.get()),
-            PoolSource::Inherited(pools) => pools,
+            PoolSource::Mapped(pools) => pools,
         }
     }
 

@@ -16,7 +16,7 @@ use super::update_queue::UpdateQueues;
 pub struct Pools {
     lifecycle: Lifecycle,
     shared: Arc<Shared>,
-    /// Whether a handle has created these pools, because its link has none.
+    /// Whether a handle has created these pools, so that its link doesn't know their lifecycle.
     are_spare: bool,
 }
 
@@ -48,6 +48,10 @@ impl Pools {
 
     pub(super) fn with_lifecycle(self, lifecycle: Lifecycle) -> Self {
         Self { lifecycle, ..self }
+    }
+
+    pub(super) fn with_lifecycle_of(self, wrapped: Self) -> Self {
+        Self { shared: self.shared, ..wrapped }
     }
 
     pub(super) const fn are_spare(&self) -> bool {
@@ -103,8 +107,8 @@ pub(super) enum PoolSource {
     OwnLink,
     /// In its link if that has any, and otherwise here.
     AnyLink(SparePools),
-    /// Here. They belong to the link that this handle's link wraps.
-    Inherited(Arc<Pools>),
+    /// Here, with the lifecycle of the link that this handle's link wraps.
+    Mapped(Arc<Pools>),
 }
 
 /// The pools of a link that has none. They are created on first use, because `State::over` is `const`.

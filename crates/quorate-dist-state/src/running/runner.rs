@@ -235,6 +235,11 @@ impl<L: Link> Runner<L> {
             .await
             .unwrap_or_else(late)
             .map_err(RunnerError::Node)?;
+        if state.link.node_here().is_some() && !lifecycle.has_stopped() {
+            tracing::warn!(
+                "the runner could not stop the node: wrap its link with `State::map_link`"
+            );
+        }
         running.error.take().map_or(Ok(()), Err)
     }
 }

@@ -102,3 +102,16 @@ fn a_node_that_is_stopped_elsewhere_waits_for_the_runner() {
         Ok(runner.run_until(std::future::pending::<()>()).await?)
     });
 }
+
+/// Such a wrapper may change the keys, or lead to another cluster.
+#[test]
+fn a_wrapper_that_does_not_forward_its_pools_shares_no_sessions() {
+    check(|_, state| async move {
+        let state = state.with_retries();
+        state.set("key", "first").await?;
+        let wrapped = state.map_link(|link| Bare::new(link, Duration::ZERO));
+        wrapped.set("key", "second").await?;
+        assert_eq!(wrapped.link().sessions_opened(), 1);
+        Ok(())
+    });
+}
