@@ -19,11 +19,13 @@ fn the_product_survives_a_rollout_a_kill_and_a_disaster() {
 #[test]
 fn a_failing_plan_replays_identically_from_its_file() {
     choose_mutant(Some("interruption-is-failure"));
-    let plan =
-        (0..).map(|seed| product::plan(seed, &["jobs"])).find(|plan| !plan.faults.is_empty());
-    let plan = plan.expect("some seed has faults");
-    let first = product::survey(&plan);
-    assert!(!first.violations.is_empty(), "{}", first.run);
+    // Any change of quorate changes the runs, so no single seed is sure to meet the bug.
+    let plans = (0..30).map(|seed| product::plan(seed, &["jobs"]));
+    let failing = plans.filter(|plan| !plan.faults.is_empty()).find_map(|plan| {
+        let survey = product::survey(&plan);
+        (!survey.violations.is_empty()).then_some((plan, survey))
+    });
+    let (plan, first) = failing.expect("some seed has faults, and meets the bug");
     let stored = quorate_sim::Plan::from_toml(&plan.to_toml().unwrap()).unwrap();
     let mut second = product::trace(&stored);
     second.report.trace.clear();
