@@ -39,6 +39,9 @@ pub type Session = running::Session<Remote>;
 /// Typed values under a common prefix: see [`Client::collection`].
 pub type Collection<T> = running::Collection<T, Remote>;
 
+/// The reads and writes of a transaction: see [`transact`](running::State::transact).
+pub type Tx = running::Tx<Remote>;
+
 /// Runs the servers and tasks of a service: see [`Client::runner`].
 pub type Runner = running::Runner<Remote>;
 

@@ -88,7 +88,7 @@ mod retries;
 mod watch;
 
 pub use builder::ClientBuilder;
-pub use client::{Client, Collection, Remote, Runner, Session};
+pub use client::{Client, Collection, Remote, Runner, Session, Tx};
 pub use deprecated::*;
 pub use error::{DialError, ReadError, Unreachable, WriteError};
 pub use locks::Lock;

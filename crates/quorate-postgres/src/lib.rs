@@ -121,6 +121,9 @@ pub type State = running::State<Postgres>;
 /// Values of one type under a common prefix: see [`State::collection`](running::State::collection).
 pub type Collection<T> = running::Collection<T, Postgres>;
 
+/// The reads and writes of a transaction: see [`transact`](running::State::transact).
+pub type Tx = running::Tx<Postgres>;
+
 /// Connects to the shared state in a database, and creates or migrates its [tables](SETUP).
 ///
 /// `url` is a connection string of libpq or sqlx, such as `postgresql://shop@db/shop?sslmode=verify-full` or

@@ -47,7 +47,7 @@
 //! |---|---|
 //! | start | `Node::builder(config).start()` and `node.state()`, or `connect(url)` |
 //! | read and write | `state.collection::<T>(prefix)` returns a [`Collection`], with `get`, `list`, `set`, `create`, `update` and `delete` |
-//! | write several keys at once | `state.transaction()` returns a [`Transaction`] |
+//! | change several keys atomically | `state.transact(..)` passes a [`Tx`] to your closure |
 //! | watch or cache | a collection's `watch` yields each [`Event`], and `mirror` keeps a local [`Mirror`] |
 //! | lock | `state.lock(name, ttl)` returns a [`Lock`] that renews itself and carries a [`FencingToken`] |
 //! | run on one node | `state.job(name)` returns a [`Job`]; add `every` or `cron` for a schedule, then call `try_run` |
@@ -91,7 +91,8 @@
 [`Lock`]: #cargo-features
 [`Mirror`]: #cargo-features
 [`Node`]: #cargo-features
-[`State`]: #cargo-features"
+[`State`]: #cargo-features
+[`Tx`]: #cargo-features"
 )]
 
 /// Compiles the examples in the manual and on the pages of the crates.
@@ -190,7 +191,7 @@ pub use quorate_lock::Job;
 pub use quorate_raft::StateMachine;
 #[cfg(feature = "tokio")]
 pub use runtime::{
-    Cluster, Collection, Failover, Lock, Node, NodeBuilder, Runner, State, StateMachineHandle,
+    Cluster, Collection, Failover, Lock, Node, NodeBuilder, Runner, State, StateMachineHandle, Tx,
     connect,
 };
 

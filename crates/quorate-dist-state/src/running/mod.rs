@@ -41,6 +41,7 @@ use quorate_core::{ConsistencyLevel, millis};
 pub use self::collection::Collection;
 pub use self::collection::events::{Event, Events};
 pub use self::collection::mirror::Mirror;
+pub use self::collection::transact::tx::Tx;
 pub use self::conformance::check_link;
 use self::deprecated::LinkHooks;
 pub use self::error::{Error, ErrorKind};

@@ -3,6 +3,8 @@
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, OnceLock};
 
+use super::collection::transact::claims::Claims;
+use super::collection::transact::turns::Turns;
 use super::collection::unknown_fields::warnings::FieldWarnings;
 use super::lifecycle::{Lifecycle, LifecycleHooks, NoHooks};
 use super::outage_checks::NextCheck;
@@ -11,7 +13,7 @@ use super::shutdown_steps::ShutdownSteps;
 use super::update_queue::UpdateQueues;
 
 /// What all handles of one [`Link`](crate::running::Link) share: the [`Lifecycle`], the sessions for retried writes, the
-/// queues of concurrent updates, and the outage checks of watches. Clones share them too.
+/// queues of concurrent updates and transactions, and the outage checks of watches. Clones share them too.
 #[derive(Debug, Clone)]
 pub struct Pools {
     lifecycle: Lifecycle,
@@ -25,6 +27,8 @@ struct Shared {
     key_sessions: Arc<SessionPool>,
     command_sessions: Arc<SessionPool>,
     updates: UpdateQueues,
+    turns: Turns,
+    claims: Claims,
     next_check: NextCheck,
     field_warnings: FieldWarnings,
 }
@@ -81,6 +85,14 @@ impl Pools {
     pub(super) fn updates(&self) -> &UpdateQueues {
         &self.shared.updates
     }
+
+    pub(super) fn turns(&self) -> &Turns {
+        &self.shared.turns
+    }
+
+    pub(super) fn claims(&self) -> &Claims {
+        &self.shared.claims
+    }
 }
 
 /// The pools of one of quorate's own links. `session_writes_max` is for a store in which a session gets slower with each
@@ -94,6 +106,8 @@ pub fn new_pools(
         key_sessions: Arc::new(SessionPool::for_keys(session_writes_max.unwrap_or(u64::MAX))),
         command_sessions: Arc::new(SessionPool::for_commands()),
         updates: UpdateQueues::default(),
+        turns: Turns::default(),
+        claims: Claims::default(),
         next_check: NextCheck::default(),
         field_warnings: FieldWarnings::default(),
     };

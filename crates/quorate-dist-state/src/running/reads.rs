@@ -30,6 +30,17 @@ impl<L: Link> State<L> {
         }
     }
 
+    /// As [`get`](Self::get), with the revision at which the key was read.
+    pub(super) async fn get_with_revision(
+        &self,
+        key: Bytes,
+    ) -> Result<(Option<Item>, Revision), L::ReadError> {
+        match self.read_at(Query::Get { key }, ReadLevel::Linearizable).await? {
+            (Found::Item(item), revision) => Ok((item, revision)),
+            _ => Err(wrong_answer()),
+        }
+    }
+
     /// Up to `limit` keys that start with `prefix` and follow `after`, in order.
     pub async fn range<M>(
         &self,

@@ -1,4 +1,4 @@
-//! The entry point for transactions, and how a [`State`] executes the [`Commands`] of transactions and lock services.
+//! The entry point for raw transactions, and how a [`State`] executes the [`Commands`] of transactions and lock services.
 
 use quorate_core::Unanswered;
 
@@ -12,8 +12,8 @@ use crate::protocol::reply::Reply;
 use crate::protocol::request::{Query, ReadLevel};
 
 impl<L: Link> State<L> {
-    /// Begins a transaction: up to 128 conditions and changes, 2 MiB in all, and each key changed at most
-    /// once. All changes have one revision.
+    /// Begins a transaction on raw keys: up to 128 conditions and changes, 2 MiB in all, and each key changed at most
+    /// once. All changes have one revision. For the values of collections, use [`transact`](Self::transact).
     pub fn transaction(&self) -> Transaction<Self> {
         Transaction::new(self.clone())
     }

@@ -33,6 +33,6 @@ pub use inner::{
 };
 pub use link::{
     ApplyError, BackupError, Collection, Local, Lock, Runner, Session, State, StateMachineHandle,
-    Watch, adopt, connect,
+    Tx, Watch, adopt, connect,
 };
 pub use quorate_status::{Level, NotReady, Problem, ReportedProblem, StopGuard, Verdict};

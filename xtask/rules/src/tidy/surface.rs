@@ -33,6 +33,7 @@ const ROOT: &[&str] = &[
     "StateMachine",
     "StateMachineHandle",
     "Transaction",
+    "Tx",
     "connect",
 ];
 

@@ -1,13 +1,14 @@
 //! [`Collection`]: typed values under a common prefix, stored as JSON.
 //!
-//! This file has the plain reads and writes. Atomic updates, watches, local caches and service registration build on
-//! them, each in a file of its own.
+//! This file has the plain reads and writes. Atomic updates, transactions, watches, local caches and service
+//! registration build on them, each in a module of its own.
 
 pub(super) mod events;
 mod follower;
 pub(super) mod mirror;
 mod non_finite;
 pub(crate) mod service_registration;
+pub(super) mod transact;
 pub(super) mod unknown_fields;
 mod update;
 
@@ -21,6 +22,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use self::non_finite::has_non_finite_float;
+use self::transact::misuse::reject_direct_call;
 use super::State;
 use super::error::{Error, ErrorKind};
 use super::link::Link;
@@ -31,6 +33,8 @@ use super::link::Link;
 /// Calls need a tokio runtime, and have the timeout of the handle that created the collection; `list` has it for each
 /// page of 1,000 keys. Writes are [retried safely](State::with_retries): `Ok` means that a write took effect exactly
 /// once, [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
+///
+/// To change several keys atomically, use [`State::transact`].
 ///
 /// Reads are cancel safe. If the future of a write is dropped, the write takes effect at most once.
 ///
@@ -74,6 +78,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// [`Decode`](ErrorKind::Decode) or [`Unavailable`](ErrorKind::Unavailable).
     pub async fn get(&self, key: &str) -> Result<Option<T>, Error> {
+        reject_direct_call()?;
         let key = self.full(key);
         let item = self.state.get(&key).await.map_err(|error| L::read_error(error).at(&key))?;
         item.map(|item| decode(&key, &item.value)).transpose()
@@ -85,6 +90,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// As [`get`](Self::get). One undecodable value fails the call.
     pub async fn list(&self) -> Result<BTreeMap<String, T>, Error> {
+        reject_direct_call()?;
         let listing = self.state.list(self.full("")).await.map_err(L::read_error)?;
         listing
             .items
@@ -104,6 +110,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// If the future is dropped, the write takes effect at most once.
     pub async fn set(&self, key: &str, value: &T) -> Result<(), Error> {
+        reject_direct_call()?;
         let (key, value) = self.entry(key, value)?;
         let written = self.state.set(&key, value).await;
         written.map(drop).map_err(|error| L::write_error(error).at(&key))
@@ -115,6 +122,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// [`AlreadyExists`](ErrorKind::AlreadyExists), and as [`set`](Self::set).
     pub async fn create(&self, key: &str, value: &T) -> Result<(), Error> {
+        reject_direct_call()?;
         let key = self.full(key);
         match self.state.compare_and_swap(&key, None, Some(encode(&key, value)?)).await {
             Ok(created) if created.swapped => Ok(()),
@@ -125,6 +133,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
 
     /// Deletes `key`; returns whether it existed.
     pub async fn delete(&self, key: &str) -> Result<bool, Error> {
+        reject_direct_call()?;
         let key = self.full(key);
         self.state.delete(&key).await.map_err(|error| L::write_error(error).at(&key))
     }

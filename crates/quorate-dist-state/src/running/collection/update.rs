@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
+use super::transact::misuse::reject_direct_call;
 use super::unknown_fields::{Versions, with_unknown_fields};
 use super::{Collection, check_floats, decode};
 use crate::deprecated::field_inference::with_inferred_fields;
@@ -117,6 +118,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         missing: fn() -> Option<T>,
         mut change: impl FnMut(&mut T) -> Result<(), E> + Send,
     ) -> Result<Result<T, E>, Error> {
+        reject_direct_call()?;
         let key = self.full(key);
         let span = tracing::debug_span!(
             "quorate.update",
@@ -142,7 +144,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     }
 
     /// Runs `change` on the `stored` JSON.
-    fn changed<E>(
+    pub(super) fn changed<E>(
         &self,
         key: &[u8],
         stored: Option<&Bytes>,

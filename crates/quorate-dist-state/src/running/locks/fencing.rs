@@ -69,6 +69,18 @@ impl<L: Link> State<L> {
         Self { under, acquired_under: None, external: None, call: DEFAULT_CALL, ..state }
     }
 
+    /// Whether every lock that fences `other` also fences this handle.
+    pub(in crate::running) fn has_fence_of(&self, other: &Self) -> bool {
+        other.fencing_locks().all(|needed| {
+            self.fencing_locks()
+                .any(|lock| lock.name == needed.name && lock.ticket == needed.ticket)
+        })
+    }
+
+    fn fencing_locks(&self) -> impl Iterator<Item = &FencingLock> {
+        self.under.iter().flat_map(|fence| fence.locks())
+    }
+
     /// Sends `command` with the locks of `fence` as its conditions.
     pub(in crate::running) async fn write_fenced(
         &self,
@@ -139,8 +151,8 @@ impl<L: Link> State<L> {
     }
 
     fn is_fence_lost(&self) -> bool {
-        let locks = self.under.iter().flat_map(|fence| fence.locks());
-        locks.filter_map(|lock| lock.guard.as_ref()).any(|guard| guard.is_lost(BootClock.now()))
+        let mut guards = self.fencing_locks().filter_map(|lock| lock.guard.as_ref());
+        guards.any(|guard| guard.is_lost(BootClock.now()))
     }
 }
 

@@ -32,6 +32,9 @@ pub type Session = running::Session<Local>;
 /// Typed values under a common prefix: see [`State::collection`].
 pub type Collection<T> = running::Collection<T, Local>;
 
+/// The reads and writes of a transaction: see [`transact`](running::State::transact).
+pub type Tx = running::Tx<Local>;
+
 /// A held lock of the shared state, which is extended until it is released or dropped.
 pub type Lock = quorate_lock::Lock<State>;
 

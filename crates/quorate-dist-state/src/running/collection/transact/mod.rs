@@ -1,0 +1,263 @@
+//! [`State::transact`]: optimistic transactions over collections.
+//!
+//! A call runs its closure in *attempts* until one of them commits. All rules that make this safe are in `safety`.
+//! The rest only helps a retry to win: `turns` order the tasks of a process, `claims` order processes, and the call's
+//! `footprint` says which of them it needs.
+
+mod attempt;
+pub(in crate::running) mod claims;
+mod deadlines;
+mod footprint;
+mod interruption;
+pub(super) mod misuse;
+mod safety;
+pub(in crate::running) mod turns;
+pub(in crate::running) mod tx;
+mod workspace;
+
+use std::future::pending;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures_util::future::maybe_done;
+use tokio::time::timeout;
+use tracing::field::Empty;
+use tracing::{Instrument as _, Span};
+
+use self::attempt::Attempt;
+use self::claims::{ClaimedKeys, HeldClaims, claimed_keys};
+use self::deadlines::Deadlines;
+use self::footprint::Footprint;
+use self::interruption::{Interruption, interruptions};
+use self::misuse::{inside_closure, reject_nesting};
+use self::safety::commit;
+use self::turns::HeldTurns;
+use self::tx::Tx;
+use self::workspace::Workspace;
+use crate::protocol::request::{Query, ReadLevel};
+use crate::running::State;
+use crate::running::error::{Error, ErrorKind};
+use crate::running::link::Link;
+
+impl<L: Link> State<L> {
+    /// Runs `work` as a strictly serializable transaction over any collections of this state, and returns its result.
+    ///
+    /// ```no_run
+    /// # use quorate_dist_state::running::{Error, Link, State};
+    /// # async fn run(state: State<impl Link>) -> Result<(), Error> {
+    /// let accounts = state.collection::<i64>("account/");
+    /// state.transact(async |tx| {
+    ///     tx.update(&accounts, "a", |cents| *cents -= 100).await?;
+    ///     tx.update(&accounts, "b", |cents| *cents += 100).await
+    /// }).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// The reads of [`Tx`] show the state as it was at one moment, and its writes are committed together when `work`
+    /// returns `Ok`. If a key that it has read changes first, `work` is dropped and runs again, so it should have no side
+    /// effects. The transaction has the timeout, level and fence of this handle, and the timeout includes `work`.
+    ///
+    /// The closure must borrow its captures immutably, so it can't be `async move`. If nothing else names its error type,
+    /// end it with `Ok::<_, Error>(..)`. The call needs a tokio runtime.
+    ///
+    /// # Errors
+    ///
+    /// `Ok` means that the writes took effect exactly once, [`Unknown`](ErrorKind::Unknown) at most once, and any other
+    /// error not at all. An error of `work` is returned unchanged. The others are:
+    ///
+    /// - [`Contended`](ErrorKind::Contended), with a [key](Error::key), if other writers were faster until the deadline.
+    /// - [`Unavailable`](ErrorKind::Unavailable) in an outage, or if `work` is too slow.
+    /// - [`LockLost`](ErrorKind::LockLost) if the writes are fenced by a lock that is no longer held.
+    /// - [`Rejected`](ErrorKind::Rejected) above 128 reads and writes or 2 MiB, if `work` calls `transact` or a collection
+    ///   directly, or if it uses a collection with a backend, a fence or the level `Strong` that this handle lacks.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the writes take effect together and at most once.
+    pub async fn transact<T, E, F>(&self, work: impl FnMut(Tx<L>) -> F) -> Result<T, E>
+    where
+        F: Future<Output = Result<T, E>>,
+        E: From<Error>,
+    {
+        reject_nesting()?;
+        let span = tracing::debug_span!("quorate.transact", attempts = Empty, outcome = Empty);
+        // Boxed, so that the caller's future stays small.
+        let result = Box::pin(Call::new(self).run(work, &span)).instrument(span.clone()).await;
+        let outcome = match &result {
+            Ok(Ok(_)) => "ok",
+            Ok(Err(_)) => "aborted",
+            Err(error) => error.kind().code(),
+        };
+        span.record("outcome", outcome);
+        result?
+    }
+}
+
+/// What one call of `transact` keeps from attempt to attempt.
+struct Call<'a, L> {
+    state: &'a State<L>,
+    deadlines: Deadlines,
+    footprint: Footprint,
+    /// Dropped before the turns, so that the next task can't take over a claim whose time slice has ended.
+    claims: HeldClaims,
+    turns: HeldTurns<'a>,
+}
+
+impl<'a, L: Link> Call<'a, L> {
+    fn new(state: &'a State<L>) -> Self {
+        Self {
+            state,
+            deadlines: Deadlines::new(state.timeout()),
+            footprint: Footprint::default(),
+            claims: HeldClaims::default(),
+            turns: HeldTurns::new(state.pools().turns()),
+        }
+    }
+
+    /// The inner result is that of `work`.
+    async fn run<T, E, F>(
+        mut self,
+        mut work: impl FnMut(Tx<L>) -> F,
+        span: &Span,
+    ) -> Result<Result<T, E>, Error>
+    where
+        F: Future<Output = Result<T, E>>,
+    {
+        for attempts in 1_u64.. {
+            span.record("attempts", attempts);
+            match self.attempt(&mut work).await {
+                Ok(result) => return Ok(result),
+                Err(Interruption::Failed(error)) => return Err(error),
+                Err(Interruption::Late) => break,
+                Err(Interruption::Conflict) => {}
+            }
+        }
+        Err(self.explain_lateness().await)
+    }
+
+    async fn attempt<T, E, F>(
+        &mut self,
+        work: impl FnOnce(Tx<L>) -> F,
+    ) -> Result<Result<T, E>, Interruption>
+    where
+        F: Future<Output = Result<T, E>>,
+    {
+        let state = self.state;
+        tokio::select! {
+            biased;
+            waited = self.wait_for_others() => waited?,
+            lost = state.fence_lost() => return Err(Interruption::Failed(lost.into())),
+        }
+        let mut listing = pin!(maybe_done(claimed_keys(state)));
+        let (value, workspace) = match alongside(self.run_closure(work), listing.as_mut()).await? {
+            Ok(finished) => finished,
+            Err(aborted) => return Ok(Err(aborted)),
+        };
+        if workspace.has_writes() {
+            workspace.check_size()?;
+            listing.as_mut().await;
+            self.try_commit(&workspace, &listing.take_output().unwrap_or_default()).await?;
+        }
+        Ok(Ok(value))
+    }
+
+    /// Takes the turns and claims that the earlier attempts have called for.
+    async fn wait_for_others(&mut self) -> Result<(), Interruption> {
+        let wanted = self.footprint.turns();
+        if let Err(busy) = self.turns.try_take(&wanted) {
+            self.footprint.blame(busy);
+            // A task that has one of those turns may be waiting for a process that waits for these claims.
+            self.claims.release();
+            if let Err(busy) = self.turns.take(&wanted, &self.deadlines).await {
+                self.footprint.blame(busy);
+                return Err(Interruption::Late);
+            }
+        }
+        let claimed = self.claims.take(self.state, self.footprint.contested());
+        timeout(self.deadlines.until_last_commit(), claimed).await.map_err(|_| Interruption::Late)
+    }
+
+    /// Runs the closure until it returns or is interrupted.
+    async fn run_closure<T, E, F>(
+        &mut self,
+        work: impl FnOnce(Tx<L>) -> F,
+    ) -> Result<Result<(T, Workspace), E>, Interruption>
+    where
+        F: Future<Output = Result<T, E>>,
+    {
+        let (interrupter, interruptions) = interruptions();
+        let (attempt, requests) = Attempt::new(self.state, interrupter.clone());
+        let attempt = Arc::new(attempt);
+        let reads = attempt.serve_reads(requests, self.deadlines);
+        let tx = Tx::new(Arc::clone(&attempt));
+        let closure = inside_closure(interrupter, async { work(tx).await });
+        let ended = interruptions.run(closure, reads, self.deadlines.until_last_commit()).await;
+        let workspace = attempt.take_workspace();
+        if ended.is_err() {
+            self.footprint.add_conflict(&workspace, &self.deadlines);
+        }
+        Ok(ended?.map(|value| (value, workspace)))
+    }
+
+    /// Commits, unless another task or process should write one of the keys first.
+    async fn try_commit(
+        &mut self,
+        workspace: &Workspace,
+        claimed: &ClaimedKeys,
+    ) -> Result<(), Interruption> {
+        let written = || workspace.written_keys();
+        let must_claim = self.footprint.contest(written().filter(|key| claimed.contains(key)));
+        if must_claim || self.turns.try_take_for_writing(written()).is_err() {
+            self.footprint.add(workspace);
+            return Err(Interruption::Conflict);
+        }
+        let committed = commit(self.state, workspace, &self.deadlines).await;
+        if matches!(committed, Err(Interruption::Conflict)) {
+            self.footprint.add_conflict(workspace, &self.deadlines);
+        }
+        committed
+    }
+
+    /// The error of a call that has no time left for a commit.
+    async fn explain_lateness(self) -> Error {
+        let Self { state, deadlines, footprint, claims, turns } = self;
+        drop((claims, turns));
+        // This call, or those ahead of it, may have been waiting for the store rather than for other writers.
+        let state = state.clone().within(deadlines.until_end());
+        if !state.timeout().is_zero()
+            && let Err(outage) = state.read(Query::Revision, ReadLevel::Linearizable).await
+        {
+            return L::read_error(outage);
+        }
+        match footprint.blamed() {
+            Some(key) => Error::from(ErrorKind::Contended).at(key),
+            None => Error::new(
+                ErrorKind::Unavailable,
+                "the transaction's deadline passed before it could commit, because the closure or the store was too slow: try again, or raise the timeout with `within`",
+            ),
+        }
+    }
+}
+
+/// Runs `main` to its end, and lets `background` make progress meanwhile.
+async fn alongside<T>(main: impl Future<Output = T>, background: impl Future<Output = ()>) -> T {
+    let endless = async {
+        background.await;
+        pending().await
+    };
+    tokio::select! {
+        biased;
+        output = main => output,
+        output = endless => output,
+    }
+}
+
+/// Whether such a future is `Send` depends on the compiler's inference, so every supported version has to prove it.
+#[expect(dead_code, reason = "it only has to compile")]
+fn a_closure_that_borrows_can_be_spawned<L: Link>(state: State<L>, key: String) {
+    tokio::spawn(async move {
+        let numbers = state.collection::<u32>("");
+        state.transact(async |tx| tx.update(&numbers, &key, |n| *n += 1).await).await
+    });
+}

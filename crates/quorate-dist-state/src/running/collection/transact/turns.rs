@@ -1,0 +1,229 @@
+//! Turns: a fair read-write lock for each key, which orders the transactions of one process.
+//!
+//! A commit needs the turns of the keys that it writes. A first attempt only tries to take them, whereas a retry waits
+//! for the turns of all its keys before it reads. No other transaction of the process can then make it fail again.
+//!
+//! Turns are advisory: safety rests on the conditions of the commit.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::timeout;
+
+use super::deadlines::Deadlines;
+
+/// Readers share a turn, and a writer has it alone.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Access {
+    #[default]
+    Read,
+    Write,
+}
+
+impl Access {
+    const fn permits(self) -> u32 {
+        match self {
+            Self::Read => 1,
+            Self::Write => READERS_MAX,
+        }
+    }
+}
+
+const READERS_MAX: u32 = 1 << 20;
+
+/// One wait for a hot key, and one for another key that happens to be busy too.
+const EMPTY_HANDED_WAITS: u32 = 2;
+
+/// The queues of all keys whose turn a transaction holds or waits for.
+#[derive(Debug, Default)]
+pub(in crate::running) struct Turns(Mutex<BTreeMap<Bytes, Queue>>);
+
+#[derive(Debug)]
+struct Queue {
+    permits: Arc<Semaphore>,
+    places: usize,
+    /// Never sends anything. It closes when the last call leaves.
+    in_use: watch::Sender<()>,
+}
+
+impl Turns {
+    /// Returns once no transaction holds or waits for the turn of `key`.
+    pub(super) fn idle(&self, key: &Bytes) -> impl Future<Output = ()> + use<> {
+        let in_use = self.0.lock().get(key).map(|queue| queue.in_use.subscribe());
+        async {
+            if let Some(mut in_use) = in_use {
+                let _ = in_use.changed().await;
+            }
+        }
+    }
+
+    fn join(&self, key: &Bytes) -> Place<'_> {
+        let mut queues = self.0.lock();
+        let queue = queues.entry(key.clone()).or_insert_with(|| Queue {
+            permits: Arc::new(Semaphore::new(READERS_MAX as usize)),
+            places: 0,
+            in_use: watch::Sender::new(()),
+        });
+        queue.places += 1;
+        Place { turns: self, key: key.clone(), permits: Arc::clone(&queue.permits) }
+    }
+}
+
+/// A call in the queue of a key.
+struct Place<'a> {
+    turns: &'a Turns,
+    key: Bytes,
+    permits: Arc<Semaphore>,
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let mut queues = self.turns.0.lock();
+        let Some(queue) = queues.get_mut(&self.key) else { return };
+        queue.places -= 1;
+        if queue.places == 0 {
+            queues.remove(&self.key);
+        }
+    }
+}
+
+struct Turn<'a> {
+    access: Access,
+    permit: Option<OwnedSemaphorePermit>,
+    _place: Place<'a>,
+}
+
+/// The turns that one call holds. Its methods fail with the key whose turn is busy.
+pub(super) struct HeldTurns<'a> {
+    turns: &'a Turns,
+    held: BTreeMap<Bytes, Turn<'a>>,
+}
+
+impl<'a> HeldTurns<'a> {
+    pub(super) const fn new(turns: &'a Turns) -> Self {
+        Self { turns, held: BTreeMap::new() }
+    }
+
+    /// Takes the `wanted` turns without waiting.
+    pub(super) fn try_take(&mut self, wanted: &BTreeMap<Bytes, Access>) -> Result<(), Bytes> {
+        wanted.iter().try_for_each(|(key, access)| self.try_take_one(key, *access))
+    }
+
+    /// Takes the turns for writing `keys` without waiting.
+    pub(super) fn try_take_for_writing<'k>(
+        &mut self,
+        mut keys: impl Iterator<Item = &'k Bytes>,
+    ) -> Result<(), Bytes> {
+        keys.try_for_each(|key| self.try_take_one(key, Access::Write))
+    }
+
+    /// Waits for the `wanted` turns. At first it holds none while it waits, so that the queue of a hot key doesn't block
+    /// other keys. That could starve a call with several busy keys, so it later takes them in key order, which can't deadlock.
+    pub(super) async fn take(
+        &mut self,
+        wanted: &BTreeMap<Bytes, Access>,
+        deadlines: &Deadlines,
+    ) -> Result<(), Bytes> {
+        let mut waits = 0;
+        while let Err(busy) = self.try_take(wanted) {
+            waits += 1;
+            if waits <= EMPTY_HANDED_WAITS {
+                self.held.clear();
+            } else {
+                self.held.retain(|key, _| *key < busy);
+            }
+            let access = wanted[&busy];
+            let place = self.turns.join(&busy);
+            let acquired = Arc::clone(&place.permits).acquire_many_owned(access.permits());
+            let Ok(Ok(permit)) = timeout(deadlines.until_last_turn(), acquired).await else {
+                return Err(busy);
+            };
+            self.held.insert(busy, Turn { access, permit: Some(permit), _place: place });
+        }
+        Ok(())
+    }
+
+    fn try_take_one(&mut self, key: &Bytes, access: Access) -> Result<(), Bytes> {
+        if self.held.get(key).is_some_and(|turn| turn.access >= access) {
+            return Ok(());
+        }
+        let place = self.turns.join(key);
+        // A reader that becomes a writer would be in its own way.
+        self.held.remove(key);
+        let acquired = Arc::clone(&place.permits).try_acquire_many_owned(access.permits());
+        let permit = acquired.map_err(|_| key.clone())?;
+        self.held.insert(key.clone(), Turn { access, permit: Some(permit), _place: place });
+        Ok(())
+    }
+}
+
+/// Releases all turns in one step. Otherwise a successor on another thread could get one, find the next still busy, and
+/// lose its place.
+impl Drop for HeldTurns<'_> {
+    fn drop(&mut self) {
+        let _queues = self.turns.0.lock();
+        for turn in self.held.values_mut() {
+            drop(turn.permit.take());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::time::Duration;
+
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn wanted(keys: &[&'static str], access: Access) -> BTreeMap<Bytes, Access> {
+        keys.iter().map(|key| (Bytes::from(*key), access)).collect()
+    }
+
+    #[test]
+    fn readers_share_a_turn_and_the_last_one_may_write() {
+        let turns = Turns::default();
+        let [mut first, mut second] = [(); 2].map(|()| HeldTurns::new(&turns));
+        assert_eq!(first.try_take(&wanted(&["a"], Access::Read)), Ok(()));
+        assert_eq!(second.try_take(&wanted(&["a"], Access::Read)), Ok(()));
+        assert_eq!(first.try_take(&wanted(&["a"], Access::Write)), Err("a".into()));
+        assert_eq!(second.try_take(&wanted(&["a"], Access::Write)), Ok(()));
+
+        let mut idle = pin!(turns.idle(&"a".into()));
+        assert_eq!(idle.as_mut().now_or_never(), None);
+        drop(second);
+        assert_eq!(idle.now_or_never(), Some(()));
+        assert!(turns.0.lock().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiter_holds_nothing_at_first_and_then_only_earlier_keys() {
+        let turns = Turns::default();
+        let read = |key| {
+            let mut reader = HeldTurns::new(&turns);
+            reader.try_take(&wanted(&[key], Access::Read)).ok().map(|()| reader)
+        };
+        let keys = ["a", "b", "c"];
+        let all = wanted(&keys, Access::Write);
+        let deadlines = Deadlines::new(Duration::MAX);
+        let mut waiter = HeldTurns::new(&turns);
+        let mut waiting = pin!(waiter.take(&all, &deadlines));
+
+        // No reader may overtake the waiter, so the busy key doesn't count as free either.
+        let mut blocker = None;
+        for (busy, free) in [("b", "ac"), ("c", "ab"), ("b", "c")] {
+            blocker = read(busy);
+            assert_eq!(waiting.as_mut().now_or_never(), None);
+            assert_eq!(
+                keys.into_iter().filter(|key| read(key).is_some()).collect::<String>(),
+                free
+            );
+        }
+        drop(blocker);
+        assert_eq!(waiting.await, Ok(()));
+    }
+}

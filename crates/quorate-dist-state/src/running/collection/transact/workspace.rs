@@ -1,0 +1,123 @@
+//! [`Workspace`]: the cached reads and buffered writes of one attempt.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::turns::Access;
+use crate::protocol::command::{Condition, Expected, Op};
+use crate::protocol::item::{Item, Revision};
+use crate::protocol::limits::{TXN_BYTES_MAX, TXN_MAX};
+use crate::running::error::{Error, ErrorKind};
+
+#[derive(Default)]
+pub(super) struct Workspace {
+    /// The reads that are known to be consistent with each other.
+    reads: BTreeMap<Bytes, Option<Item>>,
+    /// `None` deletes the key.
+    writes: BTreeMap<Bytes, Option<Bytes>>,
+    /// Every key that the closure has named, even in a call that was interrupted.
+    uses: BTreeMap<Bytes, KeyUse>,
+}
+
+/// What a retry should know about a key.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct KeyUse {
+    pub(super) access: Access,
+    /// `None` if the key wasn't read.
+    pub(super) revision: Option<Revision>,
+}
+
+impl Workspace {
+    /// Notes that the closure is about to use `key`.
+    pub(super) fn note_use(&mut self, key: &Bytes, access: Access) -> Result<(), Error> {
+        let used = self.uses.entry(key.clone()).or_default();
+        used.access = used.access.max(access);
+        check_count(self.uses.len())
+    }
+
+    /// Notes what a read has found, before it is known to be consistent.
+    pub(super) fn note_found(&mut self, key: &Bytes, item: Option<&Item>) {
+        self.uses.entry(key.clone()).or_default().revision = Some(revision_of(item));
+    }
+
+    pub(super) const fn uses(&self) -> &BTreeMap<Bytes, KeyUse> {
+        &self.uses
+    }
+
+    /// Whether `key` was read or written.
+    pub(super) fn knows(&self, key: &Bytes) -> bool {
+        self.writes.contains_key(key) || self.reads.contains_key(key)
+    }
+
+    /// The value of a known key, after the writes so far.
+    pub(super) fn value(&self, key: &Bytes) -> Option<&Bytes> {
+        match self.writes.get(key) {
+            Some(written) => written.as_ref(),
+            None => self.reads[key].as_ref().map(|item| &item.value),
+        }
+    }
+
+    pub(super) fn add_read(&mut self, key: Bytes, item: Option<Item>) {
+        let earlier = self.reads.insert(key, item);
+        debug_assert!(earlier.is_none(), "the closure may have relied on the earlier read");
+    }
+
+    pub(super) fn write(&mut self, key: &Bytes, value: Option<Bytes>) {
+        self.writes.insert(key.clone(), value);
+    }
+
+    pub(super) fn has_writes(&self) -> bool {
+        !self.writes.is_empty()
+    }
+
+    pub(super) fn written_keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.writes.keys()
+    }
+
+    /// The conditions under which all reads are still true.
+    pub(super) fn conditions(&self) -> Vec<Condition> {
+        self.reads.iter().map(|(key, item)| unchanged(key, item.as_ref())).collect()
+    }
+
+    pub(super) fn changes(&self) -> Vec<Op> {
+        let change = |(key, value): (&Bytes, &Option<Bytes>)| match value {
+            Some(value) => Op::Set { key: key.clone(), value: value.clone() },
+            None => Op::Delete { key: key.clone() },
+        };
+        self.writes.iter().map(change).collect()
+    }
+
+    /// The store would refuse such a commit too, but couldn't say what to do about it.
+    pub(super) fn check_size(&self) -> Result<(), Error> {
+        check_count(self.reads.len() + self.writes.len())?;
+        let keys = self.reads.keys().chain(self.writes.keys());
+        let bytes: usize = keys.chain(self.writes.values().flatten()).map(Bytes::len).sum();
+        if bytes as u64 <= TXN_BYTES_MAX {
+            return Ok(());
+        }
+        let why = format!(
+            "the transaction has {bytes} bytes of keys and new values, but the limit is {TXN_BYTES_MAX}: split it, or store smaller values"
+        );
+        Err(Error::new(ErrorKind::Rejected, why))
+    }
+}
+
+/// The condition that `key` still has `item`.
+pub(super) fn unchanged(key: &Bytes, item: Option<&Item>) -> Condition {
+    Condition::Key { key: key.clone(), expected: Expected::Revision(revision_of(item)) }
+}
+
+fn revision_of(item: Option<&Item>) -> Revision {
+    item.map_or(Revision::ZERO, |item| item.mod_revision)
+}
+
+fn check_count(reads_and_writes: usize) -> Result<(), Error> {
+    if reads_and_writes <= TXN_MAX {
+        return Ok(());
+    }
+    let why = format!(
+        "the transaction has more than {TXN_MAX} reads and writes, where `update`, `create` and `delete` count as both: split it, or keep related data in one value"
+    );
+    Err(Error::new(ErrorKind::Rejected, why))
+}
