@@ -56,6 +56,10 @@ impl Release {
         if !self.stores {
             filter.push_str(" - test(two_releases_share_the_role)");
         }
+        // Typed transactions are promised to work against 0.1.1 and later.
+        if self.format < 5 {
+            filter.push_str(" - binary(bank)");
+        }
         tests.arg(filter);
         succeeds(&mut tests)
     }

@@ -25,3 +25,4 @@ mod processes;
 mod simulated;
 mod stable_leader;
 mod tls;
+mod transactions;
