@@ -96,17 +96,17 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
 
 impl<L: TestLink> Trial<L> {
     /// The key `""` of this collection is the key of the trial.
-    fn numbers(&self) -> Collection<u64, Lossy<L>> {
+    pub(super) fn numbers(&self) -> Collection<u64, Lossy<L>> {
         self.state.collection(&self.key())
     }
 
-    async fn filled(&self) -> Collection<u64, Lossy<L>> {
+    pub(super) async fn filled(&self) -> Collection<u64, Lossy<L>> {
         self.node.state().set(self.key(), "7").await.unwrap();
         self.numbers()
     }
 
     /// A dropped call may take effect beside its repetition. One whose response was lost takes effect exactly once.
-    fn took_effect(&self, times: u64) {
+    pub(super) fn took_effect(&self, times: u64) {
         let is_dropped = !matches!(self.mishap, Mishap::ResponseLost(_));
         assert!(times == 1 || times == 2 && is_dropped, "{times} times");
     }

@@ -6,6 +6,7 @@
 mod collections;
 mod lossy;
 mod rows;
+mod transactions;
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -162,7 +163,7 @@ async fn has_no_open_wait(client: &Client, now: quorate::Revision) -> bool {
 }
 
 fn check(is_remote: bool) {
-    let notes = play((1, if is_remote { 1_800 } else { 1_200 }), &[], move |me| async move {
+    let notes = play((1, if is_remote { 1_900 } else { 1_300 }), &[], move |me| async move {
         let node = scene::node(&me).await?;
         if me.index() == 1 {
             let client = client_of(&me, 2).await?;
@@ -204,6 +205,8 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         ("Session", "quorate-dist-state/src/running/sessions/ephemeral_keys.rs"),
         ("Collection", "quorate-dist-state/src/running/collection/mod.rs"),
         ("Collection", "quorate-dist-state/src/running/collection/update.rs"),
+        ("State", "quorate-dist-state/src/running/collection/transact/mod.rs"),
+        ("Tx", "quorate-dist-state/src/running/collection/transact/tx.rs"),
         ("Events", "quorate-dist-state/src/running/collection/events.rs"),
         ("Mirror", "quorate-dist-state/src/running/collection/mirror.rs"),
         ("Changes", "quorate-dist-state/src/running/watch.rs"),

@@ -55,6 +55,7 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
         sessions(),
         failover(),
         super::collections::table(),
+        super::transactions::table(),
     ]
     .concat()
 }

@@ -1,7 +1,8 @@
-//! Collections, busy locks and reads of the shared state.
+//! Collections, transactions, busy locks and reads of the shared state.
 
 mod busy_locks;
 pub(crate) mod collections;
+mod contended_transactions;
 pub(crate) mod direct_reads;
 mod fences;
 mod hot_keys;
@@ -11,6 +12,7 @@ pub(crate) mod reads_in_the_loop;
 mod refused_writes;
 mod retried_writes;
 mod session_pool;
+mod transactions;
 
 /// Runs `$check(state)` in process 1: through its own node, and as a client of node 2. `n0` leads.
 macro_rules! over_both_links {

@@ -1,4 +1,4 @@
-//! [`Tricky`]: a link that plays one trick, mostly on the first compare-and-swap.
+//! [`Tricky`]: a link that plays one trick, mostly on the first compare-and-swap or transaction.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -8,8 +8,8 @@ use bytes::Bytes;
 use quorate_core::{ConsistencyLevel, Unanswered};
 use quorate_dist_state::running::{Link, LockQueue, Pools, QueuePlace, TakeLock, TakenLock, Turn};
 use quorate_dist_state::{
-    Command, Failure, Found, LockError, LockOp, NotDone, Op, Query, Ran, ReadLevel, Rejection,
-    Revision, Seen, UnknownOutcome,
+    Command, Condition, Failure, Found, LockError, LockOp, NotDone, Op, Query, Ran, ReadLevel,
+    Rejection, Revision, Seen, UnknownOutcome,
 };
 use tokio::time::sleep;
 
@@ -120,7 +120,7 @@ impl<L: Link> Link for Tricky<L> {
         {
             sleep(delay).await;
         }
-        let Op::CompareAndSwap { key, new, .. } = command.op.clone() else {
+        let Some((key, new)) = compared_key(&command.op) else {
             return write(command).await;
         };
         let Some(trick) = self.take_trick() else {
@@ -215,5 +215,17 @@ impl<L: Link> Link for Tricky<L> {
 
     fn pools(&self) -> Option<&Pools> {
         self.link.pools()
+    }
+}
+
+/// The first key that `op` compares, and the new value if it is a compare-and-swap.
+fn compared_key(op: &Op) -> Option<(Bytes, Option<Bytes>)> {
+    match op {
+        Op::CompareAndSwap { key, new, .. } => Some((key.clone(), new.clone())),
+        Op::Txn { conditions, .. } => match conditions.first()? {
+            Condition::Key { key, .. } => Some((key.clone(), None)),
+            _ => None,
+        },
+        _ => None,
     }
 }
