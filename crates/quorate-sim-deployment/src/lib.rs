@@ -30,7 +30,7 @@ pub mod product;
 use std::fmt;
 use std::time::Duration;
 
-/// The seeded bugs that this simulation finds: one or two for each invariant.
+/// The seeded bugs that this simulation finds: up to three for each invariant.
 pub const MUTANTS: &[&str] = &[
     "can-stop-judges-raft",
     "drain-fails-lock-waits",
@@ -43,6 +43,8 @@ pub const MUTANTS: &[&str] = &[
     "received-piece-zeroed",
     "streamed-replay-skips-commands",
     "summary-judges-raft",
+    "transaction-reruns-unknown-commit",
+    "transaction-skips-read-check",
     "watch-without-gap",
     "work-outlives-lock",
 ];

@@ -40,6 +40,8 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("work-outlives-lock", 1, 73, &[]),
     ("job-not-recorded", 2, 1, &["jobs"]),
     ("streamed-replay-skips-commands", 2, 11, &["small-snapshots"]),
+    ("transaction-reruns-unknown-commit", 2, 152, &["transfers"]),
+    ("transaction-skips-read-check", 3, 0, &["transfers"]),
     ("mirror-splits-transaction", 3, 71, &["readers"]),
     ("watch-without-gap", 3, 4, &["readers", "small-buffer"]),
     ("pause-keeps-requests", 4, 7, &["jobs", "commands"]),

@@ -26,6 +26,8 @@ pub(super) const BROKEN_MACHINE: &str = "broken-machine";
 pub(super) const COMMANDS: &str = "commands";
 /// Bursts of unrelated writes.
 pub(super) const IMPORTS: &str = "imports";
+/// Typed transactions that move money and audit it.
+pub(super) const TRANSFERS: &str = "transfers";
 
 // The kinds of steps.
 pub(super) const STOPS: &str = "stops";
@@ -70,4 +72,5 @@ pub const OPTIONS: &[&str] = &[
     SMALL_SESSIONS,
     SMALL_WAITS,
     SMALL_SNAPSHOTS,
+    TRANSFERS,
 ];

@@ -7,6 +7,7 @@ mod jobs;
 mod node;
 mod readers;
 mod requests;
+mod transfers;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 
 use super::Outside;
-use super::options::{CLIENT, JOBS, PRIMARY, READERS, REGISTRATION};
+use super::options::{CLIENT, JOBS, PRIMARY, READERS, REGISTRATION, TRANSFERS};
 use super::world::pods::{Container, Exec, Kind, PodId, Probe, Template};
 use super::world::{FIRST_DAY, Invariant, Shared, millis, seconds};
 pub(super) use check::has_checks;
@@ -249,6 +250,9 @@ impl Service {
         let world = self.world().clone();
         let mut runner = self.state.runner().drain_grace(seconds(1));
         runner = requests::add_server(runner, &self, node.and_then(|node| node.merged()));
+        if world.has(TRANSFERS) {
+            runner = transfers::add_teller(runner, &self);
+        }
         if world.has(JOBS) {
             runner = jobs::add_jobs(runner, &self);
         }

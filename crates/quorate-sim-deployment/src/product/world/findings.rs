@@ -36,6 +36,7 @@ pub(crate) enum Action {
     StrikeAtJoint,
     Import,
     MultiMasterWrite,
+    Transfer,
     WorkSucceeds,
     WorkFails,
     WorkPanics,
@@ -47,7 +48,7 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    pub(crate) const ALL: [Self; 22] = [
+    pub(crate) const ALL: [Self; 23] = [
         Self::Pause,
         Self::Resume,
         Self::RunNow,
@@ -62,6 +63,7 @@ impl Action {
         Self::StrikeAtJoint,
         Self::Import,
         Self::MultiMasterWrite,
+        Self::Transfer,
         Self::WorkSucceeds,
         Self::WorkFails,
         Self::WorkPanics,
@@ -88,6 +90,7 @@ impl Action {
             Self::StrikeAtJoint => "striking at a joint configuration",
             Self::Import => "an import",
             Self::MultiMasterWrite => "a multi-master write",
+            Self::Transfer => "a transfer",
             Self::WorkSucceeds => "work succeeds",
             Self::WorkFails => "work fails",
             Self::WorkPanics => "work panics",

@@ -1,5 +1,6 @@
 //! [`World`]: the pods, and the checks of everything that they and the operator report.
 
+pub(super) mod bank;
 pub(super) mod clusters;
 pub(super) mod conditions;
 pub(super) mod data;
@@ -19,6 +20,7 @@ use quorate::health::HealthStatus;
 use quorate::parts::MemoryLocks;
 use quorate_sim::service::internal::{Cue, Stage};
 
+use bank::Bank;
 use clusters::Clusters;
 use conditions::Conditions;
 use data::Data;
@@ -71,6 +73,7 @@ pub(super) struct World {
     pub(super) works: Works,
     pub(super) job_status: JobStatusChecks,
     pub(super) data: Data,
+    pub(super) bank: Bank,
     /// The outside store, for registries and for the primary.
     pub(super) store: MemoryLocks,
     /// What the critical check finds on each pod that is not healthy.
