@@ -124,6 +124,15 @@ pub(crate) trait Connection: Send + 'static {
     fn increment(&mut self, _key: &str) -> impl Future<Output = Result<(), String>> + Send {
         ready(Err("this client has no read-modify-write".to_owned()))
     }
+
+    /// Moves one cent between two accounts atomically, and returns the number of attempts.
+    fn transfer(
+        &mut self,
+        _from: &str,
+        _to: &str,
+    ) -> impl Future<Output = Result<u32, String>> + Send {
+        ready(Err("this client has no transactions".to_owned()))
+    }
 }
 
 /// The result of a load.

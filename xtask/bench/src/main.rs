@@ -27,6 +27,7 @@ mod sizes;
 mod stalls;
 mod state;
 mod system;
+mod transfers;
 mod typed;
 
 // The services that `bench failover` measures.
@@ -57,6 +58,7 @@ struct Cli {
 enum Bench {
     State(state::Bench),
     Locks(locks::Bench),
+    Transfers(transfers::Bench),
     Large(large::Bench),
     Election(election::Bench),
     Stalls(stalls::Bench),
@@ -73,6 +75,7 @@ impl Bench {
         match self {
             Self::State(bench) => bench.run().await,
             Self::Locks(bench) => bench.run().await,
+            Self::Transfers(bench) => bench.run().await,
             Self::Large(bench) => bench.run().await,
             Self::Election(bench) => bench.run().await,
             Self::Stalls(bench) => bench.run().await,

@@ -1,5 +1,6 @@
 //! A client of quorate's client protocol.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -50,6 +51,18 @@ impl Connection for NativeConnection {
         let counters = self.client.collection::<u64>("");
         let updated = counters.update_or_default(key, |count| *count += 1).await;
         updated.map(drop).map_err(|error| error.to_string())
+    }
+
+    async fn transfer(&mut self, from: &str, to: &str) -> Result<u32, String> {
+        let accounts = self.client.collection::<i64>("");
+        let attempts = AtomicU32::new(0);
+        let transferred = self.client.transact(async |tx| {
+            attempts.fetch_add(1, Ordering::Relaxed);
+            tx.update(&accounts, from, |cents| *cents -= 1).await?;
+            tx.update(&accounts, to, |cents| *cents += 1).await
+        });
+        transferred.await.map_err(|error| error.to_string())?;
+        Ok(attempts.into_inner())
     }
 
     async fn put(&mut self, key: &str, value: &str) -> Result<(), String> {

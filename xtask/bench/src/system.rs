@@ -188,6 +188,14 @@ impl System {
         }
     }
 
+    /// The address at which a quorate node serves its client protocol.
+    pub(crate) fn cluster_address(&self, node: usize) -> Option<&str> {
+        match &self.kind {
+            Kind::Quorate(cluster) => Some(cluster.cluster_address(node)),
+            Kind::Etcd(_) => None,
+        }
+    }
+
     /// The highest term on any node. Each election starts a new term.
     pub(crate) async fn term(&self) -> Result<u64, String> {
         let cluster = match &self.kind {

@@ -112,6 +112,33 @@ impl Connection for EtcdConnection {
         }
     }
 
+    /// As in `increment`, only the first attempt needs reads of its own.
+    async fn transfer(&mut self, from: &str, to: &str) -> Result<u32, String> {
+        let range = |key: &str| Range { key: key.into(), ..Range::default() };
+        let mut found: Vec<RangeAnswer> =
+            vec![self.api.call(RANGE, range(from)).await?, self.api.call(RANGE, range(to)).await?];
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let mut txn = Txn::default();
+            for (index, (key, amount)) in [(from, -1), (to, 1)].into_iter().enumerate() {
+                let item = found.get(index).and_then(|answer| answer.items.first());
+                let item = item.ok_or("etcd did not return an account")?;
+                let cents: i64 =
+                    serde_json::from_slice(&item.value).map_err(|error| error.to_string())?;
+                let value = (cents + amount).to_string().into();
+                txn.compare.push(Compare::changed(key.as_bytes(), item.mod_revision));
+                txn.success.push(Request::Put(Put { key: key.into(), value, lease: 0 }).into());
+                txn.failure.push(Request::Range(range(key)).into());
+            }
+            let answer: TxnAnswer = self.api.call(TXN, txn).await?;
+            if answer.succeeded {
+                return Ok(attempts);
+            }
+            found = answer.answers.into_iter().filter_map(|answer| answer.range).collect();
+        }
+    }
+
     /// The lease of a client identifies it as the owner.
     async fn lock_as(&mut self, name: &str, _: &str) -> Result<(), String> {
         self.lock(name).await
