@@ -5,6 +5,7 @@
 //! for n in 1 2 3; do cargo run -p quorate-examples --example shop -- $n & done
 //! curl -X PUT localhost:8201/products/tea -H 'content-type: application/json' -d '{"cents":450,"stock":50}'
 //! curl -X POST localhost:8202/products/tea/buy
+//! curl -X PUT localhost:8202/orders/7 -H 'content-type: application/json' -d '["tea","tea"]'
 //! curl localhost:8203/products
 //! curl localhost:8203/instances
 //! ```
@@ -73,6 +74,27 @@ async fn buy(products: Products, Path(id): Path<String>) -> Result<Json<Product>
     Ok(Json(products.try_update(&id, take_one).await??))
 }
 
+/// Buys the whole basket or nothing. A buyer who got no response can send the order again, because its ID counts once.
+async fn order(
+    state: extract::State<State>,
+    Path(id): Path<String>,
+    Json(basket): Json<Vec<String>>,
+) -> Result<()> {
+    let products = state.collection::<Product>("product/");
+    let orders = state.collection::<Vec<String>>("order/");
+    state
+        .transact(async |tx| {
+            tx.create(&orders, &id, &basket).await?;
+            for name in &basket {
+                let mut taken = Ok(());
+                tx.update(&products, name, |product| taken = take_one(product)).await?;
+                taken?;
+            }
+            Ok(())
+        })
+        .await
+}
+
 fn take_one(product: &mut Product) -> Result<(), (StatusCode, &'static str)> {
     product.stock = product.stock.checked_sub(1).ok_or((StatusCode::CONFLICT, "sold out"))?;
     Ok(())
@@ -96,6 +118,7 @@ fn routes(state: &State) -> Router {
         .route("/products", get(async move || catalogue.list().await.map(Json)))
         .route("/products/{id}", put(offer))
         .route("/products/{id}/buy", post(buy))
+        .route("/orders/{id}", put(order).with_state(state.clone()))
         .route("/instances", get(async move || peers.list().await.map(Json)))
         .with_state(products)
 }

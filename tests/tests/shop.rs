@@ -37,6 +37,7 @@ fn main() {
 
 fn the_shop_survives_a_kill_and_a_rolling_restart() {
     let mut shop = Shop::start();
+    an_order_takes_its_whole_basket_once_or_nothing(&shop);
     sixty_buyers_get_fifty_items_while_the_leader_is_killed(&mut shop);
     a_rolling_restart_fails_no_request(&mut shop);
 }
@@ -109,6 +110,22 @@ impl Shop {
             Some(200)
         );
     }
+}
+
+fn an_order_takes_its_whole_basket_once_or_nothing(shop: &Shop) {
+    shop.offer("cup", 10);
+    shop.offer("pot", 1);
+    let order = |id: u32, basket: &[&str]| {
+        let response = shop.client(1).call("PUT", &format!("/orders/{id}"), Some(&json!(basket)));
+        response.expect("the shop responds")
+    };
+    assert_eq!(order(1, &["cup", "pot", "pot"]).0, 409);
+    assert_eq!(order(1, &["cup", "spoon"]).0, 404);
+    assert_eq!(order(1, &["cup", "cup", "pot"]).0, 200);
+    assert_eq!(order(1, &["cup", "cup", "pot"]).1["code"], "already_exists");
+    let (_, cup) =
+        shop.client(2).call("POST", "/products/cup/buy", None).expect("the shop responds");
+    assert_eq!(cup["stock"], 7);
 }
 
 fn sixty_buyers_get_fifty_items_while_the_leader_is_killed(shop: &mut Shop) {
