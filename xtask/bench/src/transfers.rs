@@ -111,7 +111,7 @@ impl Bench {
         for node in (leader..).take(load.processes).map(|node| node % addresses.len()) {
             match system.cluster_address(node) {
                 Some(address) => {
-                    native.push(NativeConnection::open(address, Copies::Majority).await?)
+                    native.push(NativeConnection::open(address, Copies::Majority).await?);
                 }
                 None => etcd.push(EtcdConnection::open(&addresses[node]).await?),
             }
