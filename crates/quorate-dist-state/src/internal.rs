@@ -2,6 +2,7 @@
 #![doc(hidden)]
 
 pub use crate::protocol::client_messages::waits_max;
+pub use crate::protocol::ttl_query::{ttl_in, ttl_item, ttl_query, ttl_subject};
 #[cfg(feature = "tokio")]
 pub use crate::running::{
     jobs::jobs_as_known_here,
@@ -16,4 +17,5 @@ pub use crate::running::{
 pub use crate::store::image_items::{ImageItem, ImageItems, ImageStart};
 pub use crate::store::keys::KeysView;
 pub use crate::store::keys_view;
+pub use crate::store::rows::with_deadlines;
 pub use crate::store::snapshot::{flip_a_byte, replace_items, take_items};

@@ -81,6 +81,8 @@
 //!   to a key since it was created.
 //! - **K9** A key written with [`Op::Keep`] exists until its session ends, unless a later command deletes the key or
 //!   makes it permanent. It is deleted in the entry that ends the session.
+//! - **K10** A key with a TTL exists until its deadline, unless a command deletes or replaces it. No command sees it
+//!   afterwards, and its expiry is a change like any other delete.
 //! - **L1** Each ticket of a lock is higher than all earlier tickets of all locks.
 //! - **L3** The first ticket of a lock holds it, and no other ticket does.
 //! - **L4** A lock does not expire within its TTL after it was acquired or extended. From format 4 on, this holds for
@@ -135,8 +137,8 @@ pub use protocol::failure::{Failure, OtherStateMachine, UnknownOutcome};
 pub use protocol::item::{Item, Listing, Page, Revision};
 pub use protocol::key_change::{KeyChange, Seen, Watched};
 pub use protocol::limits::{
-    CALLS_MAX, EXPIRE_MAX, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, Limits, SEQ_WINDOW, SESSION_KEYS_MAX,
-    TICKETS_MAX, TXN_BYTES_MAX, TXN_MAX,
+    CALLS_MAX, EXPIRE_MAX, KEY_TTL_MS_MAX, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, Limits, SEQ_WINDOW,
+    SESSION_KEYS_MAX, TICKETS_MAX, TXN_BYTES_MAX, TXN_MAX,
 };
 pub use protocol::lock_error::LockError;
 pub use protocol::lock_op::LockOp;
@@ -148,6 +150,7 @@ pub use quorate_core::FencingToken;
 pub use reserved_keys::is_reserved;
 pub use store::Store;
 pub use store::applied_commands::CommandOutcome;
+pub use store::key_deadlines::KeyDeadlines;
 pub use store::locks::ticket_calls::CallImage;
 pub use store::locks::{CLAIM, LockImage, Place};
 pub use store::rows::{Rows, SessionRow};

@@ -164,6 +164,12 @@ pub enum NodeEvent {
         /// The reason for that status; may be empty.
         detail: String,
     },
+    /// This new leader has found that the log missed some time, as it does while all nodes are down. That time counts
+    /// towards the TTL of all existing keys.
+    DowntimeCounted {
+        /// The missed time.
+        downtime: Duration,
+    },
 }
 
 /// Why a leader transfers its leadership.
@@ -293,6 +299,7 @@ impl NodeEvent {
                 );
                 (ERROR, "other_state_machine", text)
             }
+            Self::DowntimeCounted { downtime } => describe_downtime(*downtime),
             Self::Installed { .. } => {
                 let text = "this node received a copy of the data";
                 (INFO, "snapshot_installed", text.to_owned())
@@ -380,6 +387,11 @@ fn describe_rejected_forgotten(writes: usize) -> Parts {
          others again or discard them with /v1/replication/rejected"
     );
     (Level::ERROR, "rejected_forgotten", text)
+}
+
+fn describe_downtime(downtime: Duration) -> Parts {
+    let text = format!("{} s of downtime count towards the TTL of all keys", downtime.as_secs());
+    (Level::INFO, "downtime_counted", text)
 }
 
 fn describe_member(event: &MemberEvent) -> Parts {

@@ -102,6 +102,8 @@ pub enum Problem {
     CertificateExpired,
     /// The members don't agree on `limits.state_bytes`.
     CapsDiffer,
+    /// Expired keys are not deleted in time.
+    ExpiryBehind,
     /// The store of the primary role refuses calls or doesn't respond.
     FailoverStoreFailing,
     /// This node is loading a large state.
@@ -244,6 +246,7 @@ impl Problem {
             | Self::MayBeBehind
             | Self::CertificateExpired
             | Self::CapsDiffer
+            | Self::ExpiryBehind
             | Self::FailoverStoreFailing
             | Self::LoadingState
             | Self::ReceivingState

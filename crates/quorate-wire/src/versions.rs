@@ -49,5 +49,5 @@ impl fmt::Display for Versions {
 /// The versions of the client protocol that this build supports. The encoding of the messages never
 /// changes. Version 2 adds locks, transactions and watches. Version 3 adds keys that end with their session, and
 /// several calls of one owner for a lock. Version 4 lets a client cancel a wait, and wait for its turn in the queue
-/// of a lock.
-pub const CLIENT_VERSIONS: Versions = Versions { min: 1, max: 4 };
+/// of a lock. Version 5 adds keys with a TTL.
+pub const CLIENT_VERSIONS: Versions = Versions { min: 1, max: 5 };

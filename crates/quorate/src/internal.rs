@@ -11,7 +11,8 @@ pub use crate::runtime::driver::builder::{with_load_progress, with_supervised_co
 pub use crate::runtime::driver::start::reconfigure::reconfigure;
 pub use crate::runtime::handles::failover::set_primary_optional;
 pub use crate::runtime::handles::node::{
-    current_config, request_durations, set_api_certificate, sync_durations, time_stalled,
+    current_config, expiry_lag, request_durations, set_api_certificate, sync_durations,
+    time_stalled,
 };
 pub use crate::runtime::handles::shutdown::{claim_drain_grace, hold_port, stop_without_drain};
 pub use crate::runtime::{LoadProgress, is_primary_failing};

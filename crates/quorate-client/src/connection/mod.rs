@@ -215,7 +215,13 @@ impl Connection {
         abandon_at: Option<ConnectionState>,
     ) -> CallResult {
         if call.version() > self.head.version {
-            return CallResult::Answered(Answer::Failed(Failure::OlderRelease));
+            let failure = match call {
+                ClientCall::Write { command, .. } if command.op.has_ttl() => {
+                    Failure::TtlBlocked { members: vec![self.node.clone()] }
+                }
+                _ => Failure::OlderRelease,
+            };
+            return CallResult::Answered(Answer::Failed(failure));
         }
         // In a cluster before format 4, such a node would hold the request until its deadline before it refuses.
         let may_be_held = self.head.version < CANCEL_VERSION && is_numbered_acquire(call);

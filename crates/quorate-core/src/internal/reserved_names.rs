@@ -20,6 +20,9 @@ pub const STORE_ID: &str = reserved!("store");
 /// The key with the cap on the size of the state, in bytes as a decimal number.
 pub const STATE_CAP: &str = reserved!("cap");
 
+/// The prefix of the virtual keys with the remaining TTL of each key. They are never stored.
+pub const TTL_PREFIX: &str = reserved!("ttl/");
+
 /// The key with the names of all jobs as a JSON list, which is needed because a lock service can't list its keys.
 pub const JOB_INDEX: &str = reserved!("jobs");
 

@@ -1,5 +1,7 @@
 //! Transactions: several changes of the shared state at once, under conditions.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use quorate_core::FencingToken;
 
@@ -62,6 +64,16 @@ impl<S: Commands> Transaction<S> {
     /// Sets `key` to `value`.
     pub fn set<M>(self, key: impl IntoKey<M>, value: impl Into<Bytes>) -> Self {
         self.op(Op::Set { key: key.into_key(), value: value.into() })
+    }
+
+    /// Sets `key` to `value`, and lets it expire after `ttl`, which must be between 1 ms and ten years.
+    pub fn set_with_ttl<M>(
+        self,
+        key: impl IntoKey<M>,
+        value: impl Into<Bytes>,
+        ttl: Duration,
+    ) -> Self {
+        self.op(Op::set(key.into_key(), value.into(), Some(ttl)))
     }
 
     /// Deletes `key`, if it exists.

@@ -178,6 +178,7 @@ impl ClientCall {
     #[must_use]
     pub fn version(&self) -> u8 {
         match self {
+            Self::Write { command, .. } if command.op.has_ttl() => 5,
             // Each format of the log that added commands added a version.
             Self::Write { command, .. } => u8::try_from(command.op.format() - 1).unwrap_or(u8::MAX),
             Self::Wait(WaitCall::LockCall { .. }) => 3,
@@ -237,6 +238,8 @@ fn is_for_clients(Command { tag, op }: &Command) -> bool {
                 )
                 | Op::Txn { .. }
                 | Op::Keep { .. }
+                | Op::SetWithTtl { .. }
+                | Op::SwapWithTtl { .. }
         )
 }
 

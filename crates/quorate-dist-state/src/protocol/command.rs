@@ -1,9 +1,10 @@
 //! The commands of the store: operations on keys and sessions, and tags for safe retries.
 
 use std::fmt;
+use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ClusterTime, FencingToken, LogId, Term};
+use quorate_core::{ClusterTime, FencingToken, LogId, Term, millis};
 use serde::{Deserialize, Serialize};
 
 use super::item::Revision;
@@ -113,7 +114,7 @@ impl fmt::Debug for SessionId {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Op {
-    /// Sets `key` to `value`.
+    /// Sets `key` to `value`, and makes it permanent.
     Set {
         /// The key.
         key: Bytes,
@@ -125,7 +126,7 @@ pub enum Op {
         /// The key.
         key: Bytes,
     },
-    /// Sets or deletes `key`, if its current value is as expected.
+    /// Sets or deletes `key`, if its current value is as expected. A key that has a deadline keeps it.
     CompareAndSwap {
         /// The key.
         key: Bytes,
@@ -189,6 +190,38 @@ pub enum Op {
         /// The new value.
         value: Bytes,
     },
+    /// Sets `key` to `value`, and starts its TTL. The store refuses it before the first
+    /// [`ExpireKeys`](Self::ExpireKeys). Releases up to 0.1.1 cannot read it.
+    SetWithTtl {
+        /// The key.
+        key: Bytes,
+        /// The new value.
+        value: Bytes,
+        /// The TTL, from 1 to [`KEY_TTL_MS_MAX`](crate::KEY_TTL_MS_MAX).
+        ttl_ms: u64,
+    },
+    /// Sets `key`, if its current value is as expected. The key keeps its deadline, or gets one if it has none.
+    /// Otherwise as [`SetWithTtl`](Self::SetWithTtl).
+    SwapWithTtl {
+        /// The key.
+        key: Bytes,
+        /// The expected value or revision.
+        expected: Expected,
+        /// The new value.
+        value: Bytes,
+        /// The TTL of a key without a deadline.
+        ttl_ms: u64,
+    },
+    /// Deletes those of `keys` that are overdue. Only a leader proposes it, and the first one activates keys with a
+    /// TTL. Releases up to 0.1.1 cannot read it.
+    ExpireKeys {
+        /// The keys; at most [`EXPIRE_MAX`](crate::EXPIRE_MAX).
+        keys: Vec<Bytes>,
+        /// The leader's wall clock as Unix time, if it has one. A later leader measures downtime against it.
+        wall_ms: Option<u64>,
+        /// Time that has passed although the log's time doesn't show it. All deadlines come closer by this much.
+        downtime_ms: u64,
+    },
 }
 
 /// A change of one key, as an operation asks for it.
@@ -211,6 +244,42 @@ impl KeyWrite<'_> {
 }
 
 impl Op {
+    /// Sets `key`, permanently or with a TTL.
+    pub(crate) fn set(key: Bytes, value: Bytes, ttl: Option<Duration>) -> Self {
+        match ttl {
+            Some(ttl) => Self::SetWithTtl { key, value, ttl_ms: millis(ttl) },
+            None => Self::Set { key, value },
+        }
+    }
+
+    /// Sets `key` if it is as expected. It keeps its deadline, and otherwise gets `ttl`.
+    #[cfg(feature = "tokio")]
+    pub(crate) fn swap(
+        key: Bytes,
+        expected: Expected,
+        value: Bytes,
+        ttl: Option<Duration>,
+    ) -> Self {
+        match ttl {
+            Some(ttl) => Self::SwapWithTtl { key, expected, value, ttl_ms: millis(ttl) },
+            None => Self::CompareAndSwap { key, expected, new: Some(value) },
+        }
+    }
+
+    /// Whether the operation can give a key a deadline.
+    #[must_use]
+    pub fn has_ttl(&self) -> bool {
+        self.keys_with_ttl().next().is_some()
+    }
+
+    /// The keys to which the operation can give a deadline.
+    pub(crate) fn keys_with_ttl(&self) -> impl Iterator<Item = &Bytes> {
+        self.parts().filter_map(|op| match op {
+            Self::SetWithTtl { key, .. } | Self::SwapWithTtl { key, .. } => Some(key),
+            _ => None,
+        })
+    }
+
     /// Whether the operation can change a key.
     #[must_use]
     pub const fn changes_a_key(&self) -> bool {
@@ -239,13 +308,17 @@ impl Op {
     #[must_use]
     pub const fn key_write(&self) -> Option<KeyWrite<'_>> {
         let (key, expected, value) = match self {
-            Self::Set { key, value } | Self::Keep { key, value, .. } => (key, None, Some(value)),
+            Self::Set { key, value }
+            | Self::Keep { key, value, .. }
+            | Self::SetWithTtl { key, value, .. } => (key, None, Some(value)),
+            Self::SwapWithTtl { key, expected, value, .. } => (key, Some(expected), Some(value)),
             Self::Delete { key } => (key, None, None),
             Self::CompareAndSwap { key, expected, new } => (key, Some(expected), new.as_ref()),
             Self::OpenSession { .. }
             | Self::KeepAlive { .. }
             | Self::CloseSession { .. }
             | Self::ExpireSessions { .. }
+            | Self::ExpireKeys { .. }
             | Self::Lock(_)
             | Self::Txn { .. }
             | Self::StateMachine(_) => return None,
@@ -253,13 +326,18 @@ impl Op {
         Some(KeyWrite { key, expected, value })
     }
 
-    /// The changes of keys that the operation may make. Those of a transaction are `then` and `otherwise`.
+    /// The changes of keys that the operation may make.
     fn key_writes(&self) -> impl Iterator<Item = KeyWrite<'_>> {
+        self.parts().filter_map(Self::key_write)
+    }
+
+    /// The operations in both branches of a transaction, or else this one.
+    fn parts(&self) -> impl Iterator<Item = &Self> {
         let alternatives: [&[Self]; 2] = match self {
             Self::Txn { then, otherwise, .. } => [then, otherwise],
             op => [std::slice::from_ref(op), &[]],
         };
-        alternatives.into_iter().flatten().filter_map(Self::key_write)
+        alternatives.into_iter().flatten()
     }
 
     /// Checks that the operation changes no [reserved](crate::is_reserved) key or lock. The store itself accepts
@@ -298,11 +376,14 @@ impl Op {
     }
 
     /// The lowest format that has the operation. Releases that read only earlier formats cannot decode it, or
-    /// refuse it.
+    /// refuse it. [Keys with a TTL](Self::has_ttl) also need an activation of their own.
     #[must_use]
     pub fn format(&self) -> u32 {
         match self {
-            Self::Keep { .. } => 4,
+            Self::Keep { .. }
+            | Self::SetWithTtl { .. }
+            | Self::SwapWithTtl { .. }
+            | Self::ExpireKeys { .. } => 4,
             Self::Lock(op) => op.format(),
             Self::StateMachine(_) => 3,
             Self::Txn { .. } if self.state_machine_op().is_some() => 4,
@@ -361,6 +442,14 @@ impl Op {
             Self::Keep { session, key, value } => {
                 digest.word(11).word(session.0).bytes(key).bytes(value)
             }
+            Self::SetWithTtl { key, value, ttl_ms } => {
+                digest.word(12).bytes(key).bytes(value).word(*ttl_ms)
+            }
+            Self::SwapWithTtl { key, expected, value, ttl_ms } => {
+                expected.digest(digest.word(13).bytes(key)).bytes(value).word(*ttl_ms)
+            }
+            // It never has a tag.
+            Self::ExpireKeys { .. } => digest.word(14),
         }
         .finish()
     }
@@ -393,6 +482,11 @@ impl Condition {
 }
 
 impl Expected {
+    /// Whether a key that doesn't exist meets the condition.
+    pub(crate) const fn is_absent(&self) -> bool {
+        matches!(self, Self::Absent | Self::Revision(Revision::ZERO))
+    }
+
     const fn bytes(&self) -> usize {
         match self {
             Self::Value(value) => value.len(),

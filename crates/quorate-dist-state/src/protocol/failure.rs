@@ -126,6 +126,15 @@ pub enum Failure {
         "the listing could not follow the concurrent changes: use a nearer node that is not a witness, or read the keys with `range` if they need not show one moment"
     )]
     ListingBehind,
+    /// A cluster's first write with a TTL needs all members up, and running a release after 0.1.1.
+    #[error(
+        "the first key with a TTL needs all members up and newer than 0.1.1: upgrade, start or remove {}",
+        listed(members)
+    )]
+    TtlBlocked {
+        /// The members that are known to be down or older.
+        members: Vec<NodeId>,
+    },
 }
 
 impl From<&Failure> for Unanswered {

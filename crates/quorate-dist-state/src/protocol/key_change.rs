@@ -23,8 +23,10 @@ pub struct KeyChange {
 }
 
 impl KeyChange {
-    /// The changes that `op` made, according to `reply`, the response of the store, without the keys that ended with a
-    /// session: see [`Store::keys_of_ending`](crate::Store::keys_of_ending). `revision` is the revision afterwards.
+    /// The changes that `op` made, according to `reply`, the response of the store. They don't include the keys that
+    /// [ended with a session](crate::Store::keys_of_ending) or [expired](crate::Store::expired_keys). `revision` is the
+    /// revision afterwards.
+    ///
     /// Don't call this for a retry that got its original response, because such a command changed nothing.
     #[must_use]
     pub fn of(op: &Op, reply: &Reply, revision: Revision) -> Vec<Self> {
@@ -36,8 +38,7 @@ impl KeyChange {
             return each.flat_map(|(op, reply)| Self::of(op, reply, revision)).collect();
         }
         let Some(KeyWrite { key, expected, value, .. }) = op.key_write() else { return Vec::new() };
-        let was_absent =
-            matches!(expected, Some(Expected::Absent | Expected::Revision(Revision::ZERO)));
+        let was_absent = expected.is_some_and(Expected::is_absent);
         let has_changed = match reply {
             Reply::Set { .. } => true,
             Reply::Deleted { deleted, .. } => *deleted,

@@ -20,8 +20,11 @@ pub const TXN_BYTES_MAX: u64 = 2 << 20;
 /// The default of [`Limits::value_bytes_max`].
 pub(crate) const VALUE_BYTES_MAX: usize = 1 << 20;
 
-/// The largest number of sessions in one [`Op::ExpireSessions`].
+/// The largest number of sessions in one [`Op::ExpireSessions`], and of keys in one [`Op::ExpireKeys`].
 pub const EXPIRE_MAX: usize = 1_024;
+
+/// The longest TTL of a key, in milliseconds: ten years with their leap days.
+pub const KEY_TTL_MS_MAX: u64 = 3_653 * 24 * 60 * 60 * 1_000;
 
 /// The shortest TTL of a lock, in milliseconds.
 pub const LOCK_TTL_MS_MIN: u64 = 100;
@@ -106,6 +109,17 @@ impl Limits {
                 self.check_expected(key, expected)?;
                 new.as_ref().map_or(Ok(()), |value| self.check_value(value))
             }
+            Op::SetWithTtl { key, value, ttl_ms } => {
+                self.check_own_key(key)?;
+                self.check_value(value)?;
+                check_key_ttl(*ttl_ms)
+            }
+            Op::SwapWithTtl { key, expected, value, ttl_ms } => {
+                self.check_expected(key, expected)?;
+                self.check_value(value)?;
+                check_key_ttl(*ttl_ms)
+            }
+            Op::ExpireKeys { keys, .. } => at_most(LimitKind::Keys, keys.len(), EXPIRE_MAX as u64),
             Op::ExpireSessions { sessions, .. } => {
                 at_most(LimitKind::Sessions, sessions.len(), EXPIRE_MAX as u64)
             }
@@ -239,6 +253,10 @@ impl Limits {
             .word(*page_items_max)
             .word(*page_bytes_max)
     }
+}
+
+fn check_key_ttl(ttl_ms: u64) -> Result<(), Rejection> {
+    if (1..=KEY_TTL_MS_MAX).contains(&ttl_ms) { Ok(()) } else { Err(Rejection::KeyTtl) }
 }
 
 const fn at_most(what: LimitKind, size: usize, limit: u64) -> Result<(), Rejection> {

@@ -16,4 +16,5 @@ pub(crate) mod lock_op;
 pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod state_machine;
+pub(crate) mod ttl_query;
 pub(crate) mod write_result;

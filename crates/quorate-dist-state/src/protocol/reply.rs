@@ -15,7 +15,7 @@ use crate::digest::Digest;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reply {
-    /// The response to [`Op::Set`](crate::Op::Set) and [`Op::Keep`](crate::Op::Keep).
+    /// The response to [`Op::Set`](crate::Op::Set), [`Op::SetWithTtl`](crate::Op::SetWithTtl) and [`Op::Keep`](crate::Op::Keep).
     Set {
         /// The revision of this change.
         mod_revision: Revision,
@@ -29,7 +29,7 @@ pub enum Reply {
         /// The revision of the store after the command.
         revision: Revision,
     },
-    /// The response to [`Op::CompareAndSwap`](crate::Op::CompareAndSwap).
+    /// The response to [`Op::CompareAndSwap`](crate::Op::CompareAndSwap) and [`Op::SwapWithTtl`](crate::Op::SwapWithTtl).
     Swapped {
         /// Whether the condition was true, so that the key has the new value.
         swapped: bool,
@@ -51,9 +51,9 @@ pub enum Reply {
         /// Whether the session was open.
         closed: bool,
     },
-    /// The response to [`Op::ExpireSessions`](crate::Op::ExpireSessions).
+    /// The response to [`Op::ExpireSessions`](crate::Op::ExpireSessions) and [`Op::ExpireKeys`](crate::Op::ExpireKeys).
     Expired {
-        /// The number of closed sessions.
+        /// The number of closed sessions or deleted keys.
         count: u64,
     },
     /// The command was refused. No key changed, and the number of the command can be used again.
@@ -319,6 +319,12 @@ pub enum Rejection {
         /// The limit.
         limit: u64,
     },
+    /// The TTL of a key is out of range.
+    #[error("the TTL of a key must be between 1 ms and ten years")]
+    KeyTtl,
+    /// The store has applied no [`Op::ExpireKeys`](crate::Op::ExpireKeys), so nothing might ever delete the key.
+    #[error("this backend does not expire keys: write the key without a TTL")]
+    NoKeyExpiry,
 }
 
 impl Rejection {
@@ -344,6 +350,8 @@ pub enum LimitKind {
     Txn,
     /// All keys and values of a transaction, in bytes.
     TxnBytes,
+    /// The list of keys to expire, in elements.
+    Keys,
 }
 
 impl fmt::Display for LimitKind {
@@ -354,6 +362,7 @@ impl fmt::Display for LimitKind {
             Self::Sessions => "list of sessions",
             Self::Txn => "transaction (conditions and operations)",
             Self::TxnBytes => "transaction (bytes)",
+            Self::Keys => "list of keys",
         })
     }
 }

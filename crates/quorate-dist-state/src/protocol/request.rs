@@ -74,7 +74,8 @@ impl Request {
 /// A query of the shared state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
-    /// One key.
+    /// One key. While `KEY` has a deadline, the virtual key `\0quorate/ttl/KEY` holds its remaining milliseconds as a
+    /// decimal number.
     Get {
         /// The key.
         key: Bytes,

@@ -11,7 +11,7 @@ use crate::protocol::write_result::Swapped;
 
 impl<L: Link> State<L> {
     /// Sets `key` to `new` if it holds `expected`. In both, `None` means that the key does not
-    /// exist.
+    /// exist. A key with a TTL keeps its deadline.
     ///
     /// # Errors
     ///

@@ -1,5 +1,7 @@
 //! Reads of keys and prefixes, at each consistency level.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use tracing::Instrument as _;
 use tracing::field::Empty;
@@ -12,6 +14,7 @@ use crate::protocol::answer::{Found, NotDone};
 use crate::protocol::failure::Failure;
 use crate::protocol::item::{Item, Page, Revision};
 use crate::protocol::request::{Query, ReadLevel, Staleness};
+use crate::protocol::ttl_query::{ttl_in, ttl_query};
 
 impl<L: Link> State<L> {
     /// The item of `key`. Includes every write acknowledged before the call.
@@ -37,6 +40,19 @@ impl<L: Link> State<L> {
     ) -> Result<(Option<Item>, Revision), L::ReadError> {
         match self.read_at(Query::Get { key }, ReadLevel::Linearizable).await? {
             (Found::Item(item), revision) => Ok((item, revision)),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// The time until `key` expires; `None` if it has no TTL or doesn't exist. The read is linearizable.
+    pub async fn ttl<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+    ) -> Result<Option<Duration>, L::ReadError> {
+        match self.read(ttl_query(&key.into_key()), ReadLevel::Linearizable).await? {
+            Found::Item(item) => {
+                item.map(|item| ttl_in(&item).ok_or_else(wrong_answer)).transpose()
+            }
             _ => Err(wrong_answer()),
         }
     }

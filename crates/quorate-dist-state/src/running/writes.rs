@@ -19,7 +19,7 @@ use crate::protocol::reply::Reply;
 use crate::protocol::write_result::{Ran, Written};
 
 impl<L: Link> State<L> {
-    /// Sets `key` to `value`.
+    /// Sets `key` to `value`, and removes any TTL that it had.
     ///
     /// # Errors
     ///
@@ -35,6 +35,21 @@ impl<L: Link> State<L> {
         value: impl Into<Bytes> + Send,
     ) -> Result<Written, L::WriteError> {
         let op = Op::Set { key: key.into_key(), value: value.into() };
+        let ran = self.write(Command { tag: None, op }).await?;
+        ran.into_written().map_err(|reply| unexpected(&reply))
+    }
+
+    /// Sets `key` to `value`, and lets it expire after `ttl`, which must be between 1 ms and ten years. See
+    /// [`Collection::with_ttl`](super::Collection::with_ttl) for the rules of expiry.
+    ///
+    /// The errors and cancel safety are those of [`set`](Self::set). The write uses at least the level `Quorum`.
+    pub async fn set_with_ttl<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+        value: impl Into<Bytes> + Send,
+        ttl: Duration,
+    ) -> Result<Written, L::WriteError> {
+        let op = Op::set(key.into_key(), value.into(), Some(ttl));
         let ran = self.write(Command { tag: None, op }).await?;
         ran.into_written().map_err(|reply| unexpected(&reply))
     }
@@ -74,10 +89,8 @@ impl<L: Link> State<L> {
         let is_retried = self.retries
             && command.tag.is_none()
             && command.op.check_reserved().is_ok()
-            && matches!(
-                command.op,
-                Op::Set { .. } | Op::Delete { .. } | Op::CompareAndSwap { .. } | Op::Txn { .. }
-            );
+            && command.op.changes_a_key()
+            && !matches!(command.op, Op::Keep { .. });
         let ran = if is_retried {
             self.write_in_session(None, command.op, &span).instrument(span.clone()).await
         } else {
@@ -156,11 +169,12 @@ pub(super) fn record_outcome(span: &Span, ran: &Result<Ran, impl WriteFailure>) 
 /// The name of an operation in a span.
 const fn op_name(op: &Op) -> &'static str {
     match op {
-        Op::Set { .. } => "set",
+        Op::Set { .. } | Op::SetWithTtl { .. } => "set",
         Op::Delete { .. } => "delete",
-        Op::CompareAndSwap { .. } => "compare_and_swap",
+        Op::CompareAndSwap { .. } | Op::SwapWithTtl { .. } => "compare_and_swap",
         Op::Txn { .. } => "transaction",
         Op::Keep { .. } => "keep",
+        Op::ExpireKeys { .. } => "expire_keys",
         Op::StateMachine(_) => "execute",
         Op::Lock(LockOp::Extend { .. } | LockOp::ExtendCall { .. }) => "extend_lock",
         Op::Lock(LockOp::Release { .. } | LockOp::ReleaseCall { .. }) => "release_lock",

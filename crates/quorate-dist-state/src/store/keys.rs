@@ -9,6 +9,7 @@ use imbl::OrdMap;
 use quorate_core::mutant;
 
 use super::inline_key::Key;
+use super::key_deadlines::KeyDeadlines;
 use crate::digest::Digest;
 use crate::protocol::command::Expected;
 use crate::protocol::item::{Item, Page, Revision};
@@ -31,19 +32,28 @@ pub(crate) struct Keys {
 }
 
 /// The keys of a store at one revision, without its locks and sessions. It shares their memory.
-pub struct KeysView(pub(crate) Keys);
+pub struct KeysView {
+    pub(super) keys: Keys,
+    pub(super) deadlines: Option<KeyDeadlines>,
+}
 
 impl KeysView {
     /// As [`Store::get`](crate::Store::get).
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<Item> {
-        self.0.get(key).cloned()
+        self.keys.get(key).cloned()
+    }
+
+    /// Whether `key` has a TTL.
+    #[must_use]
+    pub fn has_deadline(&self, key: &[u8]) -> bool {
+        self.deadlines.as_ref().is_some_and(|deadlines| deadlines.of(key).is_some())
     }
 
     /// As [`Store::revision`](crate::Store::revision).
     #[must_use]
     pub const fn revision(&self) -> Revision {
-        self.0.revision()
+        self.keys.revision()
     }
 }
 

@@ -5,11 +5,13 @@
 //! and dispatches each command.
 
 pub(crate) mod applied_commands;
-mod compare_and_swap;
 pub(crate) mod deduplication;
 mod fencing;
 pub(crate) mod image_items;
 pub(crate) mod inline_key;
+pub(crate) mod key_deadlines;
+mod key_expiry;
+mod key_writes;
 pub(crate) mod keys;
 pub(crate) mod locks;
 pub(crate) mod rows;
@@ -27,6 +29,7 @@ use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, FencingToken, LogId, mutant};
 
 use self::applied_commands::{AppliedCommands, CommandOutcome};
+use self::key_deadlines::KeyDeadlines;
 use self::keys::{Keys, KeysView};
 use self::locks::{Locks, Place};
 use self::session_keys::SessionKeys;
@@ -48,6 +51,10 @@ pub struct Store {
     past: AppliedCommands,
     locks: Locks,
     session_keys: SessionKeys,
+    /// `None` until keys with a TTL are activated.
+    deadlines: Option<KeyDeadlines>,
+    /// The overdue keys that the current command has deleted.
+    expired: Vec<Bytes>,
     /// The state machine of the program; `None` until it has begun.
     state_machine: Option<StateMachineRecord>,
     /// The format whose rules apply.
@@ -66,6 +73,8 @@ impl Store {
             past: AppliedCommands::default(),
             locks: Locks::default(),
             session_keys: SessionKeys::default(),
+            deadlines: None,
+            expired: Vec::new(),
             state_machine: None,
             format: 2,
         }
@@ -98,6 +107,7 @@ impl Store {
         state_machine: RunStateMachine<'_>,
     ) -> Reply {
         self.locks.begin_entry(self.format, at.time);
+        self.expired.clear();
         let reply = self.run(at, command, state_machine).unwrap_or_else(Reply::Rejected);
         self.past.applied(at.id);
         reply
@@ -110,6 +120,9 @@ impl Store {
         state_machine: RunStateMachine<'_>,
     ) -> Result<Reply, Rejection> {
         self.limits.check_in(self.format, &op)?;
+        if self.deadlines.is_none() && op.has_ttl() {
+            return Err(Rejection::NoKeyExpiry);
+        }
         let Some(tag) = tag else { return self.execute(at, op, state_machine) };
         tag.check(&op)?;
         if let Some(of) = tag.rolled_back() {
@@ -167,9 +180,17 @@ impl Store {
     ) -> Result<Reply, Rejection> {
         Ok(match op {
             Op::StateMachine(op) => self.run_state_machine(at, &op, state_machine)?,
-            Op::Set { .. } | Op::Delete { .. } | Op::CompareAndSwap { .. } | Op::Keep { .. } => {
+            Op::Set { .. }
+            | Op::Delete { .. }
+            | Op::CompareAndSwap { .. }
+            | Op::Keep { .. }
+            | Op::SetWithTtl { .. }
+            | Op::SwapWithTtl { .. } => {
                 self.check_sessions(std::slice::from_ref(&op))?;
                 self.change_key(at.time, self.revision().next(), op)
+            }
+            Op::ExpireKeys { keys, wall_ms, downtime_ms } => {
+                self.expire_keys(at.time, &keys, wall_ms, downtime_ms)
             }
             Op::Lock(op) => Reply::Lock(self.locks.execute(self.format, at, op)?),
             Op::Txn { conditions, then, otherwise } => {
@@ -222,39 +243,6 @@ impl Store {
             (_, StateMachineOp::Apply { .. }) => return Err(Rejection::NoStateMachine),
         };
         Ok(Reply::StateMachine { answer, revision: self.revision() })
-    }
-
-    /// Sets, deletes, or compares and swaps a key in revision `now`.
-    fn change_key(&mut self, time: ClusterTime, now: Revision, op: Op) -> Reply {
-        match op {
-            Op::Set { key, value } => {
-                self.make_permanent(&key);
-                let (mod_revision, version) = self.keys.put(now, key, value);
-                Reply::Set { mod_revision, version }
-            }
-            Op::Keep { session, key, value } => {
-                self.sessions.touch(session, time);
-                self.session_keys.insert(&key, session);
-                let (mod_revision, version) = self.keys.put(now, key, value);
-                Reply::Set { mod_revision, version }
-            }
-            Op::Delete { key } => {
-                self.make_permanent(&key);
-                let deleted = self.keys.delete(now, &key) || mutant!("delete-always-deletes");
-                Reply::Deleted { deleted, revision: self.revision() }
-            }
-            Op::CompareAndSwap { key, expected, new } => {
-                self.compare_and_swap(now, key, &expected, new)
-            }
-            // `Limits::check` refuses a transaction with any other operation.
-            Op::OpenSession { .. }
-            | Op::KeepAlive { .. }
-            | Op::CloseSession { .. }
-            | Op::ExpireSessions { .. }
-            | Op::Lock(_)
-            | Op::Txn { .. }
-            | Op::StateMachine(_) => Reply::Rejected(Rejection::BadTxn),
-        }
     }
 
     /// The item of `key`; `None` if the key does not exist. O(log keys).
@@ -323,7 +311,8 @@ impl Store {
             ..4 => digest,
             4.. => digest.word(self.locks.calls().sum()).word(self.session_keys.sum()),
         };
-        // Without a state machine, the digest equals that of releases that had no state machines.
+        // Until TTLs or a state machine are activated, the digest equals that of releases that didn't have them.
+        let digest = self.deadlines.as_ref().map_or(digest, |deadlines| deadlines.digest(digest));
         self.state_machine.as_ref().map_or(digest, |record| record.digest(digest)).finish()
     }
 
@@ -402,7 +391,7 @@ impl Store {
 /// A copy of only the keys. O(1).
 #[must_use]
 pub fn keys_view(store: &Store) -> KeysView {
-    KeysView(store.keys.clone())
+    KeysView { keys: store.keys.clone(), deadlines: store.deadlines.clone() }
 }
 
 impl fmt::Debug for Store {

@@ -99,3 +99,15 @@ impl Store {
         Some(SessionRow { session: self.session(id)?, answers })
     }
 }
+
+/// Activates keys with a TTL in a store [of rows](Store::from_rows), and gives keys these `deadlines`.
+pub fn with_deadlines<'a>(
+    mut store: Store,
+    deadlines: impl Iterator<Item = (&'a Bytes, ClusterTime)>,
+) -> Store {
+    let all = store.deadlines.get_or_insert_default();
+    for (key, at) in deadlines {
+        all.insert(key, at);
+    }
+    store
+}

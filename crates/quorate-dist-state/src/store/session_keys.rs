@@ -150,7 +150,7 @@ impl Store {
     }
 
     /// `key` no longer ends with a session, because another operation writes or deletes it.
-    pub(super) fn make_permanent(&mut self, key: &[u8]) {
+    pub(super) fn detach_from_session(&mut self, key: &[u8]) {
         if !mutant!("written-key-ends-with-session") {
             self.session_keys.remove(key);
         }

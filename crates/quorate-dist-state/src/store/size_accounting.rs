@@ -3,19 +3,33 @@
 use bytes::Bytes;
 
 use super::Store;
+use super::key_deadlines::{KeyDeadlines, deadline_bytes};
 use super::keys::{NUMBERS_BYTES, size};
 use crate::protocol::command::Op;
 use crate::protocol::reply::Rejection;
 use crate::reserved_keys::is_reserved;
 
+/// All deadlines are in one part of a snapshot, which has at most 1 GiB.
+const DEADLINE_BYTES_MAX: u64 = 512 << 20;
+
 impl Store {
-    /// An upper bound for the size of the encoded image with its locks and session keys, in bytes. O(1).
+    /// An upper bound for the size of the encoded image with its locks, session keys and deadlines, in bytes. O(1).
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let answers = self.sessions.answers();
         let numbered = answers.map().len() + self.sessions_len();
         let keys = self.keys.bytes() + self.session_keys.bytes() + self.locks.bytes();
-        keys + answers.value_bytes() + numbered as u64 * NUMBERS_BYTES
+        keys + self.deadline_bytes() + answers.value_bytes() + numbered as u64 * NUMBERS_BYTES
+    }
+
+    fn deadline_bytes(&self) -> u64 {
+        self.deadlines.as_ref().map_or(0, KeyDeadlines::bytes)
+    }
+
+    /// Whether the deadlines that `op` may add take at most `room` bytes.
+    fn deadlines_fit(&self, op: &Op, room: u64) -> bool {
+        let bytes: u64 = op.keys_with_ttl().map(|key| deadline_bytes(key)).sum();
+        bytes <= room || op.keys_with_ttl().all(|key| self.has_deadline(key))
     }
 
     /// Checks that the state stays within `bytes_max` after `op`. Call it before you propose the
@@ -28,6 +42,13 @@ impl Store {
     ///
     /// [`Rejection::Full`].
     pub fn has_room_for(&self, op: &Op, bytes_max: u64) -> Result<(), Rejection> {
+        for (used, limit) in
+            [(self.bytes(), bytes_max), (self.deadline_bytes(), DEADLINE_BYTES_MAX)]
+        {
+            if !self.deadlines_fit(op, limit.saturating_sub(used)) {
+                return Err(Rejection::Full { limit });
+            }
+        }
         let has_room = |more: u64| self.bytes().saturating_add(more) <= bytes_max;
         // An item can always replace an item of at least the same size.
         let replaces = |(key, value): (&Bytes, &Bytes)| {

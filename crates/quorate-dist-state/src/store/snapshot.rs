@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::applied_commands::AppliedCommands;
 use super::deduplication::AnswerMap;
 use super::image_items::ImageItems;
+use super::key_deadlines::KeyDeadlines;
 use super::keys::{ItemMap, Keys};
 use super::locks::ticket_calls::CallImage;
 use super::locks::{LockImage, Locks};
@@ -164,7 +165,7 @@ impl Store {
         }
     }
 
-    /// What [`image`](Self::image) does not contain. O(1).
+    /// What [`image`](Self::image) does not contain, apart from the [deadlines of keys](Self::key_deadlines). O(1).
     #[must_use]
     pub fn image_parts(&self) -> ImageParts {
         ImageParts {
@@ -218,12 +219,26 @@ impl Store {
         Self::restore_parts(image, parts)
     }
 
-    /// Restores the store from an image and its additional parts. O(state).
+    /// Restores the store from an image and its additional parts, before keys with a TTL are activated. O(state).
     ///
     /// # Errors
     ///
     /// [`RestoreError`] if one of them is damaged or inconsistent.
     pub fn restore_parts(image: Image, parts: ImageParts) -> Result<Self, RestoreError> {
+        Self::restore_with_deadlines(image, parts, None)
+    }
+
+    /// Restores any store from an image, its additional parts and the [deadlines of its keys](Self::key_deadlines).
+    /// O(state).
+    ///
+    /// # Errors
+    ///
+    /// [`RestoreError`] if one of them is damaged or inconsistent.
+    pub fn restore_with_deadlines(
+        image: Image,
+        parts: ImageParts,
+        deadlines: Option<KeyDeadlines>,
+    ) -> Result<Self, RestoreError> {
         image.check()?;
         let expected = image.digest;
         let expected_past = image.past_digest;
@@ -231,6 +246,7 @@ impl Store {
         let mut store = Self {
             locks: Locks::restore(locks, calls),
             session_keys: SessionKeys::restore(session_keys),
+            deadlines: deadlines.map(KeyDeadlines::restored),
             state_machine,
             format,
             ..Self::from_parts(image)
@@ -260,6 +276,8 @@ impl Store {
             past: image.past.restored(),
             locks: Locks::default(),
             session_keys: SessionKeys::default(),
+            deadlines: None,
+            expired: Vec::new(),
             state_machine: None,
             format: 2,
         }

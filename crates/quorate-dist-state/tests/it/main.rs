@@ -1,6 +1,7 @@
 //! The tests of quorate-dist-state.
 
 mod invariants;
+mod key_ttl;
 mod locks;
 mod mutants;
 mod reference_store;

@@ -17,10 +17,10 @@ pub(crate) mod split_snapshot;
 use quorate_core::internal::limit;
 use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
-    should_diverge,
+    Term, should_diverge,
 };
 use quorate_dist_state::internal::{ImageItems, flip_a_byte, replace_items, take_items};
-use quorate_dist_state::{Command, KeyChange, Limits, Reply, StateMachineOp, Store};
+use quorate_dist_state::{Command, KeyChange, Limits, Op, Reply, StateMachineOp, Store};
 
 pub(crate) use self::batch::Batch;
 use self::batch::Mode;
@@ -45,6 +45,8 @@ pub struct Applier {
     configuration: Configuration,
     /// The key changes that the entry at `applied` made, if it raised the revision.
     changes: Option<Vec<KeyChange>>,
+    /// The term of the last [`Op::ExpireKeys`], unless that is part of the snapshot.
+    expiry_term: Option<Term>,
 }
 
 impl Applier {
@@ -58,6 +60,7 @@ impl Applier {
             time: ClusterTime::ZERO,
             configuration: Configuration::default(),
             changes: None,
+            expiry_term: None,
         }
     }
 
@@ -90,6 +93,20 @@ impl Applier {
     /// The last entry that the state includes.
     pub const fn applied(&self) -> LogId {
         self.applied
+    }
+
+    /// The time of the last entry that the state includes.
+    pub(crate) const fn time(&self) -> ClusterTime {
+        self.time
+    }
+
+    pub(crate) const fn expiry_term(&self) -> Option<Term> {
+        self.expiry_term
+    }
+
+    /// When the first key expires; `None` if no key has a TTL.
+    pub(crate) fn earliest_deadline(&self) -> Option<ClusterTime> {
+        self.store.key_deadlines()?.earliest()
     }
 
     /// The key-value store.
@@ -185,12 +202,17 @@ impl Applier {
             })
         });
 
+        if matches!(op, Op::ExpireKeys { .. }) {
+            self.expiry_term = Some(entry.id.term);
+        }
         let revision = self.store.revision();
         debug_assert!(revision >= before, "the revision never decreases");
         if revision != before {
+            let delete = |key| KeyChange { revision, key, value: None };
             let mut changes = KeyChange::of(&op, &reply, revision);
+            changes.splice(..0, self.store.expired_keys().iter().cloned().map(delete));
             let deleted = session_keys.into_iter().filter(|key| self.store.get(key).is_none());
-            changes.extend(deleted.map(|key| KeyChange { revision, key, value: None }));
+            changes.extend(deleted.map(delete));
             self.changes = Some(changes);
         }
         Ok(Some(reply))
@@ -254,6 +276,7 @@ impl Applier {
             image: Box::new(self.store.image()),
             image_bytes: usize::try_from(self.store.bytes()).unwrap_or_default(),
             parts: self.store.image_parts(),
+            deadlines: self.store.key_deadlines().cloned().map(Box::new),
             own: self.own.clone(),
             is_for_journal: true,
             is_for_followers: true,
@@ -285,7 +308,7 @@ impl Applier {
     pub fn install_split(&mut self, snapshot: SplitSnapshot) -> Result<(), Unreadable> {
         let SplitSnapshot { items, rest: snapshot } = snapshot;
         debug_assert!(self.is_whole(), "a snapshot is installed in a state that is at rest");
-        let Decoded { mut image, parts, state } = decode(&snapshot)?;
+        let Decoded { mut image, parts, deadlines, state } = decode(&snapshot)?;
         if !items.is_empty() {
             replace_items(&mut image, items);
         }
@@ -293,7 +316,9 @@ impl Applier {
             Some(record) => Some(named(self.own.as_ref(), record.name())?.restored(&state)?),
             None => None,
         };
-        self.store = Store::restore_parts(image, parts).map_err(RestoreError::from)?;
+        self.store =
+            Store::restore_with_deadlines(image, parts, deadlines).map_err(RestoreError::from)?;
+        self.expiry_term = None;
         self.own = own.or_else(|| self.own.take());
         self.applied = snapshot.last;
         self.time = snapshot.time;

@@ -1,8 +1,11 @@
 //! Answers read queries from the applied state: keys, ranges, and pages of locks.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use quorate_core::ClusterTime;
-use quorate_dist_state::{Found, LockInfo, Query};
+use quorate_dist_state::internal::{ttl_item, ttl_subject};
+use quorate_dist_state::{Found, Item, LockInfo, Query};
 
 use super::Applier;
 
@@ -15,7 +18,10 @@ const LOCK_BYTES_MAX: usize = 1 << 20;
 impl Applier {
     pub(crate) fn query(&self, query: &Query, now: ClusterTime) -> Found {
         match query {
-            Query::Get { key } => Found::Item(self.store.get(key)),
+            Query::Get { key } => match ttl_subject(key) {
+                Some(key) => Found::Item(self.ttl(key, now)),
+                None => Found::Item(self.store.get(key)),
+            },
             Query::Range { prefix, after, limit } => {
                 let page = self.store.range(prefix, after.as_deref(), *limit as usize);
                 Found::Page { items: page.items, more: page.more }
@@ -26,6 +32,12 @@ impl Applier {
             }
             Query::Locks { prefix, after } => self.locks(prefix, after.as_ref(), now),
         }
+    }
+
+    fn ttl(&self, key: &[u8], now: ClusterTime) -> Option<Item> {
+        let deadline = self.store.key_deadlines()?.of(key)?;
+        let left = Duration::from_micros(deadline.0.saturating_sub(now.0));
+        Some(ttl_item(&self.store.get(key)?, left))
     }
 
     fn locks(&self, prefix: &Bytes, after: Option<&Bytes>, now: ClusterTime) -> Found {

@@ -6,7 +6,8 @@ use quorate_core::{
     ClusterTime, Configuration, LogId, RestoreError, Snapshot, mutant, newest_format,
 };
 use quorate_dist_state::{
-    CallImage, Image, ImageParts, LockImage, SessionKeysImage, StateMachineRecord, Store,
+    CallImage, Image, ImageParts, KeyDeadlines, LockImage, SessionKeysImage, StateMachineRecord,
+    Store,
 };
 use quorate_wire::{DecodeError, Limit};
 
@@ -27,6 +28,9 @@ const CALLS: &str = "calls";
 /// The part with the keys that are deleted with their session. Only in format 4.
 const SESSION_KEYS: &str = "session_keys";
 
+/// The part with the deadlines of keys. It is missing until keys with a TTL are activated.
+const EXPIRY: &str = "expiry";
+
 /// The part with the state machine of the program: its record in the store, and its encoded state. It is
 /// missing until the state machine is activated.
 const STATE_MACHINE: &str = "state_machine";
@@ -42,6 +46,7 @@ pub struct StateImage {
     /// An upper bound for the size of the encoded `image`, in bytes.
     pub(super) image_bytes: usize,
     pub(super) parts: ImageParts,
+    pub(super) deadlines: Option<Box<KeyDeadlines>>,
     /// The state machine of this program.
     pub(super) own: Option<NamedStateMachine>,
     /// Where the snapshot goes if it is lazy.
@@ -71,7 +76,9 @@ impl StateImage {
     /// Runs the checks of a restore, so that a damaged state never replaces a good copy. Writes update the digest
     /// incrementally, so nothing else compares it with the stored values. O(state), without copying the values.
     pub(super) fn verify(&self) -> Result<(), SnapshotError> {
-        match Store::restore_parts(Image::clone(&self.image), self.parts.clone()) {
+        let image = Image::clone(&self.image);
+        let deadlines = self.deadlines.as_deref().cloned();
+        match Store::restore_with_deadlines(image, self.parts.clone(), deadlines) {
             Err(_) if !mutant!("snapshot-not-verified") => Err(SnapshotError::Damaged),
             _ => Ok(()),
         }
@@ -119,6 +126,9 @@ impl StateImage {
                     parts.push((SESSION_KEYS.to_owned(), part.into()));
                 }
             }
+            if let Some(deadlines) = &self.deadlines {
+                parts.push((EXPIRY.to_owned(), Limit::Record.encode(deadlines).ok()?.into()));
+            }
             Limit::Record.encode_into(&parts, state).ok()?;
             state.extend_from_slice(match format {
                 3 => &Snapshot::FORMAT_3,
@@ -151,6 +161,7 @@ impl Eq for StateImage {}
 pub(super) struct Decoded {
     pub(super) image: Image,
     pub(super) parts: ImageParts,
+    pub(super) deadlines: Option<KeyDeadlines>,
     /// The state of the program's state machine, encoded; empty until it is activated.
     pub(super) state: Bytes,
 }
@@ -169,12 +180,14 @@ pub(super) fn decode(snapshot: &Snapshot) -> Result<Decoded, RestoreError> {
     let mut locks = LockImage::default();
     let mut calls = CallImage::default();
     let mut session_keys = SessionKeysImage::default();
+    let mut deadlines = None;
     let mut state_machine = None;
     for (name, bytes) in encoded {
         match name.as_str() {
             LOCKS => locks = Limit::Record.decode(&bytes).map_err(unreadable)?,
             CALLS => calls = Limit::Record.decode(&bytes).map_err(unreadable)?,
             SESSION_KEYS => session_keys = Limit::Record.decode(&bytes).map_err(unreadable)?,
+            EXPIRY => deadlines = Some(Limit::Record.decode(&bytes).map_err(unreadable)?),
             STATE_MACHINE => {
                 let part: (StateMachineRecord, Bytes) =
                     Limit::Record.decode(&bytes).map_err(unreadable)?;
@@ -189,5 +202,5 @@ pub(super) fn decode(snapshot: &Snapshot) -> Result<Decoded, RestoreError> {
     }
     let (state_machine, state) = state_machine.unzip();
     let parts = ImageParts { format, locks, calls, session_keys, state_machine };
-    Ok(Decoded { image, parts, state: state.unwrap_or_default() })
+    Ok(Decoded { image, parts, deadlines, state: state.unwrap_or_default() })
 }

@@ -15,4 +15,5 @@ pub(crate) mod peers;
 pub(crate) mod state_cap;
 pub(crate) mod state_machine_activation;
 pub(crate) mod state_machine_compatibility;
+pub(crate) mod ttl_activation;
 pub(crate) mod vote_transfer;

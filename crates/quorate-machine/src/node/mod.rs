@@ -297,6 +297,7 @@ impl NodeMachine {
         }
         let (requests, mut ctx) = self.requests(now, out);
         requests.report_other_state_machines(&mut ctx);
+        requests.gossip_changed(&mut ctx);
         let discovery = self.peers.discovery(&self.raft);
         if self.raft.cluster().is_none()
             && let Some(cluster) = self.peers.cluster_of_the_log(self.raft.me())
@@ -385,6 +386,10 @@ impl NodeMachine {
         if requests.propose_queued(&mut ctx) {
             self.settle(now, out);
         }
+        let (requests, mut ctx) = self.requests(now, out);
+        if requests.expire_keys(&mut ctx) {
+            self.settle(now, out);
+        }
         if let Some(lifecycle) = &mut self.lifecycle {
             lifecycle.step(now, &self.raft, out);
         }
@@ -434,7 +439,7 @@ impl Machine for NodeMachine {
                 self.peers.connected(now, &peer);
                 self.raft.peer_connected(now, peer, disk, out);
                 let (requests, mut ctx) = self.requests(now, out);
-                requests.forward_queued(&mut ctx);
+                requests.peer_connected(&mut ctx);
             }
             NodeInput::PeerLost { peer, refused } => {
                 self.peers.lost(now, &peer);

@@ -1,5 +1,7 @@
 //! Creates a node from the state on its disk, and replays the committed entries.
 
+use std::time::Duration;
+
 use quorate_core::internal::is_detached;
 use quorate_core::{ClusterId, Instant, LogView as _, Outbox, Recovered, Rng, mutant};
 use quorate_membership::{Membership, Tags};
@@ -51,6 +53,12 @@ impl NodeMachine {
     ) -> Result<Self, NodeError> {
         let state = LoadedState::new(setup.limits.clone(), own);
         start_with_format(setup, state, 2, recovered, seed, now, out)
+    }
+
+    /// Gives the node a wall clock, which it reads only for keys with a TTL. Without one, their TTL pauses while all nodes
+    /// are down.
+    pub const fn use_wall_clock(&mut self, since_1970: fn() -> Duration) {
+        self.requests.use_wall_clock(since_1970);
     }
 
     /// Applies the committed entries that were on the disk, and checks that this program can read the uncommitted ones.

@@ -289,3 +289,10 @@ pub fn tickets_after(
     let tickets = machine.raft.state().recent_tickets().after(index)?;
     Some(tickets.map(|(name, ticket)| quorate_dist_state::LockImage::ticket_key(name, *ticket)))
 }
+
+/// How long ago the oldest overdue key should have been deleted; zero if there is none.
+#[must_use]
+pub fn expiry_lag(machine: &NodeMachine, now: Instant) -> Duration {
+    let Some(earliest) = machine.raft.applier().earliest_deadline() else { return Duration::ZERO };
+    Duration::from_micros(machine.replicator().cluster_time(now).0.saturating_sub(earliest.0))
+}

@@ -1,16 +1,19 @@
 //! Admission: the checks that a request must pass before the node serves or forwards it, and the consistency level that
 //! a write gets.
 
+use quorate_dist_state::internal::ttl_subject;
 use quorate_dist_state::{Command, Failure, Limits, LockOp, Op, Query};
 use quorate_replication::ConsistencyLevel;
 
 use crate::cluster::state_machine_activation::StateMachineActivation;
+use crate::cluster::ttl_activation::check_releases;
 use crate::requests::context::RequestContext;
 
 /// Checks the keys of `query` against the limits.
 pub(super) fn may_read(query: &Query, limits: &Limits) -> Result<(), Failure> {
     let checked = match query {
-        Query::Get { key } | Query::Ticket { name: key, .. } => limits.check_key(key),
+        Query::Get { key } => limits.check_key(ttl_subject(key).unwrap_or(key)),
+        Query::Ticket { name, .. } => limits.check_key(name),
         Query::Range { prefix, after, .. } | Query::Locks { prefix, after } => {
             let after = after.as_ref().map_or(Ok(()), |after| limits.check_key(after));
             limits.check_key(prefix).and(after)
@@ -28,6 +31,12 @@ pub(super) fn may_write(
     ctx: &RequestContext<'_>,
 ) -> Result<(), Failure> {
     limits.check(&command.op).map_err(Failure::Rejected)?;
+    if matches!(command.op, Op::ExpireKeys { .. }) {
+        return Err(Failure::Unsupported("only the leader expires keys".to_owned()));
+    }
+    if command.op.has_ttl() {
+        check_releases(ctx.raft, ctx.peers)?;
+    }
     // An older release could not read the request, and would close the connection.
     let needed = command.op.format();
     if needed > ctx.raft.log().format()

@@ -15,7 +15,7 @@ impl Requests {
     pub(crate) fn expire(&mut self, ctx: &mut RequestContext<'_>) {
         while let Some((number, open)) = self.pending.take_expired(ctx.now) {
             let answer = match open.stage {
-                Stage::Reading(_) => Answer::Failed(Failure::NoQuorum),
+                Stage::Reading { .. } => Answer::Failed(Failure::NoQuorum),
                 Stage::Offered(_) | Stage::Proposed { .. } if mutant!("deadline-called-failed") => {
                     Answer::Failed(Failure::NoQuorum)
                 }

@@ -80,6 +80,10 @@ impl FollowerReads {
         level: ReadLevel,
         raft: &RaftReplica,
     ) -> Option<Answer> {
+        // A lease read may have to wait until overdue keys are deleted.
+        if level == ReadLevel::Lease && raft.applier().earliest_deadline().is_some() {
+            return None;
+        }
         self.freshness(raft)?.is_enough_for(level, || now).then(|| raft.find(now, query))
     }
 

@@ -14,6 +14,9 @@ impl Requests {
     pub(crate) fn deposed(&mut self, ctx: &mut RequestContext<'_>) {
         self.levels.clear();
         self.second_copies.clear();
+        for open in self.pending.take_postponed_reads() {
+            self.fail_or_retry(open, Failure::NotLeading, ctx);
+        }
         for open in self.pending.take_all() {
             let answer = match open.stage {
                 Stage::Held { command, level, .. } => {
@@ -35,7 +38,7 @@ impl Requests {
                     Answer::Unknown(UnknownOutcome::Deposed { at: Some(at) })
                 }
                 Stage::Confirmed { at, reply } => entry_holders::confirmed(ctx.raft, at, reply),
-                Stage::Offered(_) | Stage::Reading(_) | Stage::Transferring => {
+                Stage::Offered(_) | Stage::Reading { .. } | Stage::Transferring => {
                     Answer::Failed(Failure::NotLeading)
                 }
             };

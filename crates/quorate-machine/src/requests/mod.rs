@@ -11,6 +11,7 @@ mod early_acknowledgements;
 mod entry_holders;
 mod follower_reads;
 mod forwarding;
+mod key_expiry;
 mod leadership_loss;
 mod pending;
 mod queued_commands;
@@ -20,6 +21,8 @@ mod second_copy;
 mod stall_check;
 pub(crate) mod state_size_limit;
 mod writes;
+
+use std::time::Duration;
 
 use quorate_core::{ChangeRefused, Instant, LogIndex, RolledBackEntries};
 use quorate_dist_state::{Answer, Failure, Limits, ReadLevel, Request, Revision};
@@ -36,6 +39,7 @@ use crate::requests::context::RequestContext;
 use crate::requests::early_acknowledgements::EarlyAcknowledgements;
 use crate::requests::follower_reads::FollowerReads;
 use crate::requests::forwarding::{Forwards, Waiting};
+use crate::requests::key_expiry::KeyExpiry;
 use crate::requests::pending::{Open, Origin, Pending, Stage};
 use crate::requests::read_view::ReadView;
 use crate::requests::rolled_back_writes::RolledBackWrites;
@@ -60,6 +64,7 @@ pub(crate) struct Requests {
     acknowledged: EarlyAcknowledgements,
     rolled_back: RolledBackWrites,
     activation: StateMachineActivation,
+    key_expiry: KeyExpiry,
 }
 
 impl Requests {
@@ -83,6 +88,7 @@ impl Requests {
             acknowledged: EarlyAcknowledgements::default(),
             rolled_back: RolledBackWrites::recovered(rejected),
             activation: StateMachineActivation::default(),
+            key_expiry: KeyExpiry::default(),
         }
     }
 
@@ -107,6 +113,7 @@ impl Requests {
             reads_at,
             self.forwards.deadline(),
             self.follower_reads.deadline(),
+            self.key_expiry.deadline(raft),
         ]
         .into_iter()
         .flatten()
@@ -123,6 +130,12 @@ impl Requests {
         self.levels.led(ctx.now);
         self.stall_check.end(ctx.raft);
         self.acknowledged.led(ctx.raft.voter().term());
+        self.key_expiry.led(ctx.raft);
+        self.forward_queued(ctx);
+    }
+
+    pub(crate) fn peer_connected(&mut self, ctx: &mut RequestContext<'_>) {
+        self.key_expiry.peer_connected();
         self.forward_queued(ctx);
     }
 
@@ -270,13 +283,15 @@ impl Requests {
             }
             // A lease read is the cheapest proof that the state is fresh enough.
             Request::Read { query, level: ReadLevel::Lease | ReadLevel::Bounded { .. } } => {
-                let id = ReadId(self.pending.add(origin, deadline, Stage::Reading(query)));
+                let stage = Stage::Reading { query, arrived: ctx.now };
+                let id = ReadId(self.pending.add(origin, deadline, stage));
                 ctx.raft.replicate(ctx.now, replication::Input::LeaseRead { id });
             }
             // Session reads are answered by the node that the client asked; a forwarded one is
             // served as linearizable.
             Request::Read { query, level: ReadLevel::Linearizable | ReadLevel::Session { .. } } => {
-                let id = ReadId(self.pending.add(origin, deadline, Stage::Reading(query)));
+                let stage = Stage::Reading { query, arrived: ctx.now };
+                let id = ReadId(self.pending.add(origin, deadline, stage));
                 ctx.raft.replicate(ctx.now, replication::Input::Read { id });
             }
         }
@@ -310,9 +325,11 @@ impl Requests {
     /// any other request.
     fn fail_or_retry(&mut self, open: Open, failure: Failure, ctx: &mut RequestContext<'_>) {
         match open {
-            Open { origin: Origin::Client(client), deadline, stage: Stage::Reading(query) }
-                if failure == Failure::NotLeading && !self.forwards.is_full() =>
-            {
+            Open {
+                origin: Origin::Client(client),
+                deadline,
+                stage: Stage::Reading { query, .. },
+            } if failure == Failure::NotLeading && !self.forwards.is_full() => {
                 let request = Request::Read { query, level: ReadLevel::Linearizable };
                 self.forwards.enqueue(Waiting { client, deadline, request });
             }
@@ -333,6 +350,9 @@ impl Requests {
     pub(crate) fn state_changed(&mut self, ctx: &mut RequestContext<'_>) {
         self.acknowledged.forget_up_to(ctx.raft.applier().applied());
         self.rolled_back.check(ctx.raft, ctx.out);
+        if self.key_expiry.releases_reads(ctx.raft) {
+            self.pending.resume_reads();
+        }
         self.serve_reads(ctx);
         self.follower_reads.serve(ctx);
     }
@@ -344,10 +364,14 @@ impl Requests {
         }
         let applied = ctx.raft.applier().applied().index;
         while let Some(open) = self.pending.take_readable(ctx.now, applied) {
-            if let Stage::Reading(query) = &open.stage {
+            if let Stage::Reading { query, arrived } = &open.stage {
                 let answer = ctx.raft.find(ctx.now, query);
                 self.pending.found(ctx.now, answer.bytes());
-                ctx.reply(open.origin, answer);
+                if self.key_expiry.may_return(query, &answer, *arrived, ctx) {
+                    ctx.reply(open.origin, answer);
+                } else {
+                    self.pending.postpone_read(open);
+                }
             }
         }
     }
@@ -395,6 +419,20 @@ impl Requests {
             self.serve_held(ctx);
         }
         step != Step::None
+    }
+
+    /// Expires keys, and serves the writes that waited until this leader could. Returns whether it acted.
+    pub(crate) fn expire_keys(&mut self, ctx: &mut RequestContext<'_>) -> bool {
+        let has_swept = self.key_expiry.step(ctx);
+        let releases_writes = self.key_expiry.releases_writes(ctx);
+        if releases_writes {
+            self.serve_held(ctx);
+        }
+        has_swept || releases_writes
+    }
+
+    pub(crate) const fn use_wall_clock(&mut self, since_1970: fn() -> Duration) {
+        self.key_expiry.use_wall_clock(since_1970);
     }
 
     pub(crate) const fn activation(&self) -> &StateMachineActivation {

@@ -33,13 +33,13 @@ pub(crate) enum Stage {
     Confirmed { at: LogId, reply: quorate_dist_state::Reply },
     /// A client that waits for a write to reach a level.
     Awaiting { at: LogId, level: ConsistencyLevel },
-    /// A write that waits for the end of a leadership transfer, for a format, for the check after a stall, or for room in
-    /// the command window. It is not in the log.
+    /// A write that waits for the end of a leadership transfer, for a format, for the check after a stall, for key expiry,
+    /// or for room in the command window. It is not in the log.
     Held { command: quorate_dist_state::Command, level: ConsistencyLevel, bytes: usize },
     /// A request to transfer leadership.
     Transferring,
-    /// A read that waits for a majority, or for the state to catch up.
-    Reading(quorate_dist_state::Query),
+    /// A read that waits for a majority, for the state to catch up, or for overdue keys to be deleted.
+    Reading { query: quorate_dist_state::Query, arrived: Instant },
 }
 
 /// An open request.
@@ -68,6 +68,8 @@ pub(crate) struct Pending {
     placed: VecDeque<(LogId, u64)>,
     /// Reads that wait until the index is applied; indexes rise.
     reads: VecDeque<(LogIndex, u64)>,
+    /// Reads that wait for overdue keys to be deleted.
+    postponed: BTreeSet<u64>,
     /// When reads were last answered.
     found_at: Instant,
     /// How many bytes reads returned at `found_at`.
@@ -92,6 +94,7 @@ impl Pending {
             deadlines: BTreeSet::new(),
             placed: VecDeque::new(),
             reads: VecDeque::new(),
+            postponed: BTreeSet::new(),
             found_at: Instant::ZERO,
             found_bytes: 0,
             held_bytes: 0,
@@ -168,6 +171,7 @@ impl Pending {
     pub(crate) fn remove(&mut self, number: u64) -> Option<Open> {
         let open = self.open.remove(&number)?;
         self.deadlines.remove(&(open.deadline, number));
+        self.postponed.remove(&number);
         if let Stage::Held { bytes, .. } = &open.stage {
             self.held_bytes -= bytes;
             self.queued.remove(&number);
@@ -204,6 +208,24 @@ impl Pending {
             }
         }
         None
+    }
+
+    /// Keeps a read that was readable until [`resume_reads`](Self::resume_reads).
+    pub(crate) fn postpone_read(&mut self, Open { origin, deadline, stage }: Open) {
+        let number = self.add(origin, deadline, stage);
+        self.postponed.insert(number);
+    }
+
+    /// Makes the postponed reads the next ones to be answered.
+    pub(crate) fn resume_reads(&mut self) {
+        while let Some(number) = self.postponed.pop_last() {
+            self.reads.push_front((LogIndex::ZERO, number));
+        }
+    }
+
+    pub(crate) fn take_postponed_reads(&mut self) -> Vec<Open> {
+        let numbers = std::mem::take(&mut self.postponed);
+        numbers.into_iter().filter_map(|number| self.remove(number)).collect()
     }
 
     /// A read returned this many bytes.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{Instant, LogView as _, mutant};
-use quorate_dist_state::internal::{KeysView, keys_view};
+use quorate_dist_state::internal::{KeysView, keys_view, ttl_subject};
 use quorate_dist_state::{Found, Limits, Query, ReadLevel, Revision};
 
 use crate::replica::raft::RaftReplica;
@@ -41,6 +41,11 @@ impl ReadView {
             return None;
         }
         let found = match query {
+            // Only the node's loop knows the log's time.
+            Query::Get { key } if ttl_subject(key).is_some() => return None,
+            Query::Get { .. } if level == ReadLevel::Lease && self.may_expire(query) => {
+                return None;
+            }
             Query::Get { key } => {
                 self.limits.check_key(key).ok()?;
                 Found::Item(self.keys.get(key))
@@ -49,6 +54,13 @@ impl ReadView {
             Query::Range { .. } | Query::Ticket { .. } | Query::Locks { .. } => return None,
         };
         Some((found, self.keys.revision()))
+    }
+
+    /// Whether `query` may find a key with a deadline. Only the node's loop can tell whether that is overdue.
+    #[must_use]
+    pub fn may_expire(&self, query: &Query) -> bool {
+        let Query::Get { key } = query else { return true };
+        self.keys.has_deadline(ttl_subject(key).unwrap_or(key))
     }
 }
 

@@ -51,9 +51,15 @@ impl Requests {
         };
         let is_transferring = ctx.raft.is_transferring() && !mutant!("proposes-while-handing-over");
         let must_queue = is_command && !is_retry && !state.commands().has_room();
-        let may_propose = !is_transferring
+        let mut may_propose = !is_transferring
             && can_be_read(&command.op, ctx.raft)
             && !self.stall_check.holds_writes(ctx.now, ctx.raft);
+        if may_propose {
+            match self.key_expiry.prepare_write(&command.op, ctx) {
+                Ok(is_ready) => may_propose = is_ready,
+                Err(failure) => return ctx.reply(origin, Answer::Failed(failure)),
+            }
+        }
         if may_propose && !must_queue {
             let id = ProposalId(self.pending.add(origin, deadline, Stage::Offered(level)));
             ctx.raft.propose(ctx.now, id, bytes.into(), is_command);
@@ -81,7 +87,7 @@ impl Requests {
         }
     }
 
-    /// Serves the writes that waited for the end of a leadership transfer, for a format, or for the check after a stall.
+    /// Serves the [held](Stage::Held) writes again, because what they waited for may have happened.
     pub(crate) fn serve_held(&mut self, ctx: &mut RequestContext<'_>) {
         for Open { origin, deadline, stage } in self.pending.take_held() {
             if let Stage::Held { command, level, .. } = stage {

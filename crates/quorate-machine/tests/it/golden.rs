@@ -261,6 +261,21 @@ fn w4_forwards() {
     check(&requests.map(forward), FORWARD);
 }
 
+#[test]
+fn w4_keys_with_a_ttl() {
+    let ops = [
+        Op::SetWithTtl { key: "k".into(), value: "v".into(), ttl_ms: 9 },
+        Op::SwapWithTtl {
+            key: "k".into(),
+            expected: Expected::Absent,
+            value: "v".into(),
+            ttl_ms: 9,
+        },
+        Op::ExpireKeys { keys: vec!["k".into()], wall_ms: Some(7), downtime_ms: 5 },
+    ];
+    check(&ops, "0b 016b 0176 09; 0c 016b 00 0176 09; 0d 01016b 0107 05;");
+}
+
 fn replicas() -> Vec<Replica> {
     let at = |index| {
         let lag = Lag { entries: 2, bytes: 300, age: Duration::from_millis(1_500) };

@@ -19,9 +19,12 @@ impl Protocol {
     pub const FORMAT_3: u8 = 1;
     /// The process reads logs, journals and snapshots of format 4.
     pub const FORMAT_4: u8 = 2;
+    /// The process can apply writes of keys with a TTL.
+    pub const KEY_TTL: u8 = 4;
 
     /// The versions and features of this build.
-    pub const SUPPORTED: Self = Self { min: 1, max: 1, features: Self::FORMAT_3 | Self::FORMAT_4 };
+    pub const SUPPORTED: Self =
+        Self { min: 1, max: 1, features: Self::FORMAT_3 | Self::FORMAT_4 | Self::KEY_TTL };
 
     /// The versions and features that this node advertises.
     pub(crate) fn advertised() -> Self {

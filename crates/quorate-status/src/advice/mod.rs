@@ -179,7 +179,7 @@ impl Problem {
             Self::MixedEphemeral => Advice::untitled(ephemeral::mixed_voters(view.status)),
             Self::UdpBlocked => Advice::untitled(["gossip arrives over TCP only: allow UDP to the cluster port as well"]),
             // The task that notices one of these knows the details.
-            Self::CapsDiffer | Self::FailoverStoreFailing | Self::LoadingState | Self::ReceivingState | Self::MasterSourceFailing | Self::DiscoveryFailing | Self::SurveyFailing | Self::ForeignSeed | Self::SnapshotFailing | Self::StateMachinesDiffer | Self::SlowStateMachineCall | Self::Diverged | Self::TaskPanicked | Self::RuntimeBlocked | Self::Overloaded | Self::TooManyClients | Self::TooManyWaits => {
+            Self::CapsDiffer | Self::ExpiryBehind | Self::FailoverStoreFailing | Self::LoadingState | Self::ReceivingState | Self::MasterSourceFailing | Self::DiscoveryFailing | Self::SurveyFailing | Self::ForeignSeed | Self::SnapshotFailing | Self::StateMachinesDiffer | Self::SlowStateMachineCall | Self::Diverged | Self::TaskPanicked | Self::RuntimeBlocked | Self::Overloaded | Self::TooManyClients | Self::TooManyWaits => {
                 let symptoms = facts.symptoms.iter().filter(|(problem, _)| *problem == self);
                 Advice::untitled(symptoms.map(|(_, step)| step))
             }

@@ -9,6 +9,7 @@ pub(super) mod mirror;
 mod non_finite;
 pub(crate) mod service_registration;
 pub(super) mod transact;
+mod ttl;
 pub(super) mod unknown_fields;
 mod update;
 
@@ -16,6 +17,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -23,9 +25,11 @@ use serde::de::DeserializeOwned;
 
 use self::non_finite::has_non_finite_float;
 use self::transact::misuse::reject_direct_call;
-use super::State;
 use super::error::{Error, ErrorKind};
 use super::link::Link;
+use super::{State, unexpected};
+use crate::protocol::command::{Expected, Op};
+use crate::protocol::reply::Reply;
 
 /// A map from text keys to values of type `T`, in the shared state. It is cheap to clone.
 ///
@@ -34,7 +38,7 @@ use super::link::Link;
 /// page of 1,000 keys. Writes are [retried safely](State::with_retries): `Ok` means that a write took effect exactly
 /// once, [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
 ///
-/// To change several keys atomically, use [`State::transact`].
+/// To change several keys atomically, use [`State::transact`]. To let keys expire, use [`with_ttl`](Self::with_ttl).
 ///
 /// Reads are cancel safe. If the future of a write is dropped, the write takes effect at most once.
 ///
@@ -51,6 +55,7 @@ pub struct Collection<T, L> {
     state: State<L>,
     prefix: Arc<str>,
     is_strict: bool,
+    ttl: Option<Duration>,
     of: PhantomData<fn() -> T>,
 }
 
@@ -66,6 +71,7 @@ impl<L: Link> State<L> {
             state: self.clone().with_retries(),
             prefix: prefix.into(),
             is_strict: false,
+            ttl: None,
             of: PhantomData,
         }
     }
@@ -99,7 +105,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             .collect()
     }
 
-    /// Sets `key` to `value`. It replaces any old value, even one that cannot be decoded.
+    /// Sets `key` to `value`. It replaces any old value, even one that cannot be decoded, and any old
+    /// [TTL](Self::with_ttl).
     ///
     /// # Errors
     ///
@@ -112,7 +119,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     pub async fn set(&self, key: &str, value: &T) -> Result<(), Error> {
         reject_direct_call()?;
         let (key, value) = self.entry(key, value)?;
-        let written = self.state.set(&key, value).await;
+        let written = self.state.run(Op::set(key.clone(), value, self.ttl)).await;
         written.map(drop).map_err(|error| L::write_error(error).at(&key))
     }
 
@@ -124,9 +131,11 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     pub async fn create(&self, key: &str, value: &T) -> Result<(), Error> {
         reject_direct_call()?;
         let key = self.full(key);
-        match self.state.compare_and_swap(&key, None, Some(encode(&key, value)?)).await {
-            Ok(created) if created.swapped => Ok(()),
-            Ok(_) => Err(Error::from(ErrorKind::AlreadyExists).at(&key)),
+        let op = Op::swap(key.clone(), Expected::Absent, encode(&key, value)?, self.ttl);
+        match self.state.run(op).await {
+            Ok(Reply::Swapped { swapped: true, .. }) => Ok(()),
+            Ok(Reply::Swapped { .. }) => Err(Error::from(ErrorKind::AlreadyExists).at(&key)),
+            Ok(other) => Err(unexpected(&other)),
             Err(error) => Err(L::write_error(error).at(&key)),
         }
     }

@@ -129,6 +129,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         let update = Update {
             state: &self.state,
             key: &key,
+            ttl: self.ttl,
             place: self.state.pools().updates().join(&key),
             deadline: BootClock.now() + self.state.wait,
         };
@@ -219,6 +220,7 @@ fn infallible<T>(
 struct Update<'a, L> {
     state: &'a State<L>,
     key: &'a Bytes,
+    ttl: Option<Duration>,
     place: Place<'a>,
     deadline: Instant,
 }
@@ -353,8 +355,7 @@ impl<L: Link> Update<'_, L> {
             let why = "the update's deadline passed before it could write: make the closure faster, or raise the timeout with `within`";
             return Err(Error::new(ErrorKind::Unavailable, why));
         }
-        let key = self.key.clone();
-        let op = Op::CompareAndSwap { key, expected: input.expected(), new: Some(value) };
+        let op = Op::swap(self.key.clone(), input.expected(), value, self.ttl);
         let error = match self.until_deadline().write_with(session, op).await.map(|ran| ran.reply) {
             Ok(Reply::Swapped { swapped: true, .. }) => return Ok(Swap::Done),
             Ok(Reply::Swapped { current, .. }) => return Ok(Swap::Conflict(current)),

@@ -5,6 +5,7 @@ mod levels;
 mod locks;
 mod model;
 mod sessions;
+mod ttl;
 mod watches;
 
 use std::fmt::Display;
@@ -21,6 +22,8 @@ use crate::protocol::request::{Query, ReadLevel};
 /// Checks an implementation of [`Link`] in about twenty seconds, through two independent handles to the same state. It
 /// uses keys and locks that begin with `prefix`, which must be unused. It includes
 /// [the suite for lock services](quorate_lock::check_lock_service_pair), which runs a real job.
+///
+/// A link may refuse keys with a TTL. If it accepts them, the suite writes some, which a cluster of 0.1.1 can't read.
 ///
 /// The suite injects no faults, so it can't tell what a link does when its store hangs or a response is lost. Test that
 /// in the simulator.
@@ -48,6 +51,7 @@ pub async fn check_link<L: Link>(
         locks::check(one, other, &name("lock/")).await?;
         let watches = watches::changes(one, other, &name("changes/")).await?;
         model::compare([one, other], &name("model/"), watches).await?;
+        ttl::check(one, other, &name("ttl/"), watches).await?;
         watches::mirror(one, other, &name("mirror/")).await?;
         counters(one, other, &name("counter/")).await?;
         sessions::abandon_key(one, &name("abandoned")).await

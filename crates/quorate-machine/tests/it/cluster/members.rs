@@ -150,6 +150,7 @@ impl Scene {
             let features = match format {
                 2 => 0,
                 3 => gossip::Protocol::FORMAT_3,
+                4 => gossip::Protocol::FORMAT_3 | gossip::Protocol::FORMAT_4,
                 _ => info.protocol.features,
             };
             let protocol = gossip::Protocol { features, ..info.protocol };

@@ -5,6 +5,7 @@ pub(crate) mod format;
 pub(crate) mod leaving;
 pub(crate) mod members;
 pub(crate) mod rollback_check;
+mod ttl_activation;
 pub(crate) mod two_nodes;
 pub(crate) mod upgrades;
 pub(crate) mod witness;

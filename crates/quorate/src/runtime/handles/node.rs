@@ -234,6 +234,12 @@ pub fn sync_durations<S>(node: &Node<S>) -> DurationHistogram {
     node.inner.sync_durations.clone()
 }
 
+/// How long ago the oldest overdue key should have been deleted.
+#[must_use]
+pub fn expiry_lag<S>(node: &Node<S>) -> Duration {
+    node.inner.symptoms.expiry_lag()
+}
+
 /// The time that the election's timers have skipped since the start, because this node did not run.
 #[must_use]
 pub fn time_stalled<S>(node: &Node<S>) -> Duration {

@@ -64,7 +64,7 @@ impl<L: Link> Tx<L> {
     {
         let (key, json) = collection.entry(key, value)?;
         self.attempt.admit(&collection.state, &key, Access::Write).await?;
-        self.attempt.workspace()?.write(&key, Some(json));
+        self.attempt.workspace()?.set(&key, json, collection.ttl);
         Ok(())
     }
 
@@ -89,7 +89,7 @@ impl<L: Link> Tx<L> {
         if workspace.value(&key).is_some() {
             return Err(Error::from(ErrorKind::AlreadyExists).at(&key));
         }
-        workspace.write(&key, Some(json));
+        workspace.set(&key, json, collection.ttl);
         Ok(())
     }
 
@@ -102,7 +102,7 @@ impl<L: Link> Tx<L> {
         self.load(collection, &key, Access::Write).await?;
         let mut workspace = self.attempt.workspace()?;
         let existed = workspace.value(&key).is_some();
-        workspace.write(&key, None);
+        workspace.delete(&key);
         Ok(existed)
     }
 
@@ -162,8 +162,27 @@ impl<L: Link> Tx<L> {
         let changed =
             collection.clone().strict().changed(&key, workspace.value(&key), missing, change);
         let Ok((value, json)) = changed.map_err(|error| error.at(&key))?;
-        workspace.write(&key, Some(json));
+        workspace.update(&key, json, collection.ttl);
         Ok(value)
+    }
+
+    /// Sets `key` to the bytes that it has, which restarts its TTL.
+    pub(in crate::running::collection) async fn touch<T>(
+        &self,
+        collection: &Collection<T, L>,
+        key: &str,
+    ) -> Result<(), Error>
+    where
+        T: Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        let key = collection.full(key);
+        self.load(collection, &key, Access::Write).await?;
+        let mut workspace = self.attempt.workspace()?;
+        let Some(json) = workspace.value(&key).cloned() else {
+            return Err(Error::from(ErrorKind::NotFound).at(&key));
+        };
+        workspace.set(&key, json, collection.ttl);
+        Ok(())
     }
 
     async fn load<T>(

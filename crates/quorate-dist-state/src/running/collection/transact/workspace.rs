@@ -1,6 +1,7 @@
 //! [`Workspace`]: the cached reads and buffered writes of one attempt.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -15,9 +16,27 @@ pub(super) struct Workspace {
     /// The reads that are known to be consistent with each other.
     reads: BTreeMap<Bytes, Option<Item>>,
     /// `None` deletes the key.
-    writes: BTreeMap<Bytes, Option<Bytes>>,
+    writes: BTreeMap<Bytes, Option<Put>>,
     /// Every key that the closure has named, even in a call that was interrupted.
     uses: BTreeMap<Bytes, KeyUse>,
+}
+
+/// The new value of a key.
+struct Put {
+    value: Bytes,
+    ttl: Option<Duration>,
+    /// The revision of the stored item that this updates, and whose deadline it keeps. `None` replaces any item.
+    updates: Option<Revision>,
+}
+
+impl Put {
+    fn to_op(&self, key: Bytes) -> Op {
+        let value = self.value.clone();
+        match self.updates {
+            Some(revision) => Op::swap(key, Expected::Revision(revision), value, self.ttl),
+            None => Op::set(key, value, self.ttl),
+        }
+    }
 }
 
 /// What a retry should know about a key.
@@ -53,7 +72,7 @@ impl Workspace {
     /// The value of a known key, after the writes so far.
     pub(super) fn value(&self, key: &Bytes) -> Option<&Bytes> {
         match self.writes.get(key) {
-            Some(written) => written.as_ref(),
+            Some(written) => written.as_ref().map(|put| &put.value),
             None => self.reads[key].as_ref().map(|item| &item.value),
         }
     }
@@ -63,8 +82,25 @@ impl Workspace {
         debug_assert!(earlier.is_none(), "the closure may have relied on the earlier read");
     }
 
-    pub(super) fn write(&mut self, key: &Bytes, value: Option<Bytes>) {
-        self.writes.insert(key.clone(), value);
+    pub(super) fn set(&mut self, key: &Bytes, value: Bytes, ttl: Option<Duration>) {
+        self.writes.insert(key.clone(), Some(Put { value, ttl, updates: None }));
+    }
+
+    /// Changes the value of a known key. It keeps the deadline that it has after the writes so far, or else gets `ttl`.
+    pub(super) fn update(&mut self, key: &Bytes, value: Bytes, ttl: Option<Duration>) {
+        let put = match self.writes.get(key) {
+            Some(Some(earlier)) => Put { value, ttl: earlier.ttl.or(ttl), ..*earlier },
+            Some(None) => Put { value, ttl, updates: None },
+            None => {
+                let updates = self.reads[key].as_ref().map(|item| item.mod_revision);
+                Put { value, ttl, updates }
+            }
+        };
+        self.writes.insert(key.clone(), Some(put));
+    }
+
+    pub(super) fn delete(&mut self, key: &Bytes) {
+        self.writes.insert(key.clone(), None);
     }
 
     pub(super) fn has_writes(&self) -> bool {
@@ -81,8 +117,8 @@ impl Workspace {
     }
 
     pub(super) fn changes(&self) -> Vec<Op> {
-        let change = |(key, value): (&Bytes, &Option<Bytes>)| match value {
-            Some(value) => Op::Set { key: key.clone(), value: value.clone() },
+        let change = |(key, put): (&Bytes, &Option<Put>)| match put {
+            Some(put) => put.to_op(key.clone()),
             None => Op::Delete { key: key.clone() },
         };
         self.writes.iter().map(change).collect()
@@ -92,7 +128,8 @@ impl Workspace {
     pub(super) fn check_size(&self) -> Result<(), Error> {
         check_count(self.reads.len() + self.writes.len())?;
         let keys = self.reads.keys().chain(self.writes.keys());
-        let bytes: usize = keys.chain(self.writes.values().flatten()).map(Bytes::len).sum();
+        let values = self.writes.values().flatten().map(|put| &put.value);
+        let bytes: usize = keys.chain(values).map(Bytes::len).sum();
         if bytes as u64 <= TXN_BYTES_MAX {
             return Ok(());
         }

@@ -112,6 +112,7 @@ pub(super) async fn replay(
     #[cfg(feature = "multi-master")]
     let merged = open_multi_master_data(config, &identity.node).await?;
 
+    machine.use_wall_clock(quorate_core::since_1970);
     stream_large_states(&mut machine);
     if own_thread {
         run_commands_in_batches(&mut machine);

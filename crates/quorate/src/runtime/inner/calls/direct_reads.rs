@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{Clock as _, Instant};
-use quorate_dist_state::{Answer, Found, Query, ReadLevel, Request, Revision};
+use quorate_dist_state::{Answer, Found, KeyDeadlines, Query, ReadLevel, Request, Revision};
 use quorate_machine::internal::{ReadView, read_view};
 use quorate_machine::{NodeInput, NodeMachine, RequestId};
 use quorate_tokio::internal::ViewSlots;
@@ -25,6 +25,8 @@ pub(crate) struct DirectReads {
     view: ViewSlots<ReadView>,
     /// Only a hint. A follower is often behind the leader's revision, so it forwards whole reads instead.
     leads: AtomicBool,
+    /// The last revision at which no key had a deadline.
+    no_deadlines_at: AtomicU64,
     /// Whether the loop is in a step. If so, `step_ended` is notified at its end.
     is_stepping: AtomicBool,
     step_ended: Notify,
@@ -50,6 +52,10 @@ impl DirectReads {
         let view = read_view(machine);
         self.leads.store(view.is_some() && machine.replicator().is_leading(), Ordering::Relaxed);
         if let Some(view) = view {
+            let store = machine.store();
+            if store.key_deadlines().and_then(KeyDeadlines::earliest).is_none() {
+                self.no_deadlines_at.store(store.revision().0, Ordering::Relaxed);
+            }
             self.view.publish(view);
         }
         self.end_step();
@@ -76,6 +82,21 @@ impl DirectReads {
 
     fn read(&self, query: &Query, level: ReadLevel) -> Option<(Found, Revision)> {
         self.view.read(|view| view.read(query, level, || BootClock.now()))?
+    }
+
+    /// Reads a state that includes `seen`, unless the key has a deadline.
+    fn read_permanent(&self, query: &Query, seen: Revision) -> Option<(Found, Revision)> {
+        self.view.read(|view| {
+            if view.may_expire(query) {
+                return None;
+            }
+            view.read(query, ReadLevel::Session { seen }, || BootClock.now())
+        })?
+    }
+
+    /// Only a hint, which saves a useless round.
+    fn may_expire(&self, query: &Query) -> bool {
+        self.view.read(|view| view.may_expire(query)) == Some(true)
     }
 }
 
@@ -107,13 +128,21 @@ impl Calls {
         let is_get = matches!(query, Query::Get { .. });
         if is_get
             && level == ReadLevel::Linearizable
+            && !self.direct.may_expire(&query)
             && let Some(seen) = self.read_index(wait).await
         {
-            level = ReadLevel::Session { seen };
+            // Unlike a linearizable read, a session read would return an overdue key.
+            let read = || self.direct.read_permanent(&query, seen);
+            if seen.0 <= self.direct.no_deadlines_at.load(Ordering::Relaxed) {
+                level = ReadLevel::Session { seen };
+            } else if let Some((found, revision)) = self.read_next_view(read, end).await {
+                return Answer::Found { found, revision };
+            }
         }
+        let read = || self.direct.read(&query, level);
         if is_get
             && !matches!(level, ReadLevel::Linearizable | ReadLevel::Dirty)
-            && let Some((found, revision)) = self.read_next_view(&query, level, end).await
+            && let Some((found, revision)) = self.read_next_view(read, end).await
         {
             return Answer::Found { found, revision };
         }
@@ -138,16 +167,15 @@ impl Calls {
     /// Reads the current view or, during a step, the next one.
     async fn read_next_view(
         &self,
-        query: &Query,
-        level: ReadLevel,
+        read: impl Fn() -> Option<(Found, Revision)> + Send,
         end: Instant,
     ) -> Option<(Found, Revision)> {
-        if let Some(found) = self.direct.read(query, level) {
+        if let Some(found) = read() {
             return Some(found);
         }
         tokio::select! {
             biased;
-            () = self.direct.after_step() => self.direct.read(query, level),
+            () = self.direct.after_step() => read(),
             () = self.sleep(end.since(BootClock.now())) => None,
         }
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::internal::FailingJob;
 use quorate_core::{BootClock, Clock as _, Instant};
-use quorate_machine::internal::{apply_needs_restart, limit_usages};
+use quorate_machine::internal::{apply_needs_restart, expiry_lag, limit_usages};
 use quorate_machine::{LimitUsage, NodeMachine};
 use quorate_status::Problem;
 use quorate_status::internal::StoreCheck;
@@ -21,6 +21,8 @@ use self::disk_progress::DiskProgress;
 use self::refusals::Refusals;
 use self::stalls::Stalls;
 use self::udp_loss::GossipHeard;
+
+const EXPIRY_LAG_MAX: Duration = Duration::from_secs(300);
 
 /// The signs of trouble that the status does not show.
 pub(crate) struct Symptoms {
@@ -36,6 +38,7 @@ pub(crate) struct Symptoms {
     failing_jobs: Mutex<Vec<FailingJob>>,
     stalls: Mutex<Stalls>,
     limits: Mutex<Option<[LimitUsage; 3]>>,
+    expiry_lag: Mutex<Duration>,
     /// Whether the crate `quorate-api` serves this node.
     has_api: AtomicBool,
     /// Whether failover is only enabled in case the program wants a primary.
@@ -59,6 +62,7 @@ impl Symptoms {
             failing_jobs: Mutex::default(),
             stalls: Mutex::new(Stalls::new(now)),
             limits: Mutex::default(),
+            expiry_lag: Mutex::default(),
             has_api: AtomicBool::new(false),
             is_primary_optional: AtomicBool::new(false),
             has_failover_store: AtomicBool::new(false),
@@ -107,7 +111,23 @@ impl Symptoms {
         let mut incidents = self.incidents.lock();
         incidents.retain(|_, (_, until)| BootClock.now() < *until);
         let incidents = incidents.iter().map(|(problem, (step, _))| (*problem, step.clone()));
-        self.lasting.lock().clone().into_iter().chain(incidents).collect()
+        self.lasting
+            .lock()
+            .clone()
+            .into_iter()
+            .chain(incidents)
+            .chain(self.expiry_problem())
+            .collect()
+    }
+
+    fn expiry_problem(&self) -> Option<(Problem, String)> {
+        let step = "expired keys have not been deleted for over 5 minutes, so mirrors still have them: check that this \
+                    node follows a leader, or write fewer keys with a TTL";
+        (self.expiry_lag() >= EXPIRY_LAG_MAX).then(|| (Problem::ExpiryBehind, step.to_owned()))
+    }
+
+    pub(crate) fn expiry_lag(&self) -> Duration {
+        *self.expiry_lag.lock()
     }
 
     /// Shows `text` in the health summary for a while. Of consecutive incidents of one kind, only the first is logged.
@@ -134,6 +154,7 @@ impl Symptoms {
     /// Records a turn of the node's loop.
     pub(crate) fn turned(&self, now: Instant, machine: &NodeMachine) {
         *self.limits.lock() = Some(limit_usages(machine.store()));
+        *self.expiry_lag.lock() = expiry_lag(machine, now);
         self.apply_needs_restart.store(apply_needs_restart(machine), Ordering::Relaxed);
         self.stalls.lock().turned(now, machine.voter().clock().skipped());
     }

@@ -1,0 +1,246 @@
+//! [`KeyExpiry`]: a leader deletes keys at their deadline, and keeps requests from seeing them afterwards.
+//!
+//! It does both with [`Op::ExpireKeys`] entries, called *sweeps* here, of which one is in flight at a time.
+//!
+//! 1. While keys have deadlines, the first sweep of a term reports the [`downtime`]. Writes follow it in the log, and
+//!    reads wait until it is applied.
+//! 2. A write with a TTL follows a recent sweep of the same term, so that earlier downtime is never charged to its key.
+//! 3. A read that finds an overdue key waits for the sweep that deletes it. Writes need no such rule, because the store
+//!    deletes the overdue keys that they name.
+
+mod batch;
+mod downtime;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{ClusterTime, Instant, LogIndex, LogView as _, millis, mutant};
+use quorate_dist_state::internal::ttl_subject;
+use quorate_dist_state::{Answer, Command, Failure, Found, Op, Query};
+
+use self::batch::Batch;
+use self::downtime::DowntimeMeter;
+use crate::cluster::ttl_activation::{is_ttl_active, may_be_active_at_tip};
+use crate::effect::Effect;
+use crate::event::NodeEvent;
+use crate::replica::raft::RaftReplica;
+use crate::requests::admission::is_upkeep;
+use crate::requests::context::RequestContext;
+
+/// The shortest time between two sweeps, unless a backlog or a read waits.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+
+/// The longest time between two sweeps while keys have deadlines, which keeps the reading of the wall clock fresh.
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+
+/// How soon a sweep is proposed again after a full log has refused it.
+const RETRY_AFTER: Duration = Duration::from_millis(10);
+
+/// Less downtime than this is counted without an event.
+const NOTABLE_DOWNTIME: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(crate) struct KeyExpiry {
+    downtime: DowntimeMeter,
+    /// Whether the log may have had deadlines when this node was elected.
+    may_inherit_deadlines: bool,
+    /// When the last sweep of this term was proposed.
+    swept_at: Option<Instant>,
+    /// The entry of that sweep, until it is applied.
+    in_flight: Option<LogIndex>,
+    /// Whether the next sweep follows without a pause.
+    is_urgent: bool,
+    retry_at: Instant,
+    /// The overdue keys for which reads wait.
+    awaited: Batch,
+    /// Why writes are held, if any are.
+    holds_writes_for: Option<Obstacle>,
+}
+
+/// Why this node can't propose a sweep.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    /// It hasn't applied the earlier terms yet, or is giving up its leadership.
+    NotInCharge,
+    /// The sweep would activate keys with a TTL, but a member is away or older.
+    Members,
+}
+
+impl KeyExpiry {
+    pub(crate) const fn use_wall_clock(&mut self, since_1970: fn() -> Duration) {
+        self.downtime.use_wall_clock(since_1970);
+    }
+
+    /// This node leads from now on.
+    pub(crate) fn led(&mut self, raft: &RaftReplica) {
+        *self = Self {
+            downtime: std::mem::take(&mut self.downtime),
+            may_inherit_deadlines: may_be_active_at_tip(raft),
+            ..Self::default()
+        };
+    }
+
+    /// The peer may have restarted. Once it has seen a fresh sweep, it no longer depends on its wall clock.
+    pub(crate) const fn peer_connected(&mut self) {
+        self.is_urgent = true;
+    }
+
+    /// Proposes the sweep that must precede `op`, if it needs one. Returns `false` if `op` has to be held.
+    pub(crate) fn prepare_write(
+        &mut self,
+        op: &Op,
+        ctx: &mut RequestContext<'_>,
+    ) -> Result<bool, Failure> {
+        if !self.needs_sweep_before(op, ctx) {
+            return Ok(true);
+        }
+        if let Some(obstacle) = obstacle(ctx) {
+            self.holds_writes_for.get_or_insert(obstacle);
+            return Ok(false);
+        }
+        if self.sweep(ctx) { Ok(true) } else { Err(Failure::Overloaded) }
+    }
+
+    fn needs_sweep_before(&self, op: &Op, ctx: &RequestContext<'_>) -> bool {
+        if let Some(last) = self.swept_at {
+            return ctx.now.since(last) >= PAUSE_MAX && op.has_ttl();
+        }
+        let may_have_deadlines = if has_applied_own_term(ctx.raft) {
+            ctx.raft.applier().earliest_deadline().is_some()
+        } else {
+            self.may_inherit_deadlines
+        };
+        op.has_ttl() || (may_have_deadlines && op.changes_a_key() && !is_upkeep(op))
+    }
+
+    /// Whether `answer` may be the response to a read that `arrived` at this time. If not, read again after the next
+    /// sweep.
+    pub(crate) fn may_return(
+        &mut self,
+        query: &Query,
+        answer: &Answer,
+        arrived: Instant,
+        ctx: &RequestContext<'_>,
+    ) -> bool {
+        let applier = ctx.raft.applier();
+        let Some(deadlines) = applier.store().key_deadlines() else { return true };
+        let mut keys = keys_in(query, answer);
+        if applier.expiry_term() != Some(ctx.raft.voter().term()) {
+            // Until the downtime is counted, any deadline may have passed.
+            return keys.iter().all(|key| deadlines.of(key).is_none());
+        }
+        // Later deadlines don't count, or a listing might never catch up with a steady stream of them.
+        let waited = ctx.now.since(arrived).as_micros() as u64;
+        let now = ctx.raft.replicator().cluster_time(ctx.now);
+        let arrived = ClusterTime(now.0.saturating_sub(waited));
+        keys.retain(|key| deadlines.is_overdue(key, arrived));
+        if keys.is_empty() || mutant!("read-sees-overdue-key") {
+            return true;
+        }
+        self.awaited.fill(keys);
+        false
+    }
+
+    /// Whether the waiting reads should be served again, because a sweep has been applied or no deadline is left. They
+    /// then say anew which keys they need.
+    pub(crate) fn releases_reads(&mut self, raft: &RaftReplica) -> bool {
+        let applier = raft.applier();
+        let has_swept = self.in_flight.take_if(|index| applier.reaches(*index)).is_some();
+        let releases = has_swept || applier.earliest_deadline().is_none();
+        if releases {
+            self.awaited = Batch::default();
+        }
+        releases
+    }
+
+    /// Runs after every input. Proposes a sweep if one is due, and returns whether it has tried to.
+    pub(crate) fn step(&mut self, ctx: &mut RequestContext<'_>) -> bool {
+        self.downtime.observe(ctx.now, ctx.raft);
+        let is_due = self.deadline(ctx.raft).is_some_and(|due| due <= ctx.now);
+        if is_due {
+            self.sweep(ctx);
+        }
+        is_due
+    }
+
+    /// Whether the held writes should be served again, because what they waited for has changed.
+    pub(crate) fn releases_writes(&mut self, ctx: &RequestContext<'_>) -> bool {
+        let has_changed = |waited: &mut Obstacle| obstacle(ctx) != Some(*waited);
+        ctx.raft.is_leading() && self.holds_writes_for.take_if(has_changed).is_some()
+    }
+
+    /// When the next sweep is due.
+    pub(crate) fn deadline(&self, raft: &RaftReplica) -> Option<Instant> {
+        let earliest = raft.applier().earliest_deadline()?;
+        if !is_in_charge(raft) || self.in_flight.is_some() {
+            return None;
+        }
+        let due = match self.swept_at {
+            Some(last) if !self.is_urgent && self.awaited.is_empty() => {
+                let expires_at = raft.replicator().instant_of(earliest);
+                expires_at.clamp(last + PAUSE_MIN, last + PAUSE_MAX)
+            }
+            _ => Instant::ZERO,
+        };
+        Some(due.max(self.retry_at))
+    }
+
+    /// Proposes a sweep. Returns whether the log had room for it.
+    fn sweep(&mut self, ctx: &mut RequestContext<'_>) -> bool {
+        let now = ctx.now;
+        let is_first = self.swept_at.is_none();
+        let downtime = if is_first { self.downtime.measure(now, ctx.raft) } else { Duration::ZERO };
+        let mut batch = std::mem::take(&mut self.awaited);
+        let time = ctx.raft.replicator().cluster_time(now) + downtime;
+        let deadlines = ctx.raft.applier().store().key_deadlines();
+        let has_backlog = deadlines.is_some_and(|deadlines| !batch.fill(deadlines.overdue(time)));
+        let op = Op::ExpireKeys {
+            keys: batch.into_keys(),
+            wall_ms: self.downtime.wall_ms(),
+            downtime_ms: millis(downtime),
+        };
+
+        let index = ctx.raft.log().tip().index.next();
+        ctx.raft.propose_unasked(now, &Command { tag: None, op });
+        if ctx.raft.log().tip().index < index {
+            self.is_urgent = true;
+            self.retry_at = now + RETRY_AFTER;
+            return false;
+        }
+        self.is_urgent = has_backlog;
+        self.swept_at = Some(now);
+        self.in_flight = Some(index);
+        if downtime >= NOTABLE_DOWNTIME {
+            ctx.out.push(Effect::Event(NodeEvent::DowntimeCounted { downtime }));
+        }
+        true
+    }
+}
+
+fn obstacle(ctx: &RequestContext<'_>) -> Option<Obstacle> {
+    if !is_in_charge(ctx.raft) {
+        return Some(Obstacle::NotInCharge);
+    }
+    let is_blocked = !is_ttl_active(ctx.raft) && ctx.members().lacking_key_ttl().next().is_some();
+    is_blocked.then_some(Obstacle::Members)
+}
+
+fn is_in_charge(raft: &RaftReplica) -> bool {
+    raft.is_leading() && has_applied_own_term(raft) && raft.has_state() && !raft.is_transferring()
+}
+
+fn has_applied_own_term(raft: &RaftReplica) -> bool {
+    raft.applier().applied().term == raft.voter().term()
+}
+
+/// The keys that `answer` shows to exist.
+fn keys_in(query: &Query, answer: &Answer) -> Vec<Bytes> {
+    let Answer::Found { found, .. } = answer else { return Vec::new() };
+    match (query, found) {
+        (Query::Get { key }, Found::Item(Some(_))) => {
+            vec![key.slice_ref(ttl_subject(key).unwrap_or(key))]
+        }
+        (_, Found::Page { items, .. }) => items.iter().map(|(key, _)| key.clone()).collect(),
+        _ => Vec::new(),
+    }
+}
