@@ -42,7 +42,7 @@ BEGIN
             PERFORM FROM quorate_locks WHERE name = lock_name FOR NO KEY UPDATE SKIP LOCKED;
             IF NOT FOUND THEN RETURN NULL; END IF;
         END IF;
-        -- Orders the tokens, and orders a takeover with the fenced writes of quorate_commit.
+        -- Orders the tokens, and orders a takeover with the fenced writes of quorate_commit_keys.
         PERFORM pg_advisory_xact_lock('quorate_locks'::regclass::oid::int, -2);
         new_token := quorate_next_token();
         INSERT INTO quorate_locks AS held (name, owner, ttl_ms, token, timed_token, beat, beat_at)

@@ -17,46 +17,55 @@ CREATE OR REPLACE FUNCTION quorate_retains(seen bigint) RETURNS boolean LANGUAGE
 $$;
 
 -- The newest commit and the named rows. Also the keys of `owning_sessions`, without their values.
-CREATE OR REPLACE FUNCTION quorate_load(
+--
+-- A key with a TTL comes with its `deadline` and the server's `clock`, even if it is overdue.
+CREATE OR REPLACE FUNCTION quorate_load_keys(
     keys bytea[], needs_value boolean[], sessions bigint[], owning_sessions bigint[], lock_names text[], lock_tokens bigint[]
 ) RETURNS TABLE (
-    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint
+    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint,
+    deadline timestamptz, clock timestamptz
 ) LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN QUERY
-    SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, revision, stamp, NULL::bigint FROM quorate_head()
+    SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, revision, stamp, NULL::bigint, NULL::timestamptz, now()
+    FROM quorate_head()
     UNION ALL
-    SELECT 'key', k.key, CASE WHEN n.is_needed THEN k.value END, k.create_revision, k.mod_revision, k.version, k.session
+    SELECT 'key', k.key, CASE WHEN n.is_needed THEN k.value END, k.create_revision, k.mod_revision, k.version, k.session,
+        k.expires_at, now()
     FROM unnest(keys, needs_value) AS n (key, is_needed),
         LATERAL (SELECT * FROM quorate_keys k WHERE k.key = n.key LIMIT 1) AS k;
     IF cardinality(sessions) + cardinality(lock_names) > 0 THEN
         RETURN QUERY
-        SELECT 'key', k.key, NULL::bytea, k.create_revision, k.mod_revision, k.version, k.session
+        SELECT 'key', k.key, NULL::bytea, k.create_revision, k.mod_revision, k.version, k.session, k.expires_at, now()
         FROM quorate_keys k WHERE k.session = ANY (owning_sessions) AND k.key <> ALL (keys)
         UNION ALL
-        SELECT 'session', NULL, s.data, NULL, s.base, s.version, s.id FROM quorate_sessions s WHERE s.id = ANY (sessions)
+        SELECT 'session', NULL, s.data, NULL, s.base, s.version, s.id, NULL, NULL FROM quorate_sessions s WHERE s.id = ANY (sessions)
         UNION ALL
-        SELECT 'lock', NULL, NULL, NULL, NULL, n.place, NULL
+        SELECT 'lock', NULL, NULL, NULL, NULL, n.place, NULL, NULL, NULL
         FROM unnest(lock_names, lock_tokens) WITH ORDINALITY AS n (name, token, place)
         WHERE (SELECT l.owner FROM quorate_locks l WHERE l.name = n.name AND l.token = n.token) IS NOT NULL;
     END IF;
     PERFORM quorate_end_read('quorate_keys');
 END $$;
 
--- The newest commit and the first keys of a range, in the columns of quorate_load.
-CREATE OR REPLACE FUNCTION quorate_range(first_key bytea, last_key bytea, keys_max bigint, bytes_max bigint)
-RETURNS TABLE (
-    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint
+-- The newest commit and the first keys of a range, in the columns of quorate_load_keys.
+CREATE OR REPLACE FUNCTION quorate_range_keys(
+    first_key bytea, last_key bytea, keys_max bigint, bytes_max bigint, hides_overdue boolean DEFAULT false
+) RETURNS TABLE (
+    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint,
+    deadline timestamptz, clock timestamptz
 ) LANGUAGE plpgsql STABLE AS $$
 #variable_conflict use_column
 BEGIN
     RETURN QUERY
-    SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, revision, stamp, NULL::bigint FROM quorate_head()
+    SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, revision, stamp, NULL::bigint, NULL::timestamptz, now()
+    FROM quorate_head()
     UNION ALL
-    SELECT 'key', key, value, create_revision, mod_revision, version, session FROM (
+    SELECT 'key', key, value, create_revision, mod_revision, version, session, expires_at, now() FROM (
         SELECT *, sum(length(key) + length(value)) OVER (ORDER BY key ROWS UNBOUNDED PRECEDING)
             - length(key) - length(value) AS bytes_before
-        FROM quorate_keys WHERE key BETWEEN first_key AND last_key ORDER BY key LIMIT keys_max
+        FROM quorate_keys WHERE key BETWEEN first_key AND last_key AND (hides_overdue AND expires_at <= now()) IS NOT TRUE
+        ORDER BY key LIMIT keys_max
     ) AS page WHERE bytes_before <= bytes_max;
     PERFORM quorate_end_read('quorate_keys');
 END $$;

@@ -74,6 +74,45 @@ BEGIN
     PERFORM quorate_end_read('quorate_sessions');
 END $$;
 
+-- Those releases can't expire a key, so they take an overdue one to be absent.
+CREATE OR REPLACE FUNCTION quorate_load(
+    keys bytea[], needs_value boolean[], sessions bigint[], owning_sessions bigint[], lock_names text[], lock_tokens bigint[]
+) RETURNS TABLE (
+    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint
+) LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    SELECT kind, key, value, create_revision, mod_revision, version, session
+    FROM quorate_load_keys(keys, needs_value, sessions, owning_sessions, lock_names, lock_tokens)
+    WHERE (deadline <= clock) IS NOT TRUE;
+END $$;
+
+CREATE OR REPLACE FUNCTION quorate_range(first_key bytea, last_key bytea, keys_max bigint, bytes_max bigint)
+RETURNS TABLE (
+    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint
+) LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    SELECT kind, key, value, create_revision, mod_revision, version, session
+    FROM quorate_range_keys(first_key, last_key, keys_max, bytes_max, hides_overdue => true);
+END $$;
+
+-- Their writes keep a live deadline, because a `set` looks like an `update` here.
+CREATE OR REPLACE PROCEDURE quorate_commit(
+    read_keys bytea[], read_revisions bigint[], lock_names text[], lock_tokens bigint[],
+    session_ids bigint[], session_versions bigint[], session_ttls bigint[], session_data bytea[],
+    revisions bigint[], parts int[], keys bytea[], new_values bytea[], creations bigint[], versions bigint[], owners bigint[],
+    writer_id bigint, waited_ms bigint, INOUT base_revision bigint DEFAULT NULL, INOUT stale_keys bytea[] DEFAULT NULL
+) LANGUAGE plpgsql AS $$
+BEGIN
+    CALL quorate_commit_keys(
+        read_keys, read_revisions, lock_names, lock_tokens, session_ids, session_versions, session_ttls, session_data,
+        revisions, parts, keys, new_values, creations, versions, owners, '{}', writer_id, waited_ms, base_revision, stale_keys
+    );
+END $$;
+
 -- For schema version 2.
 CREATE OR REPLACE PROCEDURE quorate_sweep() LANGUAGE plpgsql AS $$
 BEGIN

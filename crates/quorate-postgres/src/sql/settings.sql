@@ -4,7 +4,9 @@ DO $$
 DECLARE
     name text;
 BEGIN
-    FOREACH name IN ARRAY '{load, range, scan, held, read_locks, read_records, read_versions, overdue_sessions}'::text[] LOOP
+    FOREACH name IN ARRAY
+        '{load_keys, range_keys, load, range, scan, held, read_locks, read_records, read_versions, overdue_sessions}'::text[]
+    LOOP
         EXECUTE format(
             'ALTER FUNCTION quorate_%s SET search_path FROM CURRENT SET plan_cache_mode = force_generic_plan SET jit = off '
             'SET enable_seqscan = off SET enable_bitmapscan = off SET lock_timeout = 800', name

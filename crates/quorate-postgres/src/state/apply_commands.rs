@@ -5,11 +5,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, entropy, millis};
+use quorate_dist_state::internal::with_deadlines;
 use quorate_dist_state::{Command, KeyChange, Op, Reply, Revision, SessionId, Store};
 
+use super::key_expiry::Deadlines;
 use super::rows::{Loaded, PROVISIONAL, Wanted, limits, lock_columns};
 use crate::connection::{Fault, Kind, Lane, param};
 use crate::sql_values::bigint;
+
+/// Stands for the deadline in a key's row. Commands are applied at the time zero, so any other deadline is a new TTL.
+const STORED_DEADLINE: ClusterTime = ClusterTime(u64::MAX);
 
 pub(super) struct Batch {
     store: Store,
@@ -34,6 +39,7 @@ struct Change {
     create_revision: i64,
     version: i64,
     session: Option<i64>,
+    ttl_ms: Option<i64>,
 }
 
 pub(super) enum Committed {
@@ -44,7 +50,7 @@ pub(super) enum Committed {
 }
 
 impl Batch {
-    pub(super) fn new(wanted: Wanted, loaded: Loaded) -> Self {
+    pub(super) fn new(wanted: Wanted, loaded: Loaded, deadlines: &Deadlines) -> Self {
         let Loaded { head, rows, session_versions } = loaded;
         let mut read: BTreeMap<_, _> = wanted.keys.into_keys().map(|key| (key, 0)).collect();
         read.extend(
@@ -53,7 +59,7 @@ impl Batch {
         let (lock_names, lock_tokens) = lock_columns(rows.locks.iter());
         let store = Store::from_rows(limits(), PROVISIONAL, rows);
         Self {
-            store,
+            store: with_deadlines(store, deadlines.keys().map(|key| (key, STORED_DEADLINE))),
             loaded_at: head.revision,
             read,
             lock_names,
@@ -93,10 +99,27 @@ impl Batch {
                     item.as_ref().map_or(0, |item| bigint(item.create_revision.0));
                 let version = item.map_or(0, |item| bigint(item.version));
                 let session = self.store.session_of(&change.key).map(|id| bigint(id.0));
-                self.changes.push(Change { change, part, create_revision, version, session });
+                let ttl_ms = self.ttl_ms(&change.key);
+                self.changes.push(Change {
+                    change,
+                    part,
+                    create_revision,
+                    version,
+                    session,
+                    ttl_ms,
+                });
             }
         }
         reply
+    }
+
+    /// The new TTL of `key`. Zero makes it permanent, and `None` keeps the deadline in its row.
+    fn ttl_ms(&self, key: &[u8]) -> Option<i64> {
+        match self.store.key_deadlines().and_then(|deadlines| deadlines.of(key)) {
+            None => Some(0),
+            Some(STORED_DEADLINE) => None,
+            Some(ClusterTime(micros)) => Some(bigint(micros / 1_000)),
+        }
     }
 
     /// `writer` identifies this process. If `waited` is not zero and the batch conflicts, it reserves the next turn.
@@ -130,10 +153,11 @@ impl Batch {
             param(&changes.create_revisions),
             param(&changes.versions),
             param(&changes.sessions),
+            param(&changes.ttls),
             param(&writer),
             param(&waited_ms),
         ];
-        let row = lane.call("quorate_commit", &params).await?;
+        let row = lane.call("quorate_commit_keys", &params).await?;
         Ok(match row.get::<_, Option<i64>>("base_revision") {
             Some(base) => Committed::After(Revision(base.unsigned_abs())),
             None => {
@@ -164,7 +188,7 @@ impl Batch {
 
     fn change_columns(&self) -> ChangeColumns<'_> {
         let mut columns = ChangeColumns::default();
-        for Change { change, part, create_revision, version, session } in &self.changes {
+        for Change { change, part, create_revision, version, session, ttl_ms } in &self.changes {
             columns.revisions.push(bigint(change.revision.0));
             columns.parts.push(*part);
             columns.keys.push(&change.key);
@@ -172,12 +196,13 @@ impl Batch {
             columns.create_revisions.push(*create_revision);
             columns.versions.push(*version);
             columns.sessions.push(*session);
+            columns.ttls.push(*ttl_ms);
         }
         columns
     }
 }
 
-/// The sessions of a batch, as array parameters of `quorate_commit`. A closed session has no TTL and no data.
+/// The sessions of a batch, as array parameters of `quorate_commit_keys`. A closed session has no TTL and no data.
 #[derive(Default)]
 struct SessionColumns {
     ids: Vec<i64>,
@@ -186,7 +211,7 @@ struct SessionColumns {
     data: Vec<Option<Vec<u8>>>,
 }
 
-/// The changes of a batch, as array parameters of `quorate_commit`.
+/// The changes of a batch, as array parameters of `quorate_commit_keys`.
 #[derive(Default)]
 struct ChangeColumns<'a> {
     revisions: Vec<i64>,
@@ -196,6 +221,7 @@ struct ChangeColumns<'a> {
     create_revisions: Vec<i64>,
     versions: Vec<i64>,
     sessions: Vec<Option<i64>>,
+    ttls: Vec<Option<i64>>,
 }
 
 #[cfg(test)]
@@ -205,8 +231,8 @@ mod tests {
     #[test]
     fn only_a_session_that_a_command_has_used_is_stored() {
         let session_versions = [(SessionId(1), 5), (SessionId(2), 5)].into();
-        let mut batch =
-            Batch::new(Wanted::default(), Loaded { session_versions, ..Loaded::default() });
+        let loaded = Loaded { session_versions, ..Loaded::default() };
+        let mut batch = Batch::new(Wanted::default(), loaded, &Deadlines::new());
         batch.apply(&Command { tag: None, op: Op::KeepAlive { session: SessionId(2) } });
         assert_eq!(batch.session_columns().unwrap().ids, [2]);
     }

@@ -1,5 +1,5 @@
-//! The task that closes expired sessions and deletes old changes. Every process runs one, and `sql/expiry.sql` decides
-//! which sessions have expired.
+//! The task that closes expired sessions, and deletes overdue keys and old changes. Every process runs one, and
+//! `sql/expiry.sql` decides which sessions have expired.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::Shared;
+use super::key_expiry::expire_earliest;
 use super::write_batching::Writer;
 use crate::connection::{Fault, RESPONSE_WITHIN, param};
 
@@ -29,16 +30,30 @@ pub(super) async fn run(shared: Weak<Shared>) {
                 shared.locks.background().run("quorate_trim", &[]).await?;
                 shared.locks.sweep_if_due();
             }
-            closed.unwrap_or(Ok(()))
+            closed.transpose()?;
+            expire_keys(&shared).await
         };
-        let error = swept.await.err();
-        if !has_warned && let Some(error) = &error {
-            tracing::warn!(%error, "could not delete expired sessions and old changes; retrying");
+        let has_backlog = swept.await;
+        if !has_warned && let Err(error) = &has_backlog {
+            tracing::warn!(%error, "could not delete expired sessions, expired keys and old changes; retrying");
         }
-        has_warned = error.is_some();
+        has_warned = has_backlog.is_err();
         drop(shared);
-        sleep(EVERY).await;
+        if !has_backlog.unwrap_or(false) {
+            sleep(EVERY).await;
+        }
     }
+}
+
+/// Deletes overdue keys for at most one round. Returns whether more are due.
+async fn expire_keys(shared: &Shared) -> Result<bool, Fault> {
+    let began = Instant::now();
+    while expire_earliest(shared.locks.background()).await? {
+        if began.elapsed() >= EVERY {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Checks up to `limit` sessions that are due, and returns the expired ones with their versions.

@@ -3,24 +3,32 @@
 use bytes::Bytes;
 use quorate_dist_state::Item;
 
+use super::key_expiry::Deadlines;
 use super::rows::{Commit, Wanted};
 use crate::connection::{BatchQueue, Connection, Fault, Lane, Tasks};
 
 /// Reads the item of a key, if one is given, and the newest commit.
-pub(super) type Getter = BatchQueue<Option<Bytes>, (Option<Item>, Commit)>;
+pub(super) type Getter = BatchQueue<Option<Bytes>, (Got, Deadlines)>;
+
+pub(super) struct Got {
+    pub(super) item: Option<Item>,
+    pub(super) head: Commit,
+}
 
 pub(super) fn start_getter(tasks: &Tasks, connection: &Connection) -> Getter {
     let lane = connection.lane(1);
     BatchQueue::start(tasks, BATCH_MAX, move |keys| read(lane.clone(), keys))
 }
 
-async fn read(lane: Lane, keys: Vec<Option<Bytes>>) -> Result<Vec<(Option<Item>, Commit)>, Fault> {
+async fn read(lane: Lane, keys: Vec<Option<Bytes>>) -> Result<Vec<(Got, Deadlines)>, Fault> {
     let mut wanted = Wanted::default();
     wanted.keys.extend(keys.iter().flatten().map(|key| (key.clone(), true)));
-    let loaded = wanted.load(&lane).await?;
+    let (loaded, deadlines) = wanted.load(&lane).await?;
     let items = keys.into_iter().map(|key| {
-        let row = key.and_then(|key| loaded.rows.keys.get(&key));
-        (row.map(|(item, _)| item.clone()), loaded.head)
+        let row = key.as_ref().and_then(|key| loaded.rows.keys.get(key));
+        let got = Got { item: row.map(|(item, _)| item.clone()), head: loaded.head };
+        let deadline = key.and_then(|key| deadlines.get(&key).map(|deadline| (key, *deadline)));
+        (got, deadline.into_iter().collect())
     });
     Ok(items.collect())
 }

@@ -3,6 +3,7 @@
 mod apply_commands;
 mod expiry_sweeper;
 mod get_batching;
+mod key_expiry;
 mod lock_queue;
 mod locks;
 mod reads;
@@ -18,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
-use quorate_dist_state::internal::{new_pools, over_own_link};
+use quorate_dist_state::internal::{new_pools, over_own_link, ttl_subject};
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
 use quorate_dist_state::{
     Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Reply, Revision, Seen,
@@ -27,6 +28,7 @@ use quorate_dist_state::{
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::get_batching::{Getter, start_getter};
+use self::key_expiry::Expirer;
 use self::lock_queue::LockQueues;
 use self::rows::{Commit, limits};
 use self::watches::{Watch, Watches};
@@ -47,6 +49,7 @@ struct Shared {
     getter: Getter,
     ranges: Lane,
     writer: Writer,
+    expirer: Arc<Expirer>,
     watches: Watches,
     /// The newest commit that the last read has seen.
     last_read: Mutex<Commit>,
@@ -58,13 +61,16 @@ impl Postgres {
     pub(crate) async fn connect(database: Database) -> Result<State, Unanswered> {
         let tasks = database.tasks();
         let reads = Connection::to(&database);
+        let writes = Connection::to(&database);
+        let expirer = Arc::new(Expirer::start(tasks, &writes));
         let shared = Arc::new(Shared {
             tasks: tasks.clone(),
             locks: PostgresLocks::new(&database),
             lock_queues: LockQueues::default(),
             getter: start_getter(tasks, &reads),
             ranges: reads.lane(RANGES_MAX),
-            writer: Writer::start(&database),
+            writer: Writer::start(tasks, &writes, Arc::clone(&expirer)),
+            expirer,
             watches: Watches::start(tasks, &reads),
             last_read: Mutex::default(),
             pools: new_pools(
@@ -177,10 +183,15 @@ impl Link for Postgres {
         wait: Duration,
     ) -> Result<(Found, Revision), NotDone> {
         if let Query::Get { key } | Query::Range { prefix: key, .. } = &query {
+            let key = ttl_subject(key).unwrap_or(key);
             limits().check_key(key).map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
         }
         let deadline = deadline(wait);
-        let is_own = matches!(&query, Query::Get { key } | Query::Locks { prefix: key, .. } if is_reserved(key));
+        let is_own = match &query {
+            Query::Get { key } => is_reserved(key) && ttl_subject(key).is_none(),
+            Query::Locks { prefix, .. } => is_reserved(prefix),
+            _ => false,
+        };
         let read = || async {
             timeout_at(attempt_deadline(is_own, deadline), self.0.read(&query))
                 .await

@@ -1,19 +1,24 @@
 //! Reads. Each is one statement on the primary, so every level is linearizable.
 
 use bytes::Bytes;
-use quorate_dist_state::{Found, Page, Query, Revision, Rows, Store, TicketState, is_reserved};
+use quorate_dist_state::internal::{ttl_item, ttl_subject};
+use quorate_dist_state::{Found, Page, Query, Revision, Store, TicketState, is_reserved};
 
 use super::Shared;
-use super::rows::{Commit, bytes, item, limits};
-use crate::connection::{Fault, param};
+use super::key_expiry::Deadlines;
+use super::rows::{Commit, Loaded, bytes, deadline, item, limits};
+use crate::connection::{Fault, Param, param};
 use crate::sql_values::bigint;
 
 impl Shared {
     pub(super) async fn read(&self, query: &Query) -> Result<(Found, Revision), Fault> {
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
         let found = match query {
-            Query::Get { key } if is_reserved(key) => Found::Item(self.record(&text(key)).await?),
-            Query::Get { key } => return self.get(key).await,
+            Query::Get { key } => match ttl_subject(key) {
+                Some(subject) => return self.ttl(&key.slice_ref(subject)).await,
+                None if is_reserved(key) => Found::Item(self.record(&text(key)).await?),
+                None => return self.get(key).await,
+            },
             Query::Range { prefix, after, limit } => {
                 return self.range(prefix, after.as_ref(), *limit).await;
             }
@@ -34,13 +39,21 @@ impl Shared {
     }
 
     pub(super) async fn revision(&self) -> Result<Revision, Fault> {
-        let (_, head) = self.getter.read(None).await?;
-        Ok(self.read_at(head))
+        let (got, _) = self.getter.read(None).await?;
+        Ok(self.read_at(got.head))
     }
 
     async fn get(&self, key: &Bytes) -> Result<(Found, Revision), Fault> {
-        let (item, head) = self.getter.read(Some(key.clone())).await?;
-        Ok((Found::Item(item), self.read_at(head)))
+        let (got, _) = self.expirer.load_live(|| self.getter.read(Some(key.clone()))).await?;
+        Ok((Found::Item(got.item), self.read_at(got.head)))
+    }
+
+    async fn ttl(&self, key: &Bytes) -> Result<(Found, Revision), Fault> {
+        let (got, deadlines) =
+            self.expirer.load_live(|| self.getter.read(Some(key.clone()))).await?;
+        let expiring = got.item.zip(deadlines.get(key));
+        let item = expiring.map(|(item, deadline)| ttl_item(&item, deadline.left()));
+        Ok((Found::Item(item), self.read_at(got.head)))
     }
 
     /// A watch may continue from this read, and must notice if the database loses its commit.
@@ -65,19 +78,26 @@ impl Shared {
         let last = [prefix, &vec![u8::MAX; limits.key_bytes_max as usize][..]].concat();
         let count = bigint(u64::from(limit).clamp(1, limits.page_items_max) + 1);
         let size = bigint(limits.page_bytes_max);
-        let mut head = Commit::default();
-        let mut rows = Rows::default();
         let params = [param(&first), param(&last), param(&count), param(&size)];
-        for row in self.ranges.read("quorate_range", &params).await? {
-            if row.get::<_, &str>("kind") == "key" {
-                rows.keys.insert(bytes(&row, "key"), (item(&row), None));
-            } else {
-                head = Commit::of(&row);
-            }
-        }
+        let (Loaded { head, rows, .. }, _) =
+            self.expirer.load_live(|| self.load_page(&params)).await?;
         let revision = self.read_at(head);
         let store = Store::from_rows(limits, revision, rows);
         let Page { items, more } = store.range(prefix, after.map(|key| &key[..]), limit as usize);
         Ok((Found::Page { items, more }, revision))
+    }
+
+    async fn load_page(&self, params: &[Param<'_>]) -> Result<(Loaded, Deadlines), Fault> {
+        let mut loaded = Loaded::default();
+        let mut deadlines = Deadlines::new();
+        for row in self.ranges.read("quorate_range_keys", params).await? {
+            if row.get::<_, &str>("kind") == "key" {
+                loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), None));
+                deadlines.extend(deadline(&row));
+            } else {
+                loaded.head = Commit::of(&row);
+            }
+        }
+        Ok((loaded, deadlines))
     }
 }

@@ -9,6 +9,7 @@ use quorate_dist_state::{
 };
 use tokio_postgres::Row;
 
+use super::key_expiry::{Deadline, Deadlines};
 use crate::connection::{Fault, Kind, Lane, param};
 use crate::sql_values::{bigint, escape};
 
@@ -39,7 +40,7 @@ pub(super) struct Commit {
 }
 
 impl Commit {
-    /// Reads the row of the kind `revision` from `quorate_load` or `quorate_range`.
+    /// Reads the row of the kind `revision` from `quorate_load_keys` or `quorate_range_keys`.
     pub(super) fn of(row: &Row) -> Self {
         let revision = Revision(unsigned(row, "mod_revision"));
         Self { revision, stamp: bigint(unsigned(row, "version")) }
@@ -85,7 +86,7 @@ impl Wanted {
         }
     }
 
-    pub(super) async fn load(&self, lane: &Lane) -> Result<Loaded, Fault> {
+    pub(super) async fn load(&self, lane: &Lane) -> Result<(Loaded, Deadlines), Fault> {
         let (keys, needs_value): (Vec<_>, Vec<_>) =
             self.keys.iter().map(|(key, needed)| (&key[..], *needed)).collect();
         let sessions: Vec<_> = self.sessions.iter().map(|id| bigint(id.0)).collect();
@@ -100,13 +101,15 @@ impl Wanted {
             param(&tokens),
         ];
         let mut loaded = Loaded::default();
-        for row in lane.read("quorate_load", &params).await? {
+        let mut deadlines = Deadlines::new();
+        for row in lane.read("quorate_load_keys", &params).await? {
             let session =
                 row.get::<_, Option<i64>>("session").map(|id| SessionId(id.unsigned_abs()));
             match (row.get("kind"), session) {
                 ("revision", _) => loaded.head = Commit::of(&row),
                 ("key", _) => {
                     loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), session));
+                    deadlines.extend(deadline(&row));
                 }
                 ("session", Some(id)) => {
                     let unreadable = |error| {
@@ -129,7 +132,7 @@ impl Wanted {
                 _ => {}
             }
         }
-        Ok(loaded)
+        Ok((loaded, deadlines))
     }
 }
 
@@ -146,6 +149,11 @@ pub(super) fn item(row: &Row) -> Item {
         mod_revision: Revision(unsigned(row, "mod_revision")),
         version: unsigned(row, "version"),
     }
+}
+
+/// The key of a row with its deadline, if it has one.
+pub(super) fn deadline(row: &Row) -> Option<(Bytes, Deadline)> {
+    Deadline::of(row).map(|deadline| (bytes(row, "key"), deadline))
 }
 
 pub(super) fn bytes(row: &Row, column: &str) -> Bytes {

@@ -12,8 +12,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::apply_commands::{Batch, Committed};
+use super::key_expiry::Expirer;
 use super::rows::{Wanted, from_base};
-use crate::connection::{Connection, Database, Fault, Kind, Lane};
+use crate::connection::{Connection, Fault, Kind, Lane, Tasks};
 
 #[derive(Debug, Clone)]
 pub(super) struct Writer {
@@ -52,16 +53,17 @@ enum Phase {
 }
 
 impl Writer {
-    pub(super) fn start(database: &Database) -> Self {
+    pub(super) fn start(tasks: &Tasks, connection: &Connection, expirer: Arc<Expirer>) -> Self {
         let (requests, queue) = mpsc::channel(QUEUE_MAX);
         let progress = Arc::default();
         let committer = Committer {
-            lane: Connection::to(database).lane(1),
+            lane: connection.lane(1),
+            expirer,
             id: entropy().cast_signed(),
             contended: VecDeque::new(),
             progress: Arc::clone(&progress),
         };
-        database.tasks().spawn("committing writes", committer.run(queue));
+        tasks.spawn("committing writes", committer.run(queue));
         Self { requests, progress }
     }
 
@@ -120,6 +122,7 @@ impl Request {
 
 struct Committer {
     lane: Lane,
+    expirer: Arc<Expirer>,
     /// Identifies this process when it waits for its turn on a key.
     id: i64,
     /// Commands on contended keys get batches of their own, so that they cannot starve the others.
@@ -175,8 +178,8 @@ impl Committer {
         for request in &*requests {
             wanted.add(&request.command);
         }
-        let loaded = wanted.load(&self.lane).await?;
-        let mut batch = Batch::new(wanted, loaded);
+        let (loaded, deadlines) = self.expirer.load_live(|| wanted.load(&self.lane)).await?;
+        let mut batch = Batch::new(wanted, loaded, &deadlines);
         requests.retain(|request| request.enter(Phase::Committing));
         let mut replies = Vec::with_capacity(requests.len());
         for Request { command, session_version, .. } in &*requests {

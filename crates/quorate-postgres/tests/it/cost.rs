@@ -35,7 +35,7 @@ async fn concurrent_gets_share_statements() {
         });
     }
     gets.join_all().await;
-    let statements = proxy.calls("quorate_load");
+    let statements = proxy.calls("quorate_load_keys");
     assert!(statements < 40, "{statements}");
 }
 
