@@ -227,9 +227,6 @@ fn a_key_ends_with_its_session() {
     let mut call = |method: &str, target: &str, body: &str| {
         wire.call(method, target, "", body.as_bytes()).expect("an answer")
     };
-    let hint =
-        call("PUT", "/v1/kv/shop", r#"{"value":"here","ttl_ms":9000}"#).json()["hint"].clone();
-    assert!(hint.as_str().is_some_and(|hint| hint.contains("POST /v1/sessions")), "{hint}");
     let session = call("POST", "/v1/sessions", r#"{"ttl_ms":60000}"#).json()["session"].clone();
     let put = json!({ "value": "here", "session": session }).to_string();
     assert_eq!(call("PUT", "/v1/kv/shop", &put).status, 200);

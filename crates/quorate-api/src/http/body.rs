@@ -153,12 +153,6 @@ pub(crate) fn unreadable(app: &dyn Responder, detail: String) -> Problem {
 /// text "unknown field `x`, expected one of `a`, `b`".
 fn closest_field(rest: &str) -> Option<String> {
     let (unknown, expected) = rest.split_once('`')?;
-    if unknown.starts_with("ttl") && expected.contains("`session`") {
-        return Some(
-            "to make a key expire, attach it to a `session`: POST /v1/sessions opens one"
-                .to_owned(),
-        );
-    }
     let fields = expected.split('`').skip(1).step_by(2);
     fields
         .map(|field| (name_distance(unknown, field), field))
@@ -184,8 +178,8 @@ mod tests {
 
     #[test]
     fn a_misspelt_field_gets_a_hint() {
-        let rest = "ttl_ms`, expected one of `value`, `session`";
-        assert!(closest_field(rest).is_some_and(|hint| hint.contains("POST /v1/sessions")));
+        let rest = "ttl`, expected one of `value`, `session`, `ttl_ms`";
+        assert_eq!(closest_field(rest).as_deref(), Some("did you mean `ttl_ms`?"));
         let rest = "valeu`, expected one of `value`, `encoding`";
         assert_eq!(closest_field(rest).as_deref(), Some("did you mean `value`?"));
     }

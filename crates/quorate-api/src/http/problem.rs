@@ -163,7 +163,8 @@ impl Problem {
     /// The path does not exist. The code differs from that of an absent key.
     pub(crate) fn no_such_path(app: &dyn Responder, path: &str) -> Self {
         let detail = format!("there is no route {path}; the state is below /v1/kv");
-        let hint = path.starts_with("/v1/kv/").then(|| "write each / of a key as %2F".to_owned());
+        let has_key = path.starts_with("/v1/kv/") || path.starts_with("/v1/ttl/");
+        let hint = has_key.then(|| "write each / of a key as %2F".to_owned());
         Self::failed(app, (404, "bad_request", "no such path"), detail).with_hint(hint)
     }
 
@@ -324,6 +325,9 @@ impl Problem {
                     written: Some(false),
                     ..WriteProgress::default()
                 })
+            }
+            Failure::TtlBlocked { .. } => {
+                Self::failed(app, (503, "ttl_blocked", "a member is down or older"), detail)
             }
             Failure::Behind => Self::failed(app, (504, "deadline", "the node is behind"), detail),
             Failure::LevelNotOffered { .. } | Failure::OlderRelease => {

@@ -129,6 +129,7 @@ fn fields(event: &NodeEvent) -> Option<Value> {
         }
         NodeEvent::HandedOver { to, term } => json!({ "to": to, "term": term.0 }),
         NodeEvent::NotHandedOver { to } => json!({ "to": to }),
+        NodeEvent::DowntimeCounted { downtime } => json!({ "downtime_ms": millis(*downtime) }),
         NodeEvent::QuorumLost | NodeEvent::QuorumRegained | NodeEvent::StateDamaged => json!({}),
         NodeEvent::Founded { cluster } => json!({ "cluster_id": cluster.to_string() }),
         NodeEvent::TwoClusters { ours, theirs } => {

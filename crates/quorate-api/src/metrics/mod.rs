@@ -29,7 +29,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
-use quorate::internal::{failing_jobs, time_stalled};
+use quorate::internal::{expiry_lag, failing_jobs, time_stalled};
 use quorate::status::Level;
 use quorate::{Answer, Node, NodeEvent, OperationKindStats, OperationStats, Replica, Request};
 use quorate_core::{BootClock, Clock as _};
@@ -106,6 +106,8 @@ metric_set! {
         leader_changes: Counter = "quorate_leader_changes",
         /// time in which this node did not run, beyond two heartbeats per stall
         stalled: Counter<f64, AtomicU64> = "quorate_stalled" in Seconds,
+        /// age of the oldest key that has expired but is not deleted yet; 0 if there is none
+        expiry_lag: Gauge<f64, AtomicU64> = "quorate_expiry_lag_seconds",
         /// protocol violations by peers
         distrusted: Counter = "quorate_distrusted",
         /// writes that were rolled back from the log of this node, and may have been acknowledged
@@ -219,6 +221,7 @@ impl Metrics {
         gauge(&self.own.repairing, u64::from(status.is_repairing));
         gauge(&self.own.states_differ, status.states_differ);
         gauge(&self.own.single_copy, u64::from(status.has_single_copy));
+        self.own.expiry_lag.set(expiry_lag(node).as_secs_f64());
         let stalled = time_stalled(node).as_secs_f64();
         self.own.stalled.inner().store(stalled.to_bits(), Ordering::Relaxed);
         // A leader may have been elected before we subscribed to the events.

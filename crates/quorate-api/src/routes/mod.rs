@@ -20,7 +20,7 @@ use self::cluster::{
 };
 use self::monitoring::{dashboard, events, health, history, metrics, probes};
 use self::replication::{lag, rolled_back, write_status};
-use self::state::{backup, jobs, kv, locks, multi_master, sessions, txn, watch};
+use self::state::{backup, jobs, kv, locks, multi_master, sessions, ttl, txn, watch};
 use crate::app::App;
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
@@ -90,6 +90,7 @@ pub(crate) fn routes(app: App) -> Router {
             get(multi_master::counter).post(multi_master::write_counter),
         )
         .route("/v1/merged/set/{name}", get(multi_master::set).post(multi_master::write_set))
+        .route("/v1/ttl/{key}", get(ttl::read))
         .route("/v1/txn", post(txn::run))
         .route("/v1/watch", get(watch::stream))
         .route("/v1/writes/{log_id}", get(write_status::status))

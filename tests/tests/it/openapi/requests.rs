@@ -48,6 +48,10 @@ const U64_MAX: &str = "18446744073709551615";
 const BEYOND_U64: &str = "18446744073709551616";
 
 const NUMBERS: &[Limit] = &[
+    (r#"PUT /v1/kv/t {"value":"","ttl_ms":@}"#, "1", "0"),
+    (r#"PUT /v1/kv/t?ttl_ms=@ {"value":""}"#, "315619200000", "315619200001"),
+    (r#"POST /v1/kv/t/cas {"value":"","expected":null,"ttl_ms":@}"#, "1", "0"),
+    (r#"POST /v1/txn {"then":[{"set":{"key":"t","value":"","ttl_ms":@}}]}"#, "1", "0"),
     (r#"POST /v1/sessions {"ttl_ms":@}"#, "1", "0"),
     (r#"POST /v1/sessions {"ttl_ms":@}"#, "86400000", "86400001"),
     (r#"POST /v1/locks/a/acquire {"ttl_ms":@}"#, "100", "99"),
@@ -74,6 +78,7 @@ const PATTERNS: &[Limit] = &[
 ];
 
 const FIELDS: &[Limit] = &[
+    (r#"PUT /v1/kv/t {"value":"","ttl_ms":1@}"#, "", r#","session":1"#),
     (r#"PUT /v1/kv/a {"value":""@}"#, "", r#","unknown":1"#),
     (r#"PUT /v1/kv/a {"value":"","lease":1@}"#, "", r#","session":1"#),
     (r#"POST /v1/kv/a/cas {"value":""@}"#, r#","expected_revision":1"#, ""),

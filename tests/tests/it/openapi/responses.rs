@@ -69,6 +69,9 @@ fn keys(api: &Checked<'_>) {
     api.with("content-type: application/octet-stream\r\n").ok("PUT /v1/kv/c plain");
     api.with("accept: application/octet-stream\r\n").ok("GET /v1/kv/c");
     api.ok("GET /v1/kv/a");
+    api.ok("GET /v1/ttl/a");
+    api.ok(r#"PUT /v1/kv/t {"value":"1","ttl_ms":3600000}"#);
+    api.ok("GET /v1/ttl/t");
     api.ok(r#"POST /v1/kv/a/cas {"expected":null,"value":"2"}"#);
     api.ok(r#"POST /v1/kv/a/cas {"expected":"1","value":null}"#);
     let conditions = r#"[{"key":"a","value":null},{"key":"b","revision":1}]"#;

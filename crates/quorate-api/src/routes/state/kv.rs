@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::execute::{read_at, write, wrong_reply};
 use super::response_bodies::{CopiesBody, ItemBody};
+use super::ttl::{one_ttl, set_op};
 use crate::app::App;
 use crate::http::body;
 use crate::http::encoding::{Encoding, KeyEncoding, bytes_of, key_of, key_text, one_key};
@@ -99,6 +100,14 @@ struct KeyParams {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+struct PutParams {
+    key_encoding: KeyEncoding,
+    consistency: Option<ConsistencyLevel>,
+    ttl_ms: Option<u64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 struct RangeParams {
     prefix: String,
     limit: Option<u32>,
@@ -119,6 +128,7 @@ struct PutBody {
     /// The key is deleted when this session ends.
     #[serde(alias = "lease")]
     session: Option<u64>,
+    ttl_ms: Option<u64>,
     consistency: Option<ConsistencyLevel>,
 }
 
@@ -136,6 +146,8 @@ struct CasBody {
     encoding: Encoding,
     #[serde(default)]
     expected_encoding: Encoding,
+    /// Applies only if the key has no deadline yet.
+    ttl_ms: Option<u64>,
 }
 
 /// Distinguishes `null` from a missing field.
@@ -271,19 +283,23 @@ pub(crate) async fn put(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let KeyParams { key_encoding, consistency: mut level } = params::query(&app, &uri)?;
+    let PutParams { key_encoding, consistency: mut level, ttl_ms: ttl_in_query } =
+        params::query(&app, &uri)?;
     let key = one_key(&app, params::path(&app, key)?, key_encoding)?;
     let has_raw_body =
         headers.get(header::CONTENT_TYPE).is_some_and(|kind| is_raw(kind.as_bytes()));
     let op = if has_raw_body {
-        Op::Set { key, value: body }
+        set_op(key, body, ttl_in_query)
     } else {
-        let PutBody { value, encoding, session, consistency } = body::json(&app, &body)?;
+        let PutBody { value, encoding, session, ttl_ms, consistency } = body::json(&app, &body)?;
         level = write_level(&app, level, consistency)?;
         let value = bytes_of(&app, value, encoding)?;
-        match session {
-            Some(session) => Op::Keep { session: SessionId(session), key, value },
-            None => Op::Set { key, value },
+        match (session, one_ttl(&app, ttl_in_query, ttl_ms)?) {
+            (None, ttl_ms) => set_op(key, value, ttl_ms),
+            (Some(session), None) => Op::Keep { session: SessionId(session), key, value },
+            (Some(_), Some(_)) => {
+                return Err(Problem::bad_request(&app, "give either `session` or `ttl_ms`"));
+            }
         }
     };
     let ran = write(&app, &headers, op, level).await?;
@@ -379,7 +395,13 @@ pub(crate) async fn compare_and_swap(
         }
     };
     let new = value.map(|text| bytes_of(&app, text, cas.encoding)).transpose()?;
-    let op = Op::CompareAndSwap { key: key.clone(), expected, new };
+    let op = match (new, cas.ttl_ms) {
+        (new, None) => Op::CompareAndSwap { key: key.clone(), expected, new },
+        (Some(value), Some(ttl_ms)) => {
+            Op::SwapWithTtl { key: key.clone(), expected, value, ttl_ms }
+        }
+        (None, Some(_)) => return Err(Problem::bad_request(&app, "a delete takes no `ttl_ms`")),
+    };
     let ran = write(&app, &headers, op, consistency).await?;
     let copies = CopiesBody::of(&ran);
     match ran.reply {

@@ -9,5 +9,6 @@ pub(crate) mod locks;
 pub(crate) mod multi_master;
 mod response_bodies;
 pub(crate) mod sessions;
+pub(crate) mod ttl;
 pub(crate) mod txn;
 pub(crate) mod watch;

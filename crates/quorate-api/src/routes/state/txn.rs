@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{write, wrong_reply};
 use super::response_bodies::CopiesBody;
+use super::ttl::set_op;
 use crate::app::App;
 use crate::http::body;
 use crate::http::encoding::{Encoding, bytes_of};
@@ -61,6 +62,7 @@ enum OpBody {
         value: String,
         #[serde(default)]
         encoding: Encoding,
+        ttl_ms: Option<u64>,
     },
     Delete {
         key: String,
@@ -115,8 +117,8 @@ fn ops(app: &App, bodies: Vec<OpBody>) -> Result<Vec<Op>, Problem> {
 
 fn op(app: &App, body: OpBody) -> Result<Op, Problem> {
     Ok(match body {
-        OpBody::Set { key, value, encoding } => {
-            Op::Set { key: key.into(), value: bytes_of(app, value, encoding)? }
+        OpBody::Set { key, value, encoding, ttl_ms } => {
+            set_op(key.into(), bytes_of(app, value, encoding)?, ttl_ms)
         }
         OpBody::Delete { key } => Op::Delete { key: key.into() },
     })

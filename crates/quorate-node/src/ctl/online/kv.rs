@@ -6,6 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, Subcommand};
+use quorate_core::millis;
 use serde_json::{Value, json};
 
 use super::http_client::encode;
@@ -32,7 +33,12 @@ enum Action {
         /// Read the value from standard input
         #[arg(long, conflicts_with = "value")]
         stdin: bool,
+        /// Delete the key after this time, such as 10m or 500ms; a plain number means seconds
+        #[arg(long, value_name = "DURATION", value_parser = parse_ttl)]
+        ttl: Option<Duration>,
     },
+    /// Prints the time until a key expires, or `none`; exits with 1 if the key does not exist
+    Ttl { key: String },
     /// Deletes a key
     Delete { key: String },
     /// Lists the keys that begin with a prefix, with their values
@@ -55,14 +61,18 @@ impl Kv {
                     print_value(&value(&item));
                 }
             }
-            Action::Put { key, value, .. } => {
+            Action::Put { key, value, ttl, .. } => {
                 let value = match value {
                     Some(value) => value.clone(),
                     None => standard_input()?,
                 };
-                let written = call("PUT", key, Some(&json!({ "value": value })))?;
-                print_if_json(api, &written);
+                let mut body = json!({ "value": value });
+                if let Some(ttl) = ttl {
+                    body["ttl_ms"] = millis(*ttl).into();
+                }
+                print_if_json(api, &call("PUT", key, Some(&body))?);
             }
+            Action::Ttl { key } => print_ttl(api, key)?,
             Action::Delete { key } => {
                 let deleted = call("DELETE", key, None)?;
                 print_if_json(api, &deleted);
@@ -71,6 +81,23 @@ impl Kv {
         }
         Ok(())
     }
+}
+
+/// A plain number means seconds, as it does for `lock --ttl`.
+fn parse_ttl(text: &str) -> Result<Duration, humantime::DurationError> {
+    let unit = if text.parse::<f64>().is_ok() { "s" } else { "" };
+    humantime::parse_duration(&format!("{text}{unit}"))
+}
+
+fn print_ttl(api: &Api, key: &str) -> Result<(), CommandError> {
+    let found = api.get(&format!("/v1/ttl/{}", encode(key)))?;
+    if !api.output.print_json(&found) {
+        match found["ttl_ms"].as_u64().map(Duration::from_millis) {
+            Some(left) => print_line(&humantime::format_duration(left).to_string()),
+            None => print_line("none"),
+        }
+    }
+    Ok(())
 }
 
 /// Prints a value unchanged for a file or a pipe, and without control characters for a terminal.
