@@ -20,6 +20,7 @@
 //! - **I5** The status and `can-stop` are true, and an outage yields an error and a remedy.
 //! - **I6** A graceful stop costs nothing: no failed request, no counted failure and no timeout.
 //! - **I7** After the faults, everything works and comes to rest.
+//! - **I8** A key with a TTL exists until its deadline, and never afterwards.
 //!
 //! # Out of scope
 //!
@@ -33,6 +34,7 @@ use std::time::Duration;
 /// The seeded bugs that this simulation finds: up to three for each invariant.
 pub const MUTANTS: &[&str] = &[
     "can-stop-judges-raft",
+    "downtime-extends-ttl",
     "drain-fails-lock-waits",
     "failure-keeps-lock",
     "interruption-is-failure",
@@ -45,6 +47,7 @@ pub const MUTANTS: &[&str] = &[
     "summary-judges-raft",
     "transaction-reruns-unknown-commit",
     "transaction-skips-read-check",
+    "update-restarts-ttl",
     "watch-without-gap",
     "work-outlives-lock",
 ];

@@ -51,6 +51,8 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("interruption-is-failure", 6, 3, &["jobs"]),
     ("failure-keeps-lock", 7, 41, &["jobs", "broken-machine"]),
     ("received-piece-zeroed", 7, 0, &["small-snapshots"]),
+    ("downtime-extends-ttl", 8, 31, &["codes"]),
+    ("update-restarts-ttl", 8, 1, &["codes"]),
 ];
 
 fn find_the_bugs_of(invariant: u8) {
@@ -117,6 +119,12 @@ fn i6_a_costly_stop_is_found() {
 #[ignore = "slow"]
 fn i7_a_service_that_never_rests_is_found() {
     find_the_bugs_of(7);
+}
+
+#[test]
+#[ignore = "slow"]
+fn i8_a_moved_deadline_is_found() {
+    find_the_bugs_of(8);
 }
 
 #[test]

@@ -28,6 +28,8 @@ pub(super) const COMMANDS: &str = "commands";
 pub(super) const IMPORTS: &str = "imports";
 /// Typed transactions that move money and audit it.
 pub(super) const TRANSFERS: &str = "transfers";
+/// Login codes that expire.
+pub(super) const CODES: &str = "codes";
 
 // The kinds of steps.
 pub(super) const STOPS: &str = "stops";
@@ -73,4 +75,5 @@ pub const OPTIONS: &[&str] = &[
     SMALL_WAITS,
     SMALL_SNAPSHOTS,
     TRANSFERS,
+    CODES,
 ];

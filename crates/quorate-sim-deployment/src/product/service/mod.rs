@@ -2,6 +2,7 @@
 
 mod attempt;
 mod check;
+mod codes;
 mod console;
 mod jobs;
 mod node;
@@ -23,7 +24,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 
 use super::Outside;
-use super::options::{CLIENT, JOBS, PRIMARY, READERS, REGISTRATION, TRANSFERS};
+use super::options::{CLIENT, CODES, JOBS, PRIMARY, READERS, REGISTRATION, TRANSFERS};
 use super::world::pods::{Container, Exec, Kind, PodId, Probe, Template};
 use super::world::{FIRST_DAY, Invariant, Shared, millis, seconds};
 pub(super) use check::has_checks;
@@ -252,6 +253,9 @@ impl Service {
         runner = requests::add_server(runner, &self, node.and_then(|node| node.merged()));
         if world.has(TRANSFERS) {
             runner = transfers::add_teller(runner, &self);
+        }
+        if world.has(CODES) {
+            runner = codes::add_login(runner, &self);
         }
         if world.has(JOBS) {
             runner = jobs::add_jobs(runner, &self);

@@ -17,6 +17,7 @@ pub(crate) enum Invariant {
     TrueStatus = 5,
     FreeStops = 6,
     Rest = 7,
+    DeadlinesHold = 8,
 }
 
 /// Something that must occur in any long campaign, apart from the operator's steps.
@@ -37,6 +38,7 @@ pub(crate) enum Action {
     Import,
     MultiMasterWrite,
     Transfer,
+    IssueCode,
     WorkSucceeds,
     WorkFails,
     WorkPanics,
@@ -48,7 +50,7 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    pub(crate) const ALL: [Self; 23] = [
+    pub(crate) const ALL: [Self; 24] = [
         Self::Pause,
         Self::Resume,
         Self::RunNow,
@@ -64,6 +66,7 @@ impl Action {
         Self::Import,
         Self::MultiMasterWrite,
         Self::Transfer,
+        Self::IssueCode,
         Self::WorkSucceeds,
         Self::WorkFails,
         Self::WorkPanics,
@@ -91,6 +94,7 @@ impl Action {
             Self::Import => "an import",
             Self::MultiMasterWrite => "a multi-master write",
             Self::Transfer => "a transfer",
+            Self::IssueCode => "a key with a TTL",
             Self::WorkSucceeds => "work succeeds",
             Self::WorkFails => "work fails",
             Self::WorkPanics => "work panics",

@@ -2,6 +2,7 @@
 
 pub(super) mod bank;
 pub(super) mod clusters;
+pub(super) mod codes;
 pub(super) mod conditions;
 pub(super) mod data;
 mod findings;
@@ -22,6 +23,7 @@ use quorate_sim::service::internal::{Cue, Stage};
 
 use bank::Bank;
 use clusters::Clusters;
+use codes::Codes;
 use conditions::Conditions;
 use data::Data;
 pub(super) use findings::{Action, Findings, Invariant};
@@ -74,6 +76,7 @@ pub(super) struct World {
     pub(super) job_status: JobStatusChecks,
     pub(super) data: Data,
     pub(super) bank: Bank,
+    pub(super) codes: Codes,
     /// The outside store, for registries and for the primary.
     pub(super) store: MemoryLocks,
     /// What the critical check finds on each pod that is not healthy.
