@@ -14,6 +14,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
   state, locks, election, replication
                                  real processes, compared with etcd, Redis and PostgreSQL
   transfers                      real processes: typed transactions, compared with etcd
+  ttl                            real processes: keys with a TTL, compared with etcd
   stalls                         real processes: elections after brief pauses, compared with etcd
   failover                       real processes: how long clients wait for the next primary
   embedded                       real processes, compared with hiqlite and openraft

@@ -28,6 +28,7 @@ mod stalls;
 mod state;
 mod system;
 mod transfers;
+mod ttl;
 mod typed;
 
 // The services that `bench failover` measures.
@@ -59,6 +60,7 @@ enum Bench {
     State(state::Bench),
     Locks(locks::Bench),
     Transfers(transfers::Bench),
+    Ttl(ttl::Bench),
     Large(large::Bench),
     Election(election::Bench),
     Stalls(stalls::Bench),
@@ -76,6 +78,7 @@ impl Bench {
             Self::State(bench) => bench.run().await,
             Self::Locks(bench) => bench.run().await,
             Self::Transfers(bench) => bench.run().await,
+            Self::Ttl(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Large(bench) => bench.run().await,
             Self::Election(bench) => bench.run().await,
             Self::Stalls(bench) => bench.run().await,

@@ -1,5 +1,7 @@
 //! A client of etcd's gRPC protocol.
 
+use std::time::Duration;
+
 use quorate_etcd::api::{
     self, Compare, Done, LeaseAnswer, LeaseGrant, Put, PutAnswer, Range, RangeAnswer, Request, Txn,
     TxnAnswer, Watch, WatchCreate, Watched,
@@ -50,6 +52,20 @@ impl EtcdConnection {
         let create = Some(WatchCreate { key: prefix.into(), range_end, start_revision: 0 });
         let mut events = self.api.stream::<_, Watched>(WATCH, Watch { create }).await?;
         Ok(async move { while let Ok(Some(_)) = events.message().await {} })
+    }
+
+    /// Sets `key` under a lease of its own, which is how etcd gives a key a TTL.
+    pub(crate) async fn put_with_ttl(
+        &mut self,
+        key: &str,
+        value: &str,
+        ttl: Duration,
+    ) -> Result<(), String> {
+        let grant = LeaseGrant { ttl: ttl.as_secs().cast_signed() };
+        let lease: LeaseAnswer = self.api.call(GRANT, grant).await?;
+        let put = Put { key: key.into(), value: value.into(), lease: lease.id };
+        let _: PutAnswer = self.api.call(PUT, put).await?;
+        Ok(())
     }
 
     /// Sets all `keys` to `value` in one transaction.
