@@ -158,6 +158,21 @@ fn quorated_accepts_the_commands_in_the_manual() {
 }
 
 #[test]
+fn each_recipe_is_the_code_of_a_short_example() {
+    let guide = read("docs/guides/recipes.md");
+    for name in ["rate_limit", "idempotency_key", "outbox", "semaphore"] {
+        let example = read(&format!("examples/examples/{name}.rs"));
+        assert!(example.lines().count() <= 60, "{name} is too long");
+        let (_, code) = example.split_once("\n\n").unwrap();
+        let (recipe, _) = code.split_once("\n#[tokio::main]").unwrap();
+        assert!(
+            guide.contains(&recipe.replace("pub(crate) ", "")),
+            "the guide differs from {name}"
+        );
+    }
+}
+
+#[test]
 fn tasks_have_rows() {
     let page = "xtask/README.md";
     let code = read("xtask/src/main.rs");

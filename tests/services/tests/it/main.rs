@@ -19,6 +19,7 @@ mod locks;
 mod merged;
 mod node;
 mod outside_failover;
+mod recipes;
 mod reconfigure;
 mod returning_master;
 mod runner;
