@@ -56,9 +56,9 @@ impl Release {
         if !self.stores {
             filter.push_str(" - test(two_releases_share_the_role)");
         }
-        // Typed transactions are promised to work against 0.1.1 and later.
+        // What transactions and TTLs do beside older nodes is promised only for 0.1.1 and later.
         if self.format < 5 {
-            filter.push_str(" - binary(bank)");
+            filter.push_str(" - binary(bank) - test(a_ttl_waits)");
         }
         tests.arg(filter);
         succeeds(&mut tests)

@@ -26,3 +26,4 @@ mod simulated;
 mod stable_leader;
 mod tls;
 mod transactions;
+mod ttl;

@@ -10,9 +10,12 @@ use quorate_tests::{
     Cluster, ClusterOptions, Load, PATIENCE, etcd, kubernetes, now, postgres, skip, start_postgres,
     wait_until,
 };
+use serde_json::json;
 
+use super::backends::connected;
 use super::store_options::{failover, settled};
-use crate::common::{exit_of, finish, prepared, sigterm};
+use crate::common::{ctl, exit_of, finish, prepared, sigterm, transfer};
+use crate::ttl::{HOUR_MS, hours_left};
 
 /// The files of a stopped node, with their contents.
 fn journal(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -91,6 +94,65 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_i
     cluster.install(None);
     cluster.start_node(0).expect("the node restarts");
     cluster.ready();
+}
+
+#[test]
+fn a_ttl_waits_for_the_last_upgrade_and_ends_the_way_back() {
+    let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
+        return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
+    };
+    let start = |cluster: &mut Cluster, node, is_older: bool| {
+        cluster.install(is_older.then(|| older.clone()));
+        cluster.start_node(node).expect("the process starts");
+    };
+    let mut cluster = prepared(ClusterOptions::default());
+    for node in 0..3 {
+        start(&mut cluster, node, node == 0);
+    }
+    cluster.ready();
+    let client = cluster.client(2);
+    let put =
+        || client.call("PUT", "/v1/kv/k", Some(&json!({ "value": "new", "ttl_ms": HOUR_MS })));
+    client.put_with_retry("k", "old");
+    for leader in 0..3 {
+        transfer(&cluster, &client, leader);
+        let (status, problem) = put().expect("a response");
+        assert_eq!((status, &problem["outcome"]), (503, &json!("failed")), "{problem}");
+        assert!(problem["detail"].to_string().contains("upgrade, start or remove n1"), "{problem}");
+        assert_eq!(hours_left(&client, "k"), None);
+    }
+    let refusal = refusal_of_ttl(cluster.cluster_address(0));
+    assert!(refusal.contains("upgrade, start or remove n1"), "{refusal}");
+
+    // Neither the refused writes nor the last upgrade prevent a rollback.
+    for (node, is_older) in [(0, false), (1, true), (1, false)] {
+        stop(&mut cluster, node);
+        start(&mut cluster, node, is_older);
+        cluster.ready();
+        assert_eq!(cluster.client(node).get_with_retry("k").expect("it is kept").value, "old");
+    }
+
+    cluster.until(|| put().filter(|(status, _)| *status == 200));
+    stop(&mut cluster, 0);
+    start(&mut cluster, 0, true);
+    assert!(!exit_of(&mut cluster, 0).success());
+    assert!(cluster.log(0).contains("upgrade this node"), "{}", cluster.log(0));
+    start(&mut cluster, 0, false);
+    cluster.ready();
+    assert_eq!(hours_left(&cluster.client(0), "k"), Some(1));
+
+    let newcomer = cluster.add_node().expect("free ports");
+    start(&mut cluster, newcomer, true);
+    let add = ["--api", cluster.api_address(2), "add", cluster.id(newcomer)];
+    cluster.until(|| ctl(&add).1.contains("runs an older release").then_some(()));
+}
+
+/// The error of a remote client that knows only the node at `address`.
+#[tokio::main(flavor = "current_thread")]
+async fn refusal_of_ttl(address: &str) -> String {
+    let state = connected(&format!("quorate://{address}/test")).await.expect("the node runs");
+    let written = state.within(PATIENCE).set_with_ttl("k", "new", PATIENCE).await;
+    written.expect_err("the node is older").to_string()
 }
 
 #[test]

@@ -33,12 +33,13 @@ async fn ignoring<T>(state: &State, mistake: impl AsyncFn(&Tx) -> T) -> Result<(
 
 async fn calls_that_bypass_the_transaction_are_rejected(state: &State) {
     let numbers = state.collection::<u32>("misuse/");
-    for call in ["get", "list", "set", "create", "delete", "update"] {
+    for call in ["get", "list", "set", "create", "delete", "ttl", "update"] {
         let direct = ignoring(state, async |_| match call {
             "get" => numbers.get("a").await.is_ok(),
             "list" => numbers.list().await.is_ok(),
             "set" => numbers.set("a", &1).await.is_ok(),
             "create" => numbers.create("a", &1).await.is_ok(),
+            "ttl" => numbers.ttl("a").await.is_ok(),
             "delete" => numbers.delete("a").await.is_ok(),
             _ => numbers.update_or_default("a", |_| ()).await.is_ok(),
         });
