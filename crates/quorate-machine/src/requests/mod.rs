@@ -135,7 +135,7 @@ impl Requests {
     }
 
     pub(crate) fn peer_connected(&mut self, ctx: &mut RequestContext<'_>) {
-        self.key_expiry.peer_connected();
+        self.key_expiry.peer_connected(ctx.now);
         self.forward_queued(ctx);
     }
 

@@ -51,6 +51,7 @@ pub(crate) struct KeyExpiry {
     /// Whether the next sweep follows without a pause.
     is_urgent: bool,
     retry_at: Instant,
+    peer_connected_at: Option<Instant>,
     /// The overdue keys for which reads wait.
     awaited: Batch,
     /// Why writes are held, if any are.
@@ -80,9 +81,10 @@ impl KeyExpiry {
         };
     }
 
-    /// The peer may have restarted. Once it has seen a fresh sweep, it no longer depends on its wall clock.
-    pub(crate) const fn peer_connected(&mut self) {
-        self.is_urgent = true;
+    /// The peer may have restarted, and knows the log's time only once an entry reaches it without delay. It has to catch
+    /// up first, so sweeps follow with pauses that double.
+    pub(crate) const fn peer_connected(&mut self, now: Instant) {
+        self.peer_connected_at = Some(now);
     }
 
     /// Proposes the sweep that must precede `op`, if it needs one. Returns `false` if `op` has to be held.
@@ -178,7 +180,8 @@ impl KeyExpiry {
         let due = match self.swept_at {
             Some(last) if !self.is_urgent && self.awaited.is_empty() => {
                 let expires_at = raft.replicator().instant_of(earliest);
-                expires_at.clamp(last + PAUSE_MIN, last + PAUSE_MAX)
+                let pause = self.peer_connected_at.map_or(PAUSE_MAX, |at| last.since(at));
+                expires_at.min(last + pause).clamp(last + PAUSE_MIN, last + PAUSE_MAX)
             }
             _ => Instant::ZERO,
         };
