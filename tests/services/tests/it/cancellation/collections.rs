@@ -5,7 +5,7 @@ use quorate_dist_state::running::{Collection, ErrorKind, Event};
 use tokio::time::{sleep, timeout};
 
 use super::lossy::Lossy;
-use super::rows::{Row, SOON, call, key_of, rows};
+use super::rows::{Row, SOON, TTL, call, key_of, rows};
 use super::{Mishap, TestLink, Trial};
 
 pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
@@ -48,6 +48,23 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
             let take = |left: &mut u64| left.checked_sub(7).map(|rest| *left = rest).ok_or("sold out");
             let _ = call!(t, numbers.try_update("", take));
             assert_eq!(t.writes().await, 2);
+        },
+        "Collection::touch" => {
+            let numbers = t.filled().await.with_ttl(TTL);
+            call!(t, numbers.touch(""));
+            t.took_effect(t.writes().await - 1);
+        },
+        "Collection::ttl" => {
+            t.node.state().set_with_ttl(t.key(), "7", TTL).await.unwrap();
+            assert!(call!(t, t.numbers().ttl("")) > Some(TTL / 2));
+        },
+        "State::ttl" => {
+            t.node.state().set_with_ttl(t.key(), "7", TTL).await.unwrap();
+            assert!(call!(t, t.state.ttl(t.key())) > Some(TTL / 2));
+        },
+        "State::set_with_ttl" => {
+            call!(t, t.state.clone().with_retries().set_with_ttl(t.key(), "7", TTL));
+            t.took_effect(t.writes().await);
         },
         "Collection::register" => {
             t.attempt(timeout(SOON, t.numbers().register("", &1))).await;

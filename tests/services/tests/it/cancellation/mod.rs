@@ -205,6 +205,7 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         ("Session", "quorate-dist-state/src/running/sessions/ephemeral_keys.rs"),
         ("Collection", "quorate-dist-state/src/running/collection/mod.rs"),
         ("Collection", "quorate-dist-state/src/running/collection/update.rs"),
+        ("Collection", "quorate-dist-state/src/running/collection/ttl.rs"),
         ("State", "quorate-dist-state/src/running/collection/transact/mod.rs"),
         ("Tx", "quorate-dist-state/src/running/collection/transact/tx.rs"),
         ("Events", "quorate-dist-state/src/running/collection/events.rs"),

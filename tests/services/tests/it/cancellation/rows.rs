@@ -22,7 +22,7 @@ use super::{TestLink, Trial};
 pub(super) type Row<L> = (&'static str, fn(Trial<L>) -> BoxFuture<'static, ()>);
 
 /// Nothing may be left to expire, so this is longer than any trial.
-const TTL: Duration = Duration::from_secs(3_600);
+pub(super) const TTL: Duration = Duration::from_secs(3_600);
 const WAIT: Duration = Duration::from_secs(5);
 /// When the other party acts.
 pub(super) const SOON: Duration = Duration::from_millis(30);

@@ -13,6 +13,7 @@ mod refused_writes;
 mod retried_writes;
 mod session_pool;
 mod transactions;
+mod ttl;
 
 /// Runs `$check(state)` in process 1: through its own node, and as a client of node 2. `n0` leads.
 macro_rules! over_both_links {

@@ -113,6 +113,22 @@ pub(crate) const fn partition(index: u8, way: Direction, millis: u64) -> Fault {
 /// Runs `process` for `seconds`. Each fault begins at its time in milliseconds. A process that returns `Ok` keeps
 /// its node running; one that fails is reported.
 pub(crate) fn play<R>(
+    seed_and_seconds: (u64, u64),
+    faults: &[(u64, Fault)],
+    process: impl Fn(Actor) -> R + Send + 'static,
+) -> Notes
+where
+    R: Future<Output = anyhow::Result<()>> + Send + 'static,
+{
+    play_variant(0, seed_and_seconds, faults, process)
+}
+
+/// The variant of a plan in which wall clocks are up to ten minutes off, and jump.
+pub(crate) const WRONG_CLOCKS: u64 = 4;
+
+/// As [`play`], with this [`Plan::variant`].
+pub(crate) fn play_variant<R>(
+    variant: u64,
     (seed, seconds): (u64, u64),
     faults: &[(u64, Fault)],
     process: impl Fn(Actor) -> R + Send + 'static,
@@ -126,7 +142,7 @@ where
     let plan = Plan {
         seed,
         dice: 0,
-        variant: 0,
+        variant,
         rare: false,
         nodes: 3,
         calm_at: nanos(seconds * 1_000),

@@ -61,6 +61,11 @@ pub(super) enum Defect {
     ChangedNeverNotices,
     ChangedIgnoresTheDeadline,
     UnknownBecomesFailed,
+    TtlsAreIgnored,
+    KeysExpireLate,
+    UpdatesRestartTheTtl,
+    /// The trait allows this.
+    TtlsAreRefused,
     /// The trait allows this.
     FailuresAreNotExplained,
 }
@@ -175,7 +180,21 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
             (Defect::ValuesAreTruncated, Op::Set { value, .. }) => value.truncate(65_535),
             (Defect::ShortSessionsLastAnHour, Op::OpenSession { ttl_ms: ttl_ms @ ..10_000 })
             | (Defect::SessionsLastAnHour, Op::OpenSession { ttl_ms }) => *ttl_ms = 3_600_000,
-            (Defect::SessionKeysArePermanent, Op::Keep { key, value, .. }) => {
+            (Defect::TtlsAreRefused, op) if op.has_ttl() => {
+                return Err(NotDone::Failed(Failure::Unsupported("a TTL".to_owned())).into());
+            }
+            (Defect::KeysExpireLate, Op::SetWithTtl { ttl_ms, .. }) => *ttl_ms += 1_000,
+            (Defect::UpdatesRestartTheTtl, Op::SwapWithTtl { key, expected, value, ttl_ms }) => {
+                let op = Op::SetWithTtl {
+                    key: key.clone(),
+                    value: value.clone(),
+                    ttl_ms: *ttl_ms + 60_000,
+                };
+                self.link.write(Command { tag: None, op }, level, wait).await.map_err(flawed)?;
+                *expected = Expected::Value(value.clone());
+            }
+            (Defect::TtlsAreIgnored, Op::SetWithTtl { key, value, .. })
+            | (Defect::SessionKeysArePermanent, Op::Keep { key, value, .. }) => {
                 command.op = Op::Set { key: key.clone(), value: value.clone() };
             }
             _ => {}

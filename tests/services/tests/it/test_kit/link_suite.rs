@@ -36,6 +36,7 @@ fn a_link_with_only_the_required_methods_passes() {
         let node = node(&me).await?;
         if me.index() == 0 && now() < 5_000 {
             let terse = Flawed::state(node.state().link(), Defect::FailuresAreNotExplained);
+            let terse = Flawed::state(terse.link(), Defect::TtlsAreRefused);
             let bare = || State::over(Bare::new(terse.link().clone(), Duration::ZERO));
             assert_eq!(check_link(&bare(), &bare(), "bare").await, Ok(()));
             note(&me, "passed");
@@ -90,6 +91,9 @@ const RULES: &[(Defect, &str)] = &[
     (Defect::ChangedNeverNotices, "change"),
     (Defect::ChangedIgnoresTheDeadline, "`changed` returns after its `wait`"),
     (Defect::UnknownBecomesFailed, "must end as unknown"),
+    (Defect::TtlsAreIgnored, "`ttl` must return"),
+    (Defect::KeysExpireLate, "after its deadline"),
+    (Defect::UpdatesRestartTheTtl, "must keep the deadline"),
 ];
 
 #[test]

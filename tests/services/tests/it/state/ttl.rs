@@ -1,0 +1,186 @@
+//! Keys expire on time, whatever happens to the cluster or its clocks.
+
+use std::time::Duration;
+
+use quorate::status::Problem;
+use quorate_core::millis;
+use quorate_dist_state::running::{Event, Link, State};
+use quorate_sim::{Direction, Fault};
+use tokio::time::sleep;
+
+use super::{assert_found, over_both_links};
+use crate::support::scene::{
+    WRONG_CLOCKS, at, correct_wall_clock, crash, nanos, node, note, now, partition, play,
+    play_variant, seat, wall_clock,
+};
+
+/// An election loses the delay of one message, and each call takes a few.
+const TOLERANCE_MS: u64 = 100;
+
+/// The first one passes during an outage, if there is one.
+const DEADLINES_MS: [u64; 2] = [25_000, 900_000];
+
+/// All processes keep checking the deadlines of two keys for a minute. Returns whether a clock was far off.
+fn deadlines_hold(variant: u64, seed: u64, faults: &[(u64, Fault)]) -> bool {
+    let notes = play_variant(variant, (seed, 62), faults, |me| async move {
+        let state = node(&me).await?.state();
+        if me.index() == 0 && now() < 3_000 {
+            for deadline in DEADLINES_MS {
+                let ttl = Duration::from_millis(deadline - now());
+                state.set_with_ttl(deadline.to_string(), "", ttl).await?;
+            }
+        }
+        at(3_000).await;
+        while now() < 60_000 {
+            for deadline in DEADLINES_MS {
+                let began = now();
+                let Ok(left) = state.ttl(deadline.to_string()).await else { continue };
+                let earliest = left.map_or(0, |left| began + millis(left));
+                let latest = now() + left.map_or(0, millis);
+                let is_right =
+                    earliest <= deadline + TOLERANCE_MS && deadline <= latest + TOLERANCE_MS;
+                assert!(is_right, "{deadline} has moved to {earliest}..{latest}");
+                note(&me, "checked");
+            }
+            if wall_clock().abs_diff(correct_wall_clock()) > 20_000 {
+                note(&me, "wrong clock");
+            }
+            sleep(Duration::from_millis(500)).await;
+        }
+        Ok(())
+    });
+    assert!(notes.all("checked").iter().any(|(at, _)| *at > 55_000));
+    !notes.all("wrong clock").is_empty()
+}
+
+/// Runs `faults` with correct clocks, and with wrong ones.
+fn needs_no_wall_clock(faults: &[(u64, Fault)]) {
+    deadlines_hold(0, 1, faults);
+    let with_wrong_clock = (1..=4).filter(|seed| deadlines_hold(WRONG_CLOCKS, *seed, faults));
+    assert!(with_wrong_clock.count() > 0);
+}
+
+#[test]
+fn an_election_does_not_move_a_deadline() {
+    needs_no_wall_clock(&[(9_000, crash(0, 20_000))]);
+}
+
+#[test]
+fn a_rolling_restart_does_not_move_a_deadline() {
+    let restart = |index| Fault::Restart { target: seat(index), down: nanos(500) };
+    needs_no_wall_clock(&[(5_000, restart(1)), (7_000, restart(2)), (9_000, restart(0))]);
+    needs_no_wall_clock(&[(5_000, crash(1, 500)), (7_000, crash(2, 500)), (9_000, crash(0, 500))]);
+}
+
+#[test]
+fn a_lost_quorum_does_not_move_a_deadline() {
+    needs_no_wall_clock(&[0, 1].map(|index| (9_000, partition(index, Direction::Both, 30_000))));
+}
+
+/// The leader logs its clock just after the followers have stopped, so they get that entry half a minute late.
+#[test]
+fn an_entry_that_arrives_late_does_not_move_a_deadline() {
+    let pause = |index| (11_900, Fault::Pause { target: seat(index), lasting: nanos(30_000) });
+    needs_no_wall_clock(&[pause(1), pause(2), (13_000, crash(0, 40_000))]);
+}
+
+#[test]
+fn the_time_in_which_all_nodes_are_down_counts() {
+    deadlines_hold(0, 1, &[0, 1, 2].map(|index| (9_000, crash(index, 30_000))));
+}
+
+#[test]
+fn a_second_crash_during_a_restart_neither_loses_nor_doubles_the_downtime() {
+    for again in (39_200..40_400).step_by(150) {
+        let all = |at, down| [0, 1, 2].map(|index| (at, crash(index, down)));
+        deadlines_hold(0, 1, &[all(9_000, 30_000), all(again, 5_000)].concat());
+    }
+}
+
+#[test]
+fn no_default_read_sees_a_key_between_its_deadline_and_the_next_sweep() {
+    // The leader serves lease reads on the caller's thread, and the others forward them.
+    for reader in 0..2 {
+        let notes = play((1, 10), &[], move |me| async move {
+            let state = node(&me).await?.state();
+            if me.index() != reader || now() > 3_000 {
+                return Ok(());
+            }
+            let ttl = Duration::from_millis(10);
+            for read in ["get", "lease", "list", "ttl"].repeat(5) {
+                state.get_by_lease("warm").await?;
+                state.set_with_ttl("k", "", ttl).await?;
+                sleep(ttl).await;
+                let is_seen = match read {
+                    "get" => state.get("k").await?.is_some(),
+                    "lease" => state.get_by_lease("k").await?.is_some(),
+                    "list" => !state.list("k").await?.items.is_empty(),
+                    _ => state.ttl("k").await?.is_some(),
+                };
+                assert!(!is_seen, "{read}");
+            }
+            note(&me, "done");
+            Ok(())
+        });
+        notes.time("done");
+    }
+}
+
+#[test]
+fn a_read_of_an_overdue_key_is_found() {
+    assert_found(
+        "read-sees-overdue-key",
+        no_default_read_sees_a_key_between_its_deadline_and_the_next_sweep,
+    );
+}
+
+#[test]
+fn a_touched_key_survives_its_old_deadline_and_a_watch_sees_it_expire_on_time() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let logins = state.collection::<u32>("login/").with_ttl(Duration::from_secs(4));
+        logins.set("7", &1).await?;
+        at(5_000).await;
+        logins.touch("7").await?;
+        let mut events = logins.watch();
+        assert_eq!(
+            events.next().await.transpose()?,
+            Some(Event::Reset([("7".to_owned(), 1)].into()))
+        );
+        assert_eq!(events.next().await.transpose()?, Some(Event::Delete("7".to_owned())));
+        assert!((9_000..9_000 + TOLERANCE_MS).contains(&now()), "{}", now());
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn a_listing_does_not_chase_a_steady_stream_of_deadlines() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let set = |ms| state.set_with_ttl(format!("k/{ms}"), "", Duration::from_millis(ms));
+        futures_util::future::try_join_all((500..1_400).map(set)).await?;
+        sleep(Duration::from_millis(550)).await;
+        assert!((600..900).contains(&state.list("k/").await?.items.len()));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn a_key_that_is_overdue_for_five_minutes_shows_in_the_health_summary() {
+    let notes =
+        play((1, 340), &[(3_000, partition(2, Direction::Both, 310_000))], |me| async move {
+            let node = node(&me).await?;
+            if me.index() == 2 && now() < 3_000 {
+                node.state().set_with_ttl("k", "", Duration::from_secs(3)).await?;
+                for (time, is_expected) in [(300_000, false), (310_000, true), (335_000, false)] {
+                    at(time).await;
+                    let problems = node.cluster().verdict().await.problems;
+                    let is_shown = problems.iter().any(|it| it.code == Problem::ExpiryBehind);
+                    assert_eq!(is_shown, is_expected, "at {time}: {problems:?}");
+                }
+                note(&me, "done");
+            }
+            Ok(())
+        });
+    notes.time("done");
+}
