@@ -21,7 +21,11 @@ pub(crate) async fn with_permit<F: Future>(state: &State, work: F) -> Result<F::
     let waits = (0..PERMITS).map(|number| Box::pin(state.lock(format!("export/{number}"), TTL)));
     let (permit, other_waits) = select_ok(waits).await?;
     drop(other_waits);
-    permit.run(|_| work).await.ok_or_else(|| ErrorKind::LockLost.into())
+    tokio::select! {
+        biased;
+        () = permit.lost() => Err(ErrorKind::LockLost.into()),
+        output = work => Ok(output),
+    }
 }
 
 #[tokio::main]
