@@ -36,10 +36,19 @@ pub(crate) fn why_ttl_is_blocked(raft: &RaftReplica, peers: &Peers) -> Option<Fa
     (!members.is_empty()).then_some(Failure::TtlBlocked { members })
 }
 
-/// Refuses a write with a TTL at once if a member is known to be older. For one that is only away, the write waits.
+/// Refuses a write with a TTL at once if a member is known to be older.
 pub(crate) fn check_releases(raft: &RaftReplica, peers: &Peers) -> Result<(), Failure> {
     let Some(failure) = why_ttl_is_blocked(raft, peers) else { return Ok(()) };
     let members = Members::new(raft, peers);
     let has_older = raft.configuration().ids().any(|id| members.cannot_expire_keys(id));
     if has_older { Err(failure) } else { Ok(()) }
+}
+
+/// Refuses the first write with a TTL at once if a member is dead or has left, because writes that wait would use up the
+/// sessions of their process. Only the leader may ask, as a follower may not have applied the activation yet.
+pub(crate) fn check_none_is_down(raft: &RaftReplica, peers: &Peers) -> Result<(), Failure> {
+    let Some(failure) = why_ttl_is_blocked(raft, peers) else { return Ok(()) };
+    let members = Members::new(raft, peers);
+    let is_down = |id| members.gossiped(id).is_some_and(|member| !member.state.is_live());
+    if raft.configuration().ids().any(is_down) { Err(failure) } else { Ok(()) }
 }

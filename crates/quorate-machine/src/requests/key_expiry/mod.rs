@@ -20,7 +20,7 @@ use quorate_dist_state::{Answer, Command, Failure, Found, Op, Query};
 
 use self::batch::Batch;
 use self::downtime::DowntimeMeter;
-use crate::cluster::ttl_activation::{is_ttl_active, may_be_active_at_tip};
+use crate::cluster::ttl_activation::{check_none_is_down, is_ttl_active, may_be_active_at_tip};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::replica::raft::RaftReplica;
@@ -97,6 +97,9 @@ impl KeyExpiry {
             return Ok(true);
         }
         if let Some(obstacle) = obstacle(ctx) {
+            if obstacle == Obstacle::Members {
+                check_none_is_down(ctx.raft, ctx.peers)?;
+            }
             self.holds_writes_for.get_or_insert(obstacle);
             return Ok(false);
         }

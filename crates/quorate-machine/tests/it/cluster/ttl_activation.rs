@@ -34,9 +34,13 @@ fn only_the_first_ttl_needs_all_members_up_and_upgraded() {
     scene.run(12);
     scene.kill("b");
     assert_eq!(write(&mut scene, 1), blocked_by("b"));
-    assert_eq!(write(&mut scene, 60), None);
+    assert_eq!(write(&mut scene, 60), blocked_by("b"), "no write waits for a dead member");
     assert!(scene.node.node.store().key_deadlines().is_none(), "the cluster can still roll back");
 
+    scene.start("b", FIRST, MemberKind::Voter);
+    scene.run(12);
+    scene.kill("b");
+    scene.node.ask(1, LATE, set_with_ttl("k", 60_000));
     scene.start("b", FIRST, MemberKind::Voter);
     scene.run(2);
     assert!(matches!(scene.replies.pop(), Some((_, Answer::Written { .. }))));
