@@ -73,6 +73,12 @@ impl KeyDeadlines {
         due.map(|(_, key)| key.to_bytes())
     }
 
+    /// The time of the last `ExpireKeys`.
+    #[must_use]
+    pub const fn swept_at(&self) -> ClusterTime {
+        self.read_at
+    }
+
     /// The time that the log would have if it had kept pace with the wall clock since the last `ExpireKeys`. `None` if
     /// that entry had no reading of the wall clock, or a later one than `wall_ms`.
     #[must_use]

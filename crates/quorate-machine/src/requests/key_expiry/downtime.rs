@@ -17,6 +17,9 @@ use crate::replica::raft::RaftReplica;
 /// outage has delayed can spoil only the newer one.
 const SIGHTINGS_APART: Duration = Duration::from_secs(5);
 
+/// Two clocks drift apart by at most a thousandth, because NTP slews each by up to 500 ppm.
+const DRIFT_DIVISOR: u64 = 1_000;
+
 #[derive(Debug, Default)]
 pub(super) struct DowntimeMeter {
     wall_clock: Option<fn() -> Duration>,
@@ -35,6 +38,15 @@ struct Sighting {
     at: Instant,
 }
 
+impl Sighting {
+    /// The leader's time at `now`, given that its last sweep has the time `last`. A log without deadlines can be idle
+    /// for days, and the drift of those days must not count as downtime.
+    fn extrapolate(self, now: Instant, last: ClusterTime) -> ClusterTime {
+        let drift = Duration::from_micros(last.0.saturating_sub(self.time.0) / DRIFT_DIVISOR);
+        self.time + now.since(self.at).saturating_sub(drift)
+    }
+}
+
 impl DowntimeMeter {
     pub(super) const fn use_wall_clock(&mut self, since_1970: fn() -> Duration) {
         self.wall_clock = Some(since_1970);
@@ -51,19 +63,14 @@ impl DowntimeMeter {
         if applier.applied().term != term || raft.voter().leader().is_none() {
             return;
         }
-        if applier.earliest_deadline().is_none() {
-            self.has_seen_cluster_run = true;
-            self.older = None;
-            self.newer = None;
-        } else if applier.expiry_term() == Some(term) {
-            self.has_seen_cluster_run = true;
-            let time = applier.time();
-            if self
-                .newer
-                .is_none_or(|last| last.term != term || last.time + SIGHTINGS_APART <= time)
-            {
-                self.older = self.newer.replace(Sighting { term, time, at: now });
-            }
+        if applier.expiry_term() != Some(term) && applier.earliest_deadline().is_some() {
+            // The leader has yet to count its downtime.
+            return;
+        }
+        self.has_seen_cluster_run = true;
+        let time = applier.time();
+        if self.newer.is_none_or(|last| last.term != term || last.time + SIGHTINGS_APART <= time) {
+            self.older = self.newer.replace(Sighting { term, time, at: now });
         }
     }
 
@@ -78,13 +85,28 @@ impl DowntimeMeter {
     /// or matters to no key.
     fn estimate_time(&self, now: Instant, raft: &RaftReplica) -> Option<ClusterTime> {
         let applier = raft.applier();
-        applier.earliest_deadline()?;
+        let deadlines = applier.store().key_deadlines()?;
+        deadlines.earliest()?;
         if !self.has_seen_cluster_run {
-            return applier.store().key_deadlines()?.time_by_wall_clock(self.wall_ms()?);
+            return deadlines.time_by_wall_clock(self.wall_ms()?);
         }
         let sightings = self.older.iter().chain(&self.newer);
         // A later leader has already counted what was lost before it.
         let of_last_leader = sightings.filter(|seen| Some(seen.term) == applier.expiry_term());
-        of_last_leader.map(|seen| seen.time + now.since(seen.at)).max()
+        of_last_leader.map(|seen| seen.extrapolate(now, deadlines.swept_at())).max()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_drift_of_an_idle_day_is_no_downtime() {
+        let day = Duration::from_secs(86_400);
+        let seen = Sighting { term: Term(1), time: ClusterTime::ZERO, at: Instant::ZERO };
+        let on_fast_clock = Instant::ZERO + day + Duration::from_secs(80);
+        let true_time = ClusterTime::ZERO + day;
+        assert!(seen.extrapolate(on_fast_clock, true_time) <= true_time);
     }
 }

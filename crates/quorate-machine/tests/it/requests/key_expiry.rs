@@ -123,7 +123,7 @@ fn a_key_is_not_charged_for_the_time_before_its_write() {
     run(&mut node, 11_000);
     WALL.set(9_000);
     node.ask(2, LATE, set_with_ttl("k", 600_500));
-    run(&mut node, 10);
+    // The node crashes before it applies the write, so only a sweep before it can have logged the clock.
     assert_eq!(seconds_left(&mut restarted(&node, 9_100), "k"), 500);
 }
 
