@@ -35,6 +35,8 @@ pub(crate) async fn check(state: State, key_bytes_max: usize) -> Result<()> {
     let longest = "k".repeat(key_bytes_max);
     assert!(state.transaction().set_with_ttl(&longest, "", HOUR).commit().await?.succeeded);
     assert!(state.ttl(&longest).await? > Some(HOUR / 2));
+    state.set("code/largest", "1".repeat(1 << 20)).await?;
+    codes(&state, 1).touch("largest").await?;
     Ok(())
 }
 

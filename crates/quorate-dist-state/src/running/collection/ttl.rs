@@ -20,7 +20,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// | [`touch`](Self::touch) | restarts the TTL | is rejected |
     ///
     /// No write or default read that starts after the deadline sees the key. Watches get an ordinary delete, and a
-    /// mirror has the key until that arrives. Elections and downtime count towards the TTL.
+    /// mirror has the key until that arrives. Elections and downtime count towards the TTL. A
+    /// [registration](Self::register) has no deadline, because it lasts as long as its process.
     ///
     /// Writes fail as [`Rejected`](ErrorKind::Rejected) unless `ttl` is between 1 ms and ten years. The first one in a
     /// cluster is [`Unavailable`](ErrorKind::Unavailable) until all members are up and newer than 0.1.1.
@@ -54,6 +55,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     }
 
     /// Restarts the TTL of `key`. This is a transaction that writes the same value again, so watches see a change.
+    /// Concurrent touches don't conflict with each other.
     ///
     /// # Errors
     ///

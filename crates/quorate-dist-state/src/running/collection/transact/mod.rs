@@ -206,9 +206,9 @@ impl<'a, L: Link> Call<'a, L> {
         workspace: &Workspace,
         claimed: &ClaimedKeys,
     ) -> Result<(), Interruption> {
-        let written = || workspace.written_keys();
-        let must_claim = self.footprint.contest(written().filter(|key| claimed.contains(key)));
-        if must_claim || self.turns.try_take_for_writing(written()).is_err() {
+        let written = workspace.written_keys();
+        let must_claim = self.footprint.contest(written.filter(|key| claimed.contains(key)));
+        if must_claim || self.turns.try_take(&workspace.turns_for_commit()).is_err() {
             self.footprint.add(workspace);
             return Err(Interruption::Conflict);
         }

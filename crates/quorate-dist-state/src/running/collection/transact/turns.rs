@@ -112,14 +112,6 @@ impl<'a> HeldTurns<'a> {
         wanted.iter().try_for_each(|(key, access)| self.try_take_one(key, *access))
     }
 
-    /// Takes the turns for writing `keys` without waiting.
-    pub(super) fn try_take_for_writing<'k>(
-        &mut self,
-        mut keys: impl Iterator<Item = &'k Bytes>,
-    ) -> Result<(), Bytes> {
-        keys.try_for_each(|key| self.try_take_one(key, Access::Write))
-    }
-
     /// Waits for the `wanted` turns. At first it holds none while it waits, so that the queue of a hot key doesn't block
     /// other keys. That could starve a call with several busy keys, so it later takes them in key order, which can't deadlock.
     pub(super) async fn take(

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::attempt::Attempt;
 use super::turns::Access;
+use crate::protocol::limits::VALUE_BYTES_MAX;
 use crate::running::collection::{Collection, decode, encode};
 use crate::running::error::{Error, ErrorKind};
 use crate::running::link::Link;
@@ -176,11 +177,18 @@ impl<L: Link> Tx<L> {
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
         let key = collection.full(key);
-        self.load(collection, &key, Access::Write).await?;
+        self.load(collection, &key, Access::Read).await?;
         let mut workspace = self.attempt.workspace()?;
         let Some(json) = workspace.value(&key).cloned() else {
             return Err(Error::from(ErrorKind::NotFound).at(&key));
         };
+        if json.len() <= VALUE_BYTES_MAX / 2 {
+            // Concurrent touches then don't conflict, so they share the key's turn like readers.
+            workspace.compare_by_value();
+        } else {
+            // The value might not fit into the commit twice.
+            workspace.note_use(&key, Access::Write)?;
+        }
         workspace.set(&key, json, collection.ttl);
         Ok(())
     }

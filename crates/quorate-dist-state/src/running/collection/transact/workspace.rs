@@ -15,6 +15,7 @@ use crate::running::error::{Error, ErrorKind};
 pub(super) struct Workspace {
     /// The reads that are known to be consistent with each other.
     reads: BTreeMap<Bytes, Option<Item>>,
+    compares_by_value: bool,
     /// `None` deletes the key.
     writes: BTreeMap<Bytes, Option<Put>>,
     /// Every key that the closure has named, even in a call that was interrupted.
@@ -111,9 +112,24 @@ impl Workspace {
         self.writes.keys()
     }
 
+    pub(super) fn turns_for_commit(&self) -> BTreeMap<Bytes, Access> {
+        self.written_keys().map(|key| (key.clone(), self.uses[key].access)).collect()
+    }
+
+    /// From now on, a read stays true if someone writes the same value again.
+    pub(super) const fn compare_by_value(&mut self) {
+        self.compares_by_value = true;
+    }
+
     /// The conditions under which all reads are still true.
     pub(super) fn conditions(&self) -> Vec<Condition> {
-        self.reads.iter().map(|(key, item)| unchanged(key, item.as_ref())).collect()
+        let conditions = self.reads.iter().map(|(key, item)| match item {
+            Some(item) if self.compares_by_value => {
+                Condition::Key { key: key.clone(), expected: Expected::Value(item.value.clone()) }
+            }
+            _ => unchanged(key, item.as_ref()),
+        });
+        conditions.collect()
     }
 
     pub(super) fn changes(&self) -> Vec<Op> {
