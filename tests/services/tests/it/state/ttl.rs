@@ -77,11 +77,25 @@ fn a_lost_quorum_does_not_move_a_deadline() {
     needs_no_wall_clock(&[0, 1].map(|index| (9_000, partition(index, Direction::Both, 30_000))));
 }
 
-/// The leader logs its clock just after the followers have stopped, so they get that entry half a minute late.
+/// The leader writes just after the followers have stopped, so they get the entry half a minute late.
 #[test]
-fn an_entry_that_arrives_late_does_not_move_a_deadline() {
-    let pause = |index| (11_900, Fault::Pause { target: seat(index), lasting: nanos(30_000) });
-    needs_no_wall_clock(&[pause(1), pause(2), (13_000, crash(0, 40_000))]);
+fn an_entry_that_arrives_late_does_not_move_its_deadline() {
+    let pause = |index| (9_000, Fault::Pause { target: seat(index), lasting: nanos(30_000) });
+    let notes = play((1, 45), &[pause(1), pause(2), (10_000, crash(0, 34_000))], |me| async move {
+        let state = node(&me).await?.state();
+        if me.index() == 0 && now() < 3_000 {
+            at(9_001).await;
+            let code = state.transaction().set_with_ttl("code", "", Duration::from_secs(20));
+            assert!(code.set("issued", "").commit().await.is_err());
+        } else if me.index() == 1 && now() < 3_000 {
+            at(42_000).await;
+            assert!(state.get("issued").await?.is_some());
+            assert_eq!(state.ttl("code").await?, None);
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
 }
 
 #[test]
@@ -148,6 +162,24 @@ fn a_touched_key_survives_its_old_deadline_and_a_watch_sees_it_expire_on_time() 
         );
         assert_eq!(events.next().await.transpose()?, Some(Event::Delete("7".to_owned())));
         assert!((9_000..9_000 + TOLERANCE_MS).contains(&now()), "{}", now());
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
+fn concurrent_touches_share_their_commits_and_undo_no_update() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let logins = state.collection::<u32>("login/").with_ttl(Duration::from_secs(60));
+        logins.set("7", &0).await?;
+        let began = now();
+        futures_util::future::try_join_all((0..200).map(|_| logins.touch("7"))).await?;
+        assert!(now() - began < 300, "{} ms", now() - began);
+
+        for count in 1..=5 {
+            tokio::try_join!(logins.set("7", &count), logins.touch("7"))?;
+            assert_eq!(logins.get("7").await?, Some(count));
+        }
         Ok(())
     }
     over_both_links!(&[], check);
