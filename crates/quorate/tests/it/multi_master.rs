@@ -40,7 +40,14 @@ async fn a_node_that_was_removed_while_it_was_down_refuses_writes() {
     until("it accepts writes", || c.merged().unwrap().is_ready()).await;
     let id = c.id().clone();
     c.shutdown().await;
-    a.cluster().change(quorate::Change::Remove { id, may_return: false }, PATIENCE).await.unwrap();
+    let removal = quorate::Change::Remove { id: id.clone(), may_return: false };
+    let removed = async {
+        while !a.status().committed_configuration().removed.contains(&id) {
+            // With only two voters left, a stall of either one deposes the leader.
+            let _ = a.cluster().change(removal.clone(), PATIENCE).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, removed).await.expect("it is removed");
     // Only the leader that has removed it would send it that entry.
     let term = a.status().term;
     while a.status().term == term {
