@@ -11,9 +11,6 @@ mod logging;
 mod platform;
 mod primary;
 mod restart;
-#[cfg(target_os = "linux")]
-#[expect(dead_code, reason = "only `quoratectl lock` deals with scripts and terminals")]
-mod supervisor;
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -31,8 +28,6 @@ use crate::cli::Cli;
 use crate::exit::{End, Exit, Failure};
 use crate::external_store::Purpose;
 use crate::graceful_shutdown::{ShutdownWaits, run_until_stopped};
-#[cfg(target_os = "linux")]
-use crate::platform::reaper;
 use crate::platform::{file_limit, pid_one, systemd};
 use crate::restart::restart_process;
 

@@ -8,8 +8,6 @@ pub(crate) mod file_limit;
 #[cfg(unix)]
 pub(crate) mod pid_one;
 #[cfg(unix)]
-pub(crate) mod reaper;
-#[cfg(unix)]
 pub(crate) mod systemd;
 
 /// Replaces this process with `command`. Returns only if that fails.

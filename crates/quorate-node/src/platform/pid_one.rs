@@ -8,11 +8,11 @@ use std::io::{self, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
+use quorate_supervisor::internal::Adopted;
 use quorate_tokio::StopSignals;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::reaper::Adopted;
 use crate::exit::Exit;
 
 /// Runs the node as a child if this process is PID 1. Returns its exit code.

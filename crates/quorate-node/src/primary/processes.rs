@@ -1,20 +1,20 @@
 //! [`Processes`]: a running `failover.command`, and the two processes that end it if `quorated` can't.
 
+use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{ExitCode, ExitStatus, Stdio};
 
 use quorate_core::Instant;
+use quorate_supervisor::internal::{KILL, Kind, LockDeadline, LockedCommand, own_launcher, pid};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::process::{Child, Command};
 
-use crate::supervisor::lock_deadline::LockDeadline;
-use crate::supervisor::locked_command::{KILL, Kind, LockedCommand, pid};
-
 /// Runs this process as the supervisor, if it was started as one.
 pub(crate) fn run_supervisor() -> Option<ExitCode> {
+    let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     // It exits with the code of the command, so it returns only after an error.
-    if let Err(error) = LockedCommand::from_arguments()?.run(Kind::Server) {
+    if let Err(error) = LockedCommand::from_arguments(&arguments)?.run(Kind::Server) {
         let _ = writeln!(io::stderr(), "cannot run failover.command: {error}");
     }
     Some(ExitCode::FAILURE)
@@ -42,7 +42,8 @@ impl Processes {
         let (mut deadline, reader) = LockDeadline::new()?;
         deadline.set(until);
         let shell = ["/bin/sh", "-c", command].map(str::to_owned);
-        let mut supervisor = LockedCommand::process(&shell, token, group, &reader)?;
+        let mut supervisor =
+            LockedCommand::process(&own_launcher(), &shell, token, group, &reader)?;
         // Only `quorated` reports to systemd.
         supervisor.env_remove("NOTIFY_SOCKET").stdin(Stdio::null()).process_group(0);
         let supervisor = Command::from(supervisor).spawn()?;

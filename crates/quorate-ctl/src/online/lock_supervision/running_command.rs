@@ -1,16 +1,16 @@
 //! The running command of `quoratectl lock`, as the holder of the lock sees it.
 
+use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::Child;
 
 use quorate_core::Instant;
 use quorate_health::internal::descendants;
+use quorate_supervisor::internal::{
+    LockDeadline, LockedCommand, adopt_orphans, in_foreground, pid,
+};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
-
-use crate::supervisor::lock_deadline::LockDeadline;
-use crate::supervisor::locked_command::{LockedCommand, adopt_orphans, pid};
-use crate::supervisor::process_groups::in_foreground;
 
 pub(super) struct RunningCommand {
     /// The process of the [`LockedCommand`].
@@ -24,13 +24,19 @@ pub(super) struct RunningCommand {
 
 impl RunningCommand {
     /// Starts a command that must end before `until`.
-    pub(super) fn start(command: &[String], token: &str, until: Instant) -> io::Result<Self> {
+    pub(super) fn start(
+        launcher: &[OsString],
+        command: &[String],
+        token: &str,
+        until: Instant,
+    ) -> io::Result<Self> {
         let others = descendants(std::process::id());
         adopt_orphans()?;
         let (mut deadline, reader) = LockDeadline::new()?;
         deadline.set(until);
         let group = in_foreground();
-        let mut supervisor = LockedCommand::process(command, token, group.unwrap_or(0), &reader)?;
+        let mut supervisor =
+            LockedCommand::process(launcher, command, token, group.unwrap_or(0), &reader)?;
         if group != Some(0) {
             // A SIGKILL to the group of this process, as `timeout -k` sends it, must spare the supervisor.
             supervisor.process_group(0);

@@ -3,9 +3,11 @@
 mod nodes;
 mod running_command;
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant, Lease};
+use quorate_supervisor::internal::{KILL, Kind, LockedCommand, Received, Signals};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -14,11 +16,10 @@ use self::running_command::RunningCommand;
 use super::http_client::encode;
 use super::{Api, Lock, pause};
 use crate::exit::CommandError;
-use crate::supervisor::locked_command::{KILL, Kind, LockedCommand};
-use crate::supervisor::signals::{Received, Signals};
 
 impl Lock {
-    pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
+    /// Returns the exit code of the command.
+    pub(crate) fn run(self, api: &Api, launcher: &[OsString]) -> Result<u8, CommandError> {
         let ttl = Duration::from_secs(self.ttl);
         // Find the nodes first, so that this doesn't use up the lock's TTL.
         let mut nodes = Nodes::of(api)?;
@@ -40,7 +41,7 @@ impl Lock {
         // If the parent ignores SIGCHLD, the exit code of a child is lost.
         let mut signals = Signals::new(&[Signal::CHILD]).map_err(failed)?;
         let token = acquired["fencing_token"].to_string();
-        let started = RunningCommand::start(&self.command, &token, lease.until());
+        let started = RunningCommand::start(launcher, &self.command, &token, lease.until());
         let ended = match started {
             Ok(command) => {
                 let until = begun + Duration::from_secs(self.at_least);
@@ -49,16 +50,13 @@ impl Lock {
             Err(error) => Err(CommandError::Failed(format!("cannot start a process: {error}"))),
         };
         lock.release();
-        match ended? {
-            0 => Ok(()),
-            code => std::process::exit(code),
-        }
+        Ok(u8::try_from(ended?).unwrap_or(u8::MAX))
     }
 }
 
 /// Runs this process as the supervisor, if it was started as one.
-pub(crate) fn run_supervisor() -> Option<Result<(), CommandError>> {
-    let ended = LockedCommand::from_arguments()?.run(Kind::Script);
+pub(crate) fn run_supervisor(arguments: &[OsString]) -> Option<Result<(), CommandError>> {
+    let ended = LockedCommand::from_arguments(arguments)?.run(Kind::Script);
     Some(ended.map_err(|error| match error.kind() {
         std::io::ErrorKind::InvalidInput => CommandError::Usage(error.to_string()),
         _ => CommandError::Failed(error.to_string()),

@@ -4,7 +4,7 @@ use rustix::process::{Pid, getpid};
 
 /// The group of this process, if it is the foreground group of its terminal. Group 0 is one that began outside this
 /// container, as with `nsenter`.
-pub(crate) fn in_foreground() -> Option<i32> {
+pub fn in_foreground() -> Option<i32> {
     let Groups { own, foreground, .. } = groups(getpid())?;
     (own == foreground).then_some(own)
 }

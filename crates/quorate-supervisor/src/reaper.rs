@@ -3,21 +3,23 @@
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, kill_process, wait};
 
 /// A command and its orphans, which become children of this process.
-pub(crate) struct Adopted {
+#[derive(Debug)]
+pub struct Adopted {
     command: Pid,
     /// The exit code of the command, as a shell reports it.
-    pub(crate) code: Option<i32>,
+    pub code: Option<i32>,
     /// Whether any of the command's processes is still running.
-    pub(crate) is_running: bool,
+    pub is_running: bool,
 }
 
 impl Adopted {
-    pub(crate) const fn new(command: Pid) -> Self {
+    /// `command` is a running child of this process.
+    pub const fn new(command: Pid) -> Self {
         Self { command, code: None, is_running: true }
     }
 
     /// Waits for all children that have exited. This process must have no other children.
-    pub(crate) fn reap(&mut self) {
+    pub fn reap(&mut self) {
         loop {
             match wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
                 // Ctrl-Z must not stop it: it would later resume without its lock or its lease.

@@ -13,16 +13,17 @@ use quorate_health::internal::descendants;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 
-use super::lock_deadline::at_deadline;
-use super::process_groups::{outside, parent};
-use super::signals::Signals;
+use crate::lock_deadline::at_deadline;
+use crate::process_groups::{outside, parent};
 use crate::reaper::Adopted;
+use crate::signals::Signals;
 
 /// Runs a command, and exits when the command and everything that it started have exited.
 ///
 /// This is a separate process in its own group, so that it can stop the command after a SIGKILL or a SIGSTOP
 /// to the holder of the lock.
-pub(crate) struct LockedCommand {
+#[derive(Debug)]
+pub struct LockedCommand {
     /// The process that holds the lock.
     holder: Pid,
     /// The process group of the command; 0 for that of this process.
@@ -33,8 +34,8 @@ pub(crate) struct LockedCommand {
 }
 
 /// Decides how the processes of a command are stopped.
-#[derive(Clone, Copy)]
-pub(crate) enum Kind {
+#[derive(Clone, Copy, Debug)]
+pub enum Kind {
     /// All of them get SIGTERM, also those that the command leaves in the background.
     Script,
     /// A server stops its own workers, so a process gets SIGTERM only once its parent has exited. If the command exits by
@@ -46,9 +47,9 @@ impl LockedCommand {
     /// The first argument of a `LockedCommand`. The three numbers follow.
     const NAME: &str = "locked-command";
 
-    /// `None` if this process wasn't started as a supervisor.
-    pub(crate) fn from_arguments() -> Option<Self> {
-        let mut arguments = std::env::args_os().skip(1);
+    /// `None` if this process wasn't started as a supervisor. `arguments` are those after the launcher.
+    pub fn from_arguments(arguments: &[OsString]) -> Option<Self> {
+        let mut arguments = arguments.iter();
         if arguments.next()? != Self::NAME {
             return None;
         }
@@ -60,20 +61,23 @@ impl LockedCommand {
         Some(Self { holder, group, deadline, parts })
     }
 
-    /// Runs this program again, as a `LockedCommand` of this process. SIGTERM asks its processes to stop, and
-    /// [`KILL`] kills them.
+    /// Runs this program again with the command line `launcher`, as a `LockedCommand` of this process. SIGTERM asks its
+    /// processes to stop, and [`KILL`] kills them.
     ///
     /// Its arguments do not contain the command. Otherwise `pkill -9 -f COMMAND` would end it, too, and leave
     /// the processes that the command has started.
-    pub(crate) fn process(
+    pub fn process(
+        launcher: &[OsString],
         command: &[String],
         token: &str,
         group: i32,
         deadline: &PipeReader,
     ) -> io::Result<Command> {
-        // The running program, even if an upgrade has replaced its file.
-        let own = std::fs::read_link("/proc/self/exe").map(|_| "/proc/self/exe".into());
-        let mut process = Command::new(own.or_else(|_| std::env::current_exe())?);
+        let [program, arguments @ ..] = launcher else {
+            return Err(io::Error::new(ErrorKind::NotFound, "the path of this program is unknown"));
+        };
+        let mut process = Command::new(program);
+        process.args(arguments);
         let holder = std::process::id().to_string();
         process.args([Self::NAME, &holder, &group.to_string(), &deadline.as_raw_fd().to_string()]);
         process.env("QUORATE_LOCK_TOKEN", token);
@@ -82,7 +86,7 @@ impl LockedCommand {
     }
 
     /// A command that can't start is an [`ErrorKind::InvalidInput`].
-    pub(crate) fn run(&self, kind: Kind) -> io::Result<()> {
+    pub fn run(&self, kind: Kind) -> io::Result<()> {
         // SIGTERM comes from the holder, even if its parent ignores it.
         let others = [KILL, Signal::CHILD, Signal::TERM, Signal::CONT];
         let mut signals = Signals::new(&others)?;
@@ -256,7 +260,8 @@ fn processes(command: Pid) -> Vec<Pid> {
     if found.is_empty() { vec![command] } else { found }
 }
 
-pub(crate) fn pid(id: u32) -> Option<Pid> {
+/// `None` if no process can have this ID.
+pub fn pid(id: u32) -> Option<Pid> {
     Pid::from_raw(id.try_into().ok()?)
 }
 
@@ -265,10 +270,10 @@ pub(crate) fn pid(id: u32) -> Option<Pid> {
 const SAME_SIGNAL_WITHIN: Duration = Duration::from_secs(6);
 
 /// Tells a [`LockedCommand`] to kill its processes. The system sends it, too, when the holder of the lock dies.
-pub(crate) const KILL: Signal = Signal::USR1;
+pub const KILL: Signal = Signal::USR1;
 
 /// Makes this process the parent of all orphans below it.
-pub(crate) fn adopt_orphans() -> io::Result<()> {
+pub fn adopt_orphans() -> io::Result<()> {
     Ok(rustix::process::set_child_subreaper(Some(getpid()))?)
 }
 

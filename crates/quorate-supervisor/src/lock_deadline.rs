@@ -10,18 +10,20 @@ use quorate_core::{BootClock, Clock as _, Instant};
 use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
 
 /// The lock holder's end of the pipe.
-pub(crate) struct LockDeadline(PipeWriter);
+#[derive(Debug)]
+pub struct LockDeadline(PipeWriter);
 
 impl LockDeadline {
     /// Also returns the end for the next child process, which inherits it.
-    pub(crate) fn new() -> io::Result<(Self, PipeReader)> {
+    pub fn new() -> io::Result<(Self, PipeReader)> {
         let (reader, writer) = io::pipe()?;
         fcntl_setfd(&reader, FdFlags::empty())?;
         ioctl_fionbio(&writer, true)?;
         Ok((Self(writer), reader))
     }
 
-    pub(crate) fn set(&mut self, until: Instant) {
+    /// The command must end before `until`.
+    pub fn set(&mut self, until: Instant) {
         // An error means that the supervisor has exited or is stopped. A single write arrives whole or not at all.
         let _ = self.0.write_all(format!("{}\n", until.as_nanos()).as_bytes());
     }

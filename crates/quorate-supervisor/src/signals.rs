@@ -13,19 +13,22 @@ use signal_hook::low_level::siginfo::{Cause, Origin};
 ///
 /// The process continues to ignore the signals that its parent ignores, as after `nohup`, and as in the
 /// background of a script.
-pub(crate) struct Signals(SignalsInfo<WithOrigin>);
+#[derive(Debug)]
+pub struct Signals(SignalsInfo<WithOrigin>);
 
 /// A signal that has arrived.
-pub(crate) struct Received {
-    pub(crate) signal: Signal,
+#[derive(Debug)]
+pub struct Received {
+    /// Which signal it is.
+    pub signal: Signal,
     pub(crate) sender: Option<Pid>,
     /// Whether it was typed in the terminal, which sends it to all processes of the foreground group.
-    pub(crate) is_typed: bool,
+    pub is_typed: bool,
 }
 
 impl Signals {
     /// Installs the handlers, also for the signals `others`.
-    pub(crate) fn new(others: &[Signal]) -> io::Result<Self> {
+    pub fn new(others: &[Signal]) -> io::Result<Self> {
         let ignored = StopSignals::ignored().unwrap_or_else(|| vec![Signal::HUP.as_raw()]);
         let signals = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::HUP, Signal::TSTP];
         let signals = signals.map(Signal::as_raw).into_iter().filter(|raw| !ignored.contains(raw));
@@ -33,7 +36,7 @@ impl Signals {
     }
 
     /// The signals that have arrived since the last call.
-    pub(crate) fn arrived(&mut self) -> impl Iterator<Item = Received> {
+    pub fn arrived(&mut self) -> impl Iterator<Item = Received> {
         self.0.pending().filter_map(received)
     }
 

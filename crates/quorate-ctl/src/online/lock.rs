@@ -39,7 +39,11 @@ pub(crate) struct Lock {
 #[cfg(not(target_os = "linux"))]
 impl Lock {
     /// Only Linux lets a process adopt the orphans of its command, and tells it when its parent dies.
-    pub(crate) fn run(self, _: &super::Api) -> Result<(), crate::exit::CommandError> {
+    pub(crate) fn run(
+        self,
+        _: &super::Api,
+        _: &[std::ffi::OsString],
+    ) -> Result<u8, crate::exit::CommandError> {
         Err(crate::exit::CommandError::Refused(
             "`quoratectl lock` needs Linux: on this system the command's child processes could outlive the \
              lock. Nothing was started; take the lock in your program instead"

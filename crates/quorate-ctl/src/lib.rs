@@ -1,4 +1,16 @@
 //! `quoratectl`: inspects and manages a running cluster, and repairs the data directory of a stopped node.
+//!
+//! The package `quorate-node` installs the program. This crate lets another package ship it too.
+//!
+//! # Example
+//!
+//! ```no_run
+//! fn main() -> std::io::Result<std::process::ExitCode> {
+//!     let launcher = vec![std::env::current_exe()?.into()];
+//!     let arguments = std::env::args_os().skip(1).collect();
+//!     Ok(quorate_ctl::run(launcher, arguments).into())
+//! }
+//! ```
 
 mod completions;
 mod exit;
@@ -6,16 +18,9 @@ mod offline;
 mod online;
 mod output;
 mod platform;
-#[cfg(target_os = "linux")]
-#[path = "../platform/reaper.rs"]
-mod reaper;
-#[cfg(target_os = "linux")]
-#[path = "../supervisor/mod.rs"]
-#[expect(dead_code, reason = "only `quorated` supervises servers")]
-mod supervisor;
 
+use std::ffi::OsString;
 use std::io::{self, Write as _};
-use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
@@ -67,18 +72,34 @@ enum Command {
     Completions(completions::Completions),
 }
 
-fn main() -> ExitCode {
+/// Runs `quoratectl` with `arguments`, which exclude the program's name, and returns its exit code.
+///
+/// `launcher` is the command line that starts this program again, such that any further arguments reach this function.
+/// `quoratectl lock` starts its supervisor with it, which must be a direct child and inherit the open files.
+///
+/// Call this once, as the only job of the process. It uses the standard streams, and `quoratectl lock` handles signals
+/// and adopts orphans. In the supervisor, it exits the process instead of returning.
+#[must_use]
+pub fn run(launcher: Vec<OsString>, arguments: Vec<OsString>) -> u8 {
+    let code = run_command(&launcher, arguments);
+    // Only a Rust program flushes at its exit. The commands have reported their own failed writes.
+    let _ = io::stdout().flush();
+    code
+}
+
+fn run_command(launcher: &[OsString], arguments: Vec<OsString>) -> u8 {
     // Outside of `Cli`, so that neither the help nor a completion shows it.
     #[cfg(target_os = "linux")]
-    if let Some(ended) = online::run_supervisor() {
+    if let Some(ended) = online::run_supervisor(&arguments) {
         return exit_code(ended);
     }
-    let Cli { command, api } = match Cli::try_parse() {
+    let command_line = std::iter::once("quoratectl".into()).chain(arguments);
+    let Cli { command, api } = match Cli::try_parse_from(command_line) {
         Ok(cli) => cli,
         Err(error) => {
             // clap reports `--help` and `--version` as errors, too.
             let _ = error.print();
-            return if error.use_stderr() { CommandError::USAGE.into() } else { ExitCode::SUCCESS };
+            return if error.use_stderr() { CommandError::USAGE } else { 0 };
         }
     };
     let prints_text_only = matches!(
@@ -104,7 +125,10 @@ fn main() -> ExitCode {
         Command::Pause(command) => command.run(&api),
         Command::Resume => online::Order::Resume.run(&api, None),
         Command::Kv(command) => command.run(&api),
-        Command::Lock(command) => command.run(&api),
+        Command::Lock(command) => match command.run(&api, launcher) {
+            Ok(code) => return code,
+            Err(error) => Err(error),
+        },
         Command::Jobs(command) => command.run(&api),
         Command::Backup(command) => command.run(&api),
         Command::Inspect(command) => command.run(api.output),
@@ -119,13 +143,13 @@ fn main() -> ExitCode {
     exit_code(done.and_then(|()| output::check_printed()))
 }
 
-fn exit_code(done: Result<(), CommandError>) -> ExitCode {
+fn exit_code(done: Result<(), CommandError>) -> u8 {
     match done {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => 0,
         Err(error) => {
             // Ignore errors, because standard error may be closed.
             let _ = writeln!(io::stderr(), "quoratectl: {}", output::printable_lines(error.text()));
-            error.code().into()
+            error.code()
         }
     }
 }
