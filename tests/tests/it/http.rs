@@ -183,14 +183,14 @@ fn unknown_routes_are_not_reported_as_absent_keys() {
     let cluster = single_node();
     let mut wire = wire(&cluster);
     // Clients read 404 with `key_not_found` as an absent key, so a wrong path needs another code.
-    for target in ["/other", "/v2/kv/k", "/v1/kv/a/b", "/v1/kv/"] {
+    for target in ["/other", "/v2/kv/k", "/v1/kv/a/", "/v1/kv/"] {
         let reply = wire.call("GET", target, "", b"").expect("an answer");
         assert_eq!(reply.problem(), failed(404, "bad_request"), "{target}");
     }
     let reply = wire
-        .call("DELETE", "/v1/kv/a/b", "", br#"{"lock":null,"conditions":[]}"#)
+        .call("DELETE", "/v1/kv/a/", "", br#"{"lock":null,"conditions":[]}"#)
         .expect("an answer");
-    assert_eq!(reply.json()["hint"], "write each / of a key as %2F");
+    assert_eq!(reply.json()["hint"], "write a leading, trailing or double / of a key as %2F");
     for method in ["POST", "PATCH", "BREW", "OPTIONS"] {
         let reply = wire.call(method, "/v1/kv/k", "", b"{}").expect("an answer");
         assert_eq!(reply.problem(), failed(405, "bad_request"), "{method}");

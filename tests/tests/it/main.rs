@@ -15,6 +15,7 @@ mod faults;
 mod health;
 mod http;
 mod jobs;
+mod key_paths;
 mod loading;
 mod locks;
 mod members;

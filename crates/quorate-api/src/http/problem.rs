@@ -164,7 +164,8 @@ impl Problem {
     pub(crate) fn no_such_path(app: &dyn Responder, path: &str) -> Self {
         let detail = format!("there is no route {path}; the state is below /v1/kv");
         let has_key = path.starts_with("/v1/kv/") || path.starts_with("/v1/ttl/");
-        let hint = has_key.then(|| "write each / of a key as %2F".to_owned());
+        let hint =
+            has_key.then(|| "write a leading, trailing or double / of a key as %2F".to_owned());
         Self::failed(app, (404, "bad_request", "no such path"), detail).with_hint(hint)
     }
 

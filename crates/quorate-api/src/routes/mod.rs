@@ -4,6 +4,7 @@
 //! `monitoring`.
 
 pub(crate) mod cluster;
+mod key_paths;
 pub(crate) mod monitoring;
 mod openapi;
 mod replication;
@@ -27,6 +28,10 @@ use crate::http::responder::Responder;
 
 /// The routes of the API.
 pub(crate) fn routes(app: App) -> Router {
+    key_paths::with_slashes_in_keys(table(app))
+}
+
+fn table(app: App) -> Router {
     Router::new()
         .route("/", get(dashboard::page))
         .route("/livez", probe(probes::live))
