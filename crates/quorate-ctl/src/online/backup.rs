@@ -9,7 +9,7 @@ use clap::Args;
 use quorate::{Revision, offline};
 
 use super::Api;
-use super::response::cut_short;
+use super::http_client::cut_short;
 use crate::exit::CommandError;
 use crate::output::print_line;
 use crate::platform;

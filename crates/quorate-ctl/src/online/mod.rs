@@ -16,10 +16,8 @@ mod lock;
 mod lock_supervision;
 mod members;
 mod probe;
-mod proxy;
 mod recover_live;
 mod remove;
-mod response;
 mod status;
 
 use std::time::{Duration, SystemTime};

@@ -11,7 +11,7 @@ use crate::common::{ctl, single_node};
 
 /// Starts a server that responds to each request with the status line, headers and body that `respond` returns for
 /// the request's text. Returns its address.
-fn server(respond: impl Fn(&str) -> (String, String) + Send + 'static) -> String {
+pub(super) fn server(respond: impl Fn(&str) -> (String, String) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("an address").to_string();
     std::thread::spawn(move || {

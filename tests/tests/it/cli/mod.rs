@@ -5,5 +5,6 @@ pub(crate) mod backup;
 pub(crate) mod failure_drills;
 pub(crate) mod foreign_responses;
 pub(crate) mod locked_command;
+pub(crate) mod node_choice;
 pub(crate) mod offline;
 pub(crate) mod quoratectl;

@@ -100,7 +100,7 @@ pub(super) fn read_whole(method: &str, mut body: Body) -> Result<Vec<u8>, Comman
     })
 }
 
-pub(super) fn cut_short(error: &impl Display) -> String {
+pub(crate) fn cut_short(error: &impl Display) -> String {
     format!("the response was cut short ({error}): the node has stopped, or the network failed")
 }
 

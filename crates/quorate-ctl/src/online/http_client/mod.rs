@@ -1,6 +1,10 @@
 //! The client for the HTTP API of a node, with the options `--api`, `--token` and `--ca`. If a node is unavailable, it
 //! tries the next one.
 
+mod proxy;
+mod response;
+mod url;
+
 use std::convert::Infallible;
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
@@ -13,12 +17,14 @@ use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use quorate_core::{BootClock, Clock as _, bare};
 use serde_json::Value;
 use ureq::http::HeaderValue;
-use ureq::http::uri::Authority;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, AsSendBody, Body, Proxy, SendBody, Timeout};
 
-use super::proxy::is_direct;
-use super::response::{accept, not_from_a_node, read_json, read_whole};
+use self::proxy::is_direct;
+pub(crate) use self::response::cut_short;
+use self::response::{accept, not_from_a_node, read_json, read_whole};
+pub(crate) use self::url::encode;
+use self::url::{LOCAL, addresses, with_ports};
 use crate::exit::CommandError;
 use crate::output::Output;
 
@@ -26,7 +32,7 @@ use crate::output::Output;
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "The running node to query")]
 pub(crate) struct Api {
-    /// The API address of any running node; with a comma-separated list, the first reachable one is used
+    /// The API address of any running node; with a comma-separated list, the first one that responds is used
     #[arg(long, value_name = "HOST:PORT", global = true, default_value = LOCAL, env = "QUORATE_API",
         value_parser = plain)]
     api: String,
@@ -56,8 +62,6 @@ struct Timeouts {
     /// Until the response ends; `None` for a stream.
     whole: Option<Duration>,
 }
-
-const LOCAL: &str = "127.0.0.1:8080";
 
 const TRY_HTTPS: &str = "The port may use HTTPS: pass its CA certificate with --ca FILE";
 
@@ -97,6 +101,10 @@ impl Api {
         self.addresses().map(|address| self.at(address))
     }
 
+    fn has_several_nodes(&self) -> bool {
+        self.addresses().nth(1).is_some()
+    }
+
     fn ca(&self) -> Option<&PathBuf> {
         self.ca.as_ref().filter(|file| !file.as_os_str().is_empty())
     }
@@ -108,10 +116,10 @@ impl Api {
 
     /// Sends a GET request, and reads the response as JSON.
     pub(crate) fn get(&self, path: &str) -> Result<Value, CommandError> {
-        self.call("GET", path, None, Duration::from_secs(5))
+        self.call("GET", path, None, READ_WITHIN)
     }
 
-    /// Sends a request, and reads the response as JSON. The call ends within `wait`.
+    /// Sends a request, and reads the response as JSON. With a single address, the call ends within `wait`.
     pub(crate) fn call(
         &self,
         method: &str,
@@ -129,7 +137,7 @@ impl Api {
         path: &str,
         passed: &[&'static str],
     ) -> Result<&'static str, CommandError> {
-        let wait = Duration::from_secs(5);
+        let wait = READ_WITHIN;
         let text = read_whole("GET", self.request("GET", path, &[], wait, Some(wait))?)?;
         passed
             .iter()
@@ -162,12 +170,13 @@ impl Api {
         path: &str,
         wait: Duration,
     ) -> Result<impl Read + use<>, CommandError> {
-        let has_several = self.addresses().nth(1).is_some();
         let mut unreachable = None;
         let mut refusal = None;
         for node in self.nodes() {
             // A node that hangs would otherwise get all the time of a download.
-            if has_several && let Err(error) = node.get("/v1/status") {
+            if self.has_several_nodes()
+                && let Err(error) = node.get("/v1/status")
+            {
                 unreachable.get_or_insert(error);
                 continue;
             }
@@ -185,7 +194,7 @@ impl Api {
         path: &str,
         whole: Duration,
     ) -> Result<impl BufRead + use<>, CommandError> {
-        let answer = self.request("GET", path, &[], Duration::from_secs(5), Some(whole))?;
+        let answer = self.request("GET", path, &[], READ_WITHIN, Some(whole))?;
         Ok(BufReader::new(answer.into_reader()))
     }
 
@@ -203,9 +212,18 @@ impl Api {
         let current = self.current.load(Ordering::Relaxed);
         let mut first_error = None;
         let mut disabled = None;
-        let end = BootClock.now() + wait;
+        let mut end = BootClock.now() + wait;
         let order = (current..addresses.len()).chain(0..current);
         for (index, others) in order.zip((0..addresses.len() as u32).rev()) {
+            if method != "GET" && self.has_several_nodes() {
+                let began = BootClock.now();
+                let checked = self.check_responds(&addresses[index]);
+                end += BootClock.now().since(began);
+                if let Err(error) = checked {
+                    first_error.get_or_insert(error);
+                    continue;
+                }
+            }
             // A read gets the full time at each node, because a node that hangs uses all of it.
             let left = if method == "GET" { wait } else { end.since(BootClock.now()) };
             let connect = if others > 0 { CONNECT_WITHIN.min(left / (others + 1)) } else { left };
@@ -223,6 +241,18 @@ impl Api {
             }
         }
         Err(disabled.or(first_error).unwrap_or_else(no_address))
+    }
+
+    /// Fails if a write should go to another node. Once it is sent to a node that hangs, its outcome is unknown, and it
+    /// must not be sent again.
+    fn check_responds(&self, address: &str) -> Result<(), CommandError> {
+        let timeouts =
+            Timeouts { connect: CONNECT_WITHIN, response: READ_WITHIN, whole: Some(READ_WITHIN) };
+        match self.request_one(address, "GET", "/v1/status", (), timeouts) {
+            Err(error @ CommandError::Later(_)) => Err(error),
+            // A refusal is a response too: a service that only runs jobs lacks this route.
+            _ => Ok(()),
+        }
     }
 
     /// Sends a request to one node.
@@ -342,19 +372,6 @@ fn no_address() -> CommandError {
     CommandError::Usage("--api names no node".to_owned())
 }
 
-/// Splits a list of addresses. Service files pass an unset variable as an empty one.
-fn addresses(text: &str) -> impl Iterator<Item = &str> {
-    let text = if text.is_empty() { LOCAL } else { text };
-    text.split(',').map(str::trim).filter(|address| !address.is_empty())
-}
-
-/// The addresses to try for `address`. One without a port is tried at its scheme's default port, and then at the port of [`LOCAL`].
-fn with_ports(address: &str) -> impl Iterator<Item = String> {
-    let has_no_port = address.parse::<Authority>().is_ok_and(|address| address.port().is_none());
-    let usual = has_no_port.then(|| format!("{address}:8080"));
-    std::iter::once(address.to_owned()).chain(usual)
-}
-
 /// Whether no connection was made, so that the node cannot have received the request.
 fn is_unsent(error: &ureq::Error) -> bool {
     match error {
@@ -376,36 +393,15 @@ fn is_unsent(error: &ureq::Error) -> bool {
 /// How long a connection to a node may take if there is another node to try.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 
+/// How long a node may take to respond to an ordinary read.
+const READ_WITHIN: Duration = Duration::from_secs(5);
+
 /// How long a node may take to prepare the download of the largest state.
 const RESPONSE_MAX: Duration = Duration::from_secs(600);
-
-/// Percent-encodes `text` as one path segment.
-pub(crate) fn encode(text: &str) -> String {
-    let byte = |byte: u8| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
-            char::from(byte).to_string()
-        }
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(byte).collect()
-}
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_host_without_a_port_is_also_asked_at_the_usual_one() {
-        let ports = |address| with_ports(address).collect::<Vec<_>>().join(" ");
-        for (address, expected) in [
-            ("localhost", "localhost localhost:8080"),
-            ("[::1]", "[::1] [::1]:8080"),
-            ("10.0.0.1:80", "10.0.0.1:80"),
-            ("http://10.0.0.1", "http://10.0.0.1"),
-        ] {
-            assert_eq!(ports(address), expected);
-        }
-    }
 
     #[test]
     fn an_error_names_the_proxy_without_its_password() {
