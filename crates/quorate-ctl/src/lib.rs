@@ -13,6 +13,7 @@
 //! ```
 
 mod completions;
+mod duration;
 mod exit;
 mod offline;
 mod online;

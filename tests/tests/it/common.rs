@@ -71,6 +71,19 @@ pub(crate) fn ctl(arguments: &[&str]) -> (i32, String) {
     (status.code().expect("it was not killed"), String::from_utf8_lossy(&message).into_owned())
 }
 
+/// Runs `quoratectl` with the words of `line` at the node `api`, checks that it succeeds, and returns its output.
+#[track_caller]
+pub(crate) fn ctl_ok(api: &str, line: &str) -> String {
+    let (code, said) = ctl_at(api, line);
+    assert_eq!(code, 0, "{line}: {said}");
+    said
+}
+
+/// Like [`ctl`], with the words of `line` at the node `api`.
+pub(crate) fn ctl_at(api: &str, line: &str) -> (i32, String) {
+    ctl(&["--api", api].into_iter().chain(line.split(' ')).collect::<Vec<_>>())
+}
+
 /// Copies a directory. Fails if the node renames a file during the copy, as it does for a new
 /// segment.
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::http_client::encode;
 use super::{Api, rows, time};
+use crate::duration;
 use crate::exit::CommandError;
 use crate::output::{print_line, print_table, printable};
 
@@ -19,8 +20,8 @@ pub(crate) struct Jobs {
     #[command(subcommand)]
     action: Option<Action>,
     /// How long to wait for the store of the jobs
-    #[arg(long, global = true, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=60))]
-    timeout: u64,
+    #[arg(long, global = true, value_name = "DURATION", default_value = "10s", value_parser = duration::within(1..=60))]
+    timeout: Duration,
 }
 
 #[derive(Debug, Subcommand)]
@@ -43,7 +44,7 @@ enum Action {
 
 impl Jobs {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
-        let wait = Duration::from_secs(self.timeout);
+        let wait = self.timeout;
         match self.action {
             None => list(api, wait),
             Some(Action::Show { name }) => show(api, wait, &name),

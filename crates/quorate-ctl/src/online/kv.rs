@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::http_client::encode;
 use super::{Api, rows};
+use crate::duration;
 use crate::exit::CommandError;
 use crate::output::{print_line, printable, printable_lines};
 
@@ -34,7 +35,7 @@ enum Action {
         #[arg(long, conflicts_with = "value")]
         stdin: bool,
         /// Delete the key after this time, such as 10m or 500ms; a plain number means seconds
-        #[arg(long, value_name = "DURATION", value_parser = parse_ttl)]
+        #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
         ttl: Option<Duration>,
     },
     /// Prints the time until a key expires, or `none`; exits with 1 if the key does not exist
@@ -81,12 +82,6 @@ impl Kv {
         }
         Ok(())
     }
-}
-
-/// A plain number means seconds, as it does for `lock --ttl`.
-fn parse_ttl(text: &str) -> Result<Duration, humantime::DurationError> {
-    let unit = if text.parse::<f64>().is_ok() { "s" } else { "" };
-    humantime::parse_duration(&format!("{text}{unit}"))
 }
 
 fn print_ttl(api: &Api, key: &str) -> Result<(), CommandError> {

@@ -1,11 +1,15 @@
 //! `quoratectl lock`: runs a command while it holds a lock.
 
+use std::time::Duration;
+
 use clap::Args;
+
+use crate::duration;
 
 /// Runs a command while holding a lock, so that no two machines run it at the same time
 ///
 ///   quoratectl lock nightly -- /usr/local/bin/report
-///   quoratectl lock nightly --at-least 60 -- /usr/local/bin/report   # from cron on several machines
+///   quoratectl lock nightly --at-least 1m -- /usr/local/bin/report   # from cron on several machines
 ///   sudo quoratectl lock nightly -- /usr/local/bin/report            # not `.. -- sudo /usr/local/bin/report`
 ///
 /// The command finds the fencing token in `QUORATE_LOCK_TOKEN`. If no node extends the lock, the command
@@ -22,15 +26,15 @@ use clap::Args;
 pub(crate) struct Lock {
     /// The name of the lock
     pub(super) name: String,
-    /// How long to wait for the lock, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    pub(super) wait: u64,
-    /// The TTL in seconds: the lock expires this long after this machine dies
-    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(3..=86_400))]
-    pub(super) ttl: u64,
-    /// Hold the lock for at least this many seconds; choose more than the clock skew between the machines
-    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-    pub(super) at_least: u64,
+    /// How long to wait for the lock, such as 5s or 10m; a plain number means seconds
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
+    pub(super) wait: Duration,
+    /// The TTL: the lock expires this long after this machine dies
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::within(3..=86_400))]
+    pub(super) ttl: Duration,
+    /// Hold the lock for at least this long; choose more than the clock skew between the machines
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
+    pub(super) at_least: Duration,
     /// The command and its arguments
     #[arg(required = true, last = true)]
     pub(super) command: Vec<String>,

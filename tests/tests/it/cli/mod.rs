@@ -2,6 +2,7 @@
 
 pub(crate) mod atomic_output;
 pub(crate) mod backup;
+pub(crate) mod durations;
 pub(crate) mod failure_drills;
 pub(crate) mod foreign_responses;
 pub(crate) mod locked_command;

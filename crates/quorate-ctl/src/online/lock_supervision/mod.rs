@@ -20,12 +20,11 @@ use crate::exit::CommandError;
 impl Lock {
     /// Returns the exit code of the command.
     pub(crate) fn run(self, api: &Api, launcher: &[OsString]) -> Result<u8, CommandError> {
-        let ttl = Duration::from_secs(self.ttl);
+        let ttl = self.ttl;
         // Find the nodes first, so that this doesn't use up the lock's TTL.
         let mut nodes = Nodes::of(api)?;
         let mut lease = Lease::new(ttl, BootClock.now());
-        let acquired =
-            nodes.acquire(&path(&self.name, "acquire"), ttl, Duration::from_secs(self.wait))?;
+        let acquired = nodes.acquire(&path(&self.name, "acquire"), ttl, self.wait)?;
         let begun = BootClock.now();
         let body = json!({ "lock_id": acquired["lock_id"] });
         let mut lock = HeldLock { name: &self.name, nodes, body };
@@ -44,7 +43,7 @@ impl Lock {
         let started = RunningCommand::start(launcher, &self.command, &token, lease.until());
         let ended = match started {
             Ok(command) => {
-                let until = begun + Duration::from_secs(self.at_least);
+                let until = begun + self.at_least;
                 hold(command, until, lease, &mut signals, &mut lock)
             }
             Err(error) => Err(CommandError::Failed(format!("cannot start a process: {error}"))),
