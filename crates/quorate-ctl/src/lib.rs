@@ -148,8 +148,7 @@ fn exit_code(done: Result<(), CommandError>) -> u8 {
     match done {
         Ok(()) => 0,
         Err(error) => {
-            // Ignore errors, because standard error may be closed.
-            let _ = writeln!(io::stderr(), "quoratectl: {}", output::printable_lines(error.text()));
+            output::print_error(error.text());
             error.code()
         }
     }

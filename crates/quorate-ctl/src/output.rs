@@ -53,6 +53,20 @@ pub(crate) fn print_line(text: &str) {
     }
 }
 
+/// Like [`print_line`], without a newline.
+pub(crate) fn print_bytes(bytes: &[u8]) {
+    let mut stdout = io::stdout().lock();
+    if let Err(error) = stdout.write_all(bytes).and_then(|()| stdout.flush()) {
+        WRITE_ERROR.get_or_init(|| error);
+    }
+}
+
+/// Prints a message to standard error.
+pub(crate) fn print_error(text: &str) {
+    // Ignore errors, because standard error may be closed.
+    let _ = writeln!(io::stderr(), "quoratectl: {}", printable_lines(text));
+}
+
 /// Whether nobody reads the output any more, so that a command that watches should end.
 pub(crate) fn is_output_closed() -> bool {
     WRITE_ERROR.get().is_some()

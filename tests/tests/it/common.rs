@@ -1,5 +1,6 @@
 //! Steps that many tests share. They panic where the harness returns an error.
 
+use std::io::{Seek as _, Write as _};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Output, Stdio};
 use std::{fs, io};
@@ -82,6 +83,21 @@ pub(crate) fn ctl_ok(api: &str, line: &str) -> String {
 /// Like [`ctl`], with the words of `line` at the node `api`.
 pub(crate) fn ctl_at(api: &str, line: &str) -> (i32, String) {
     ctl(&["--api", api].into_iter().chain(line.split(' ')).collect::<Vec<_>>())
+}
+
+/// Like [`ctl_ok`], and parses the output of `-o json`.
+#[track_caller]
+pub(crate) fn ctl_json(api: &str, line: &str) -> Value {
+    serde_json::from_str(&ctl_ok(api, &format!("-o json {line}"))).expect("one JSON document")
+}
+
+/// The command that [`ctl_at`] would run, with `input` as its standard input.
+pub(crate) fn ctl_command(api: &str, line: &str, input: &[u8]) -> Command {
+    let mut file = tempfile::tempfile().expect("a file");
+    file.write_all(input).and_then(|()| file.rewind()).expect("room for the input");
+    let mut command = Command::new(binary().with_file_name("quoratectl"));
+    command.args(["--api", api]).args(line.split(' ')).stdin(file);
+    command
 }
 
 /// Copies a directory. Fails if the node renames a file during the copy, as it does for a new

@@ -1,12 +1,12 @@
 //! `quoratectl events`: what happened at one node.
 
-use std::io::BufRead;
+use std::io::BufRead as _;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use serde_json::Value;
 
-use super::http_client::encode;
+use super::http_client::{Received, encode, next_event};
 use super::{Api, pause};
 use crate::exit::CommandError;
 use crate::output::{is_output_closed, print_line, printable};
@@ -26,32 +26,27 @@ const RETRY: Duration = Duration::from_secs(1);
 /// How long one stream is read. A watch then continues with another one.
 const STREAM_MAX: Duration = Duration::from_secs(15);
 
-/// An event with its id.
-struct Received {
-    id: String,
-    /// `None` in the first event of a stream, which has only an id.
-    event: Option<Value>,
-}
-
 impl Events {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         // A stream without `after` begins with the id of the newest event.
-        let newest = next(&mut api.follow("/v1/events", STREAM_MAX)?).map(|received| received.id);
+        let newest = next_event(api.follow("/v1/events", Some(STREAM_MAX))?.lines())
+            .map(|received| received.id);
         let mut last = "0".to_owned();
         loop {
-            let mut stream =
-                match api.follow(&format!("/v1/events?after={}", encode(&last)), STREAM_MAX) {
-                    Ok(stream) => stream,
-                    // The node is restarting, or the network is partitioned.
-                    Err(CommandError::Failed(_) | CommandError::Later(_))
-                        if self.watch && last != "0" =>
-                    {
-                        pause(RETRY);
-                        continue;
-                    }
-                    Err(error) => return Err(error),
-                };
-            while let Some(Received { id, event }) = next(&mut stream) {
+            let mut stream = match api
+                .follow(&format!("/v1/events?after={}", encode(&last)), Some(STREAM_MAX))
+            {
+                Ok(stream) => stream.lines(),
+                // The node is restarting, or the network is partitioned.
+                Err(CommandError::Failed(_) | CommandError::Later(_))
+                    if self.watch && last != "0" =>
+                {
+                    pause(RETRY);
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            while let Some(Received { id, event }) = next_event(&mut stream) {
                 if let Some(event) = event {
                     show(api, &event);
                 }
@@ -78,23 +73,4 @@ fn show(api: &Api, event: &Value) {
     let since = Duration::from_millis(event["time_ms"].as_u64().unwrap_or(0));
     let time = humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since);
     print_line(&format!("{time}  {}", printable(text)));
-}
-
-/// The next event of a stream of server-sent events; `None` at its end.
-fn next(stream: &mut impl BufRead) -> Option<Received> {
-    let mut id = None;
-    let mut event = None;
-    for line in stream.lines() {
-        let line = line.ok()?;
-        if let Some(text) = line.strip_prefix("id: ") {
-            id = Some(text.to_owned());
-        } else if let Some(text) = line.strip_prefix("data: ") {
-            event = serde_json::from_str(text).ok();
-        } else if line.is_empty()
-            && let Some(id) = id.take()
-        {
-            return Some(Received { id, event });
-        }
-    }
-    None
 }

@@ -1,6 +1,7 @@
 //! The client for the HTTP API of a node, with the options `--api`, `--token` and `--ca`. If a node is unavailable, it
 //! tries the next one.
 
+mod event_stream;
 mod proxy;
 mod response;
 mod url;
@@ -20,6 +21,7 @@ use ureq::http::HeaderValue;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, AsSendBody, Body, Proxy, SendBody, Timeout};
 
+pub(crate) use self::event_stream::{Received, lines_until_silent, next_event};
 use self::proxy::is_direct;
 pub(crate) use self::response::cut_short;
 use self::response::{accept, not_from_a_node, read_json, read_whole};
@@ -188,13 +190,13 @@ impl Api {
         Err(refusal.or(unreachable).unwrap_or_else(no_address))
     }
 
-    /// Sends a GET request for an endless stream of lines, and ends it after `whole`, because its node may hang.
+    /// Sends a GET request for an endless stream of lines, and ends it after `whole`.
     pub(crate) fn follow(
         &self,
         path: &str,
-        whole: Duration,
+        whole: Option<Duration>,
     ) -> Result<impl BufRead + use<>, CommandError> {
-        let answer = self.request("GET", path, &[], READ_WITHIN, Some(whole))?;
+        let answer = self.request("GET", path, &[], READ_WITHIN, whole)?;
         Ok(BufReader::new(answer.into_reader()))
     }
 
@@ -368,7 +370,7 @@ impl Api {
     }
 }
 
-fn no_address() -> CommandError {
+pub(super) fn no_address() -> CommandError {
     CommandError::Usage("--api names no node".to_owned())
 }
 

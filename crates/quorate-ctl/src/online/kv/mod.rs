@@ -1,10 +1,12 @@
 //! `quoratectl kv`: reads and writes keys.
 
+mod watch;
+
 use std::io::{IsTerminal as _, Read as _, stdin, stdout};
 use std::time::Duration;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use clap::{Args, Subcommand};
 use quorate_core::millis;
 use serde_json::{Value, json};
@@ -13,7 +15,7 @@ use super::http_client::encode;
 use super::{Api, rows};
 use crate::duration;
 use crate::exit::CommandError;
-use crate::output::{print_line, printable, printable_lines};
+use crate::output::{print_bytes, print_line, printable, printable_lines};
 
 /// Reads and writes keys of the shared state
 #[derive(Debug, Args)]
@@ -25,13 +27,18 @@ pub(crate) struct Kv {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Prints the value of a key; exits with 1 if the key does not exist
-    Get { key: String },
+    Get {
+        key: String,
+        /// Write the exact bytes to a file or a pipe, without a newline
+        #[arg(long)]
+        raw: bool,
+    },
     /// Sets a key
     Put {
         key: String,
         #[arg(required_unless_present = "stdin")]
         value: Option<String>,
-        /// Read the value from standard input
+        /// Read the value from standard input; it may be binary
         #[arg(long, conflicts_with = "value")]
         stdin: bool,
         /// Delete the key after this time, such as 10m or 500ms; a plain number means seconds
@@ -39,14 +46,19 @@ enum Action {
         ttl: Option<Duration>,
     },
     /// Prints the time until a key expires, or `none`; exits with 1 if the key does not exist
-    Ttl { key: String },
+    Ttl {
+        key: String,
+    },
     /// Deletes a key
-    Delete { key: String },
+    Delete {
+        key: String,
+    },
     /// Lists the keys that begin with a prefix, with their values
     List {
         #[arg(default_value = "")]
         prefix: String,
     },
+    Watch(watch::Watch),
 }
 
 impl Kv {
@@ -56,18 +68,26 @@ impl Kv {
             api.call(method, &path(key), body, Duration::from_secs(5))
         };
         match &self.action {
-            Action::Get { key } => {
+            Action::Get { raw: true, .. } if api.output.is_json() => {
+                return Err(CommandError::Usage("give either --raw or `-o json`".to_owned()));
+            }
+            Action::Get { key, raw: true } if !stdout().is_terminal() => {
+                print_bytes(&bytes(&api.get(&path(key))?)?);
+            }
+            Action::Get { key, .. } => {
                 let item = api.get(&path(key))?;
                 if !api.output.print_json(&item) {
                     print_value(&value(&item));
                 }
             }
             Action::Put { key, value, ttl, .. } => {
-                let value = match value {
-                    Some(value) => value.clone(),
-                    None => standard_input()?,
+                let mut body = match value {
+                    Some(value) => json!({ "value": value }),
+                    // Text too, because JSON needs six bytes for a control character.
+                    None => {
+                        json!({ "value": STANDARD.encode(standard_input()?), "encoding": "base64" })
+                    }
                 };
-                let mut body = json!({ "value": value });
                 if let Some(ttl) = ttl {
                     body["ttl_ms"] = millis(*ttl).into();
                 }
@@ -79,6 +99,7 @@ impl Kv {
                 print_if_json(api, &deleted);
             }
             Action::List { prefix } => list(api, prefix)?,
+            Action::Watch(watch) => watch.run(api)?,
         }
         Ok(())
     }
@@ -134,7 +155,7 @@ fn query_after(prefix: &str, last: &Value) -> String {
 }
 
 /// The key of an item: plain text, or marked as base64url if it isn't UTF-8.
-fn key(item: &Value) -> String {
+pub(super) fn key(item: &Value) -> String {
     let text = item["key"].as_str().unwrap_or_default();
     if item["key_encoding"] != "base64url" {
         return text.to_owned();
@@ -144,15 +165,20 @@ fn key(item: &Value) -> String {
 }
 
 /// Reads a value that is too long for a command line, or that other users must not see there.
-fn standard_input() -> Result<String, CommandError> {
-    let mut text = String::new();
-    let read = stdin().take(INPUT_MAX).read_to_string(&mut text);
-    read.map_err(|error| CommandError::Usage(format!("standard input is not text: {error}")))?;
-    Ok(text)
+fn standard_input() -> Result<Vec<u8>, CommandError> {
+    let mut bytes = Vec::new();
+    let read = stdin().take(INPUT_MAX + 1).read_to_end(&mut bytes);
+    read.map_err(|error| CommandError::Usage(format!("standard input: {error}")))?;
+    if bytes.len() as u64 > INPUT_MAX {
+        return Err(CommandError::Failed(
+            "the value is too large, so nothing was written".to_owned(),
+        ));
+    }
+    Ok(bytes)
 }
 
-/// More than a node accepts, so that it refuses a value that is truncated here.
-const INPUT_MAX: u64 = 4 << 20;
+/// More than the largest value, and less than the largest request even as base64.
+const INPUT_MAX: u64 = 2 << 20;
 
 /// A successful write prints nothing, unless the user wants JSON.
 fn print_if_json(api: &Api, answer: &Value) {
@@ -160,7 +186,18 @@ fn print_if_json(api: &Api, answer: &Value) {
 }
 
 /// The value of an item: plain text, or marked as base64.
-fn value(item: &Value) -> String {
+pub(super) fn value(item: &Value) -> String {
     let text = item["value"].as_str().unwrap_or_default();
     if item["encoding"] == "base64" { format!("base64:{text}") } else { text.to_owned() }
+}
+
+/// The exact value of an item.
+fn bytes(item: &Value) -> Result<Vec<u8>, CommandError> {
+    let text = item["value"].as_str().unwrap_or_default();
+    if item["encoding"] != "base64" {
+        return Ok(text.into());
+    }
+    STANDARD
+        .decode(text)
+        .map_err(|error| CommandError::Failed(format!("the response is damaged: {error}")))
 }
