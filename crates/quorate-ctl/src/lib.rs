@@ -30,7 +30,7 @@ use crate::exit::CommandError;
 /// Inspects and manages a running cluster, and repairs stopped nodes.
 ///
 /// Begin with `quoratectl status`: it names each problem and the next step. The commands with --data-dir work
-/// on the data directory of a stopped node; they print all changes and ask before they make them. All
+/// on the data directory of a stopped node; they print all changes and ask before they make them. Most
 /// other commands query a running node, by default the one on this machine.
 ///
 /// Exit codes: 0 done, 1 failed or needs attention, 3 refused (nothing was changed), 4 no response (the
@@ -48,6 +48,8 @@ struct Cli {
 enum Command {
     Status(online::Status),
     Members(online::Members),
+    Node(online::Node),
+    Merged(online::Merged),
     Health(online::Health),
     Probe(online::Probe),
     Events(online::Events),
@@ -55,6 +57,9 @@ enum Command {
     Init(online::Init),
     Add(online::Add),
     Remove(online::Remove),
+    #[command(flatten)]
+    MemberChange(online::MemberChange),
+    TransferLeadership(online::TransferLeadership),
     Failover(online::Failover),
     Switchover(online::Switchover),
     /// Moves the primary role back to its home
@@ -63,9 +68,13 @@ enum Command {
     /// Resumes automatic failover
     Resume,
     Kv(online::Kv),
+    Locks(online::Locks),
     Lock(online::Lock),
     Jobs(online::Jobs),
+    Keyring(online::Keyring),
+    RolledBack(online::RolledBack),
     Backup(online::Backup),
+    VerifyBackup(offline::VerifyBackup),
     Inspect(offline::Inspect),
     Recover(offline::Recover),
     Restore(offline::Restore),
@@ -113,6 +122,8 @@ fn run_command(launcher: &[OsString], arguments: Vec<OsString>) -> u8 {
         }
         Command::Status(command) => command.run(&api),
         Command::Members(command) => command.run(&api),
+        Command::Node(command) => command.run(&api),
+        Command::Merged(command) => command.run(&api),
         Command::Health(command) => command.run(&api),
         Command::Probe(command) => command.run(&api),
         Command::Events(command) => command.run(&api),
@@ -120,18 +131,24 @@ fn run_command(launcher: &[OsString], arguments: Vec<OsString>) -> u8 {
         Command::Init(command) => command.run(&api),
         Command::Add(command) => command.run(&api),
         Command::Remove(command) => command.run(&api),
+        Command::MemberChange(command) => command.run(&api),
+        Command::TransferLeadership(command) => command.run(&api),
         Command::Failover(command) => command.run(&api),
         Command::Switchover(command) => command.run(&api),
         Command::Failback => online::Order::Failback.run(&api, None),
         Command::Pause(command) => command.run(&api),
         Command::Resume => online::Order::Resume.run(&api, None),
         Command::Kv(command) => command.run(&api),
+        Command::Locks(command) => command.run(&api),
         Command::Lock(command) => match command.run(&api, launcher) {
             Ok(code) => return code,
             Err(error) => Err(error),
         },
         Command::Jobs(command) => command.run(&api),
+        Command::Keyring(command) => command.run(&api),
+        Command::RolledBack(command) => command.run(&api),
         Command::Backup(command) => command.run(&api),
+        Command::VerifyBackup(command) => command.run(api.output),
         Command::Inspect(command) => command.run(api.output),
         Command::Recover(command) => command.run(&api),
         Command::Restore(command) => command.run(),

@@ -113,7 +113,11 @@ pub(crate) fn print_table<const N: usize>(heads: [&str; N], rows: Vec<[String; N
         rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
     });
     for row in &rows {
-        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:<width$}"));
+        // A width in a format string panics above 65,535, and a value can be longer.
+        let pad = |(cell, width): (&String, usize)| {
+            cell.clone() + &" ".repeat(width - cell.chars().count())
+        };
+        let cells = row.iter().zip(widths).map(pad);
         print_line(cells.collect::<Vec<_>>().join("  ").trim_end());
     }
 }

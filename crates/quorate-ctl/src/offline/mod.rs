@@ -1,9 +1,10 @@
-//! Commands on the data directory of a stopped node: `inspect`, `recover`, `restore`, `bootstrap abort`.
+//! Commands on a backup, or on the data directory of a stopped node.
 
 mod bootstrap;
 mod inspect;
 mod recover;
 mod restore;
+mod verify_backup;
 
 use std::io::{self, BufRead as _};
 use std::path::Path;
@@ -17,6 +18,7 @@ pub(crate) use bootstrap::Bootstrap;
 pub(crate) use inspect::Inspect;
 pub(crate) use recover::Recover;
 pub(crate) use restore::Restore;
+pub(crate) use verify_backup::VerifyBackup;
 
 use crate::exit::CommandError;
 use crate::output::print_line;

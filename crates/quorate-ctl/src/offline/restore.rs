@@ -37,17 +37,7 @@ pub(crate) struct Restore {
 impl Restore {
     pub(crate) fn run(self) -> Result<(), CommandError> {
         let Self { file, node_id, data_dir, earlier_recoveries } = self;
-        let wrong = |error: String| CommandError::Usage(format!("{}: {error}", file.display()));
-        let mut input = open(&file).map_err(|error| wrong(error.to_string()))?;
-        let start = input.fill_buf().map_err(|error| wrong(error.to_string()))?;
-        if start.is_empty() {
-            return Err(wrong("it is empty, so the backup has failed".to_owned()));
-        }
-        if start.starts_with(GZIP) {
-            let text = "it is compressed: use `gunzip <FILE | quoratectl restore - ..`";
-            return Err(wrong(text.to_owned()));
-        }
-        let backup = Backup::read_from(input).map_err(|error| wrong(error.to_string()))?;
+        let backup = read_backup(&file, "restore - ..").map_err(CommandError::Usage)?;
         let recovery = restore(&data_dir, node_id, &backup, earlier_recoveries)?;
         let statement = recovery.carry_out()?;
         let node = &statement.node;
@@ -65,6 +55,20 @@ impl Restore {
         super::warn_of_wrong_clock(&statement);
         Ok(())
     }
+}
+
+/// Reads and checks a whole backup. `piped` is the command to suggest for a compressed one.
+pub(super) fn read_backup(file: &Path, piped: &str) -> Result<Backup, String> {
+    let wrong = |error: String| format!("{}: {error}", file.display());
+    let mut input = open(file).map_err(|error| wrong(error.to_string()))?;
+    let start = input.fill_buf().map_err(|error| wrong(error.to_string()))?;
+    if start.is_empty() {
+        return Err(wrong("it is empty, so the backup has failed".to_owned()));
+    }
+    if start.starts_with(GZIP) {
+        return Err(wrong(format!("it is compressed: use `gunzip <FILE | quoratectl {piped}`")));
+    }
+    Backup::read_from(input).map_err(|error| wrong(error.to_string()))
 }
 
 /// The magic number of `gzip` files.

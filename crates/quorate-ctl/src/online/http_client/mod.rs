@@ -87,7 +87,7 @@ impl Api {
     /// cluster.
     pub(crate) fn complete(&self, step: &str) -> String {
         let mut step = step.to_owned();
-        for change in ["add", "remove", "resume", "switchover"] {
+        for change in ["add", "promote", "remove", "resume", "switchover"] {
             step = step
                 .replace(&format!("`quoratectl {change}"), &format!("`{}", self.command(change)));
         }
@@ -101,6 +101,15 @@ impl Api {
     /// A separate client for each address.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = Self> {
         self.addresses().map(|address| self.at(address))
+    }
+
+    /// Refuses a list of addresses, for a command that would mean something else at each node.
+    pub(crate) fn require_one_node(&self) -> Result<(), CommandError> {
+        if self.has_several_nodes() {
+            let text = "this command applies to a single node: give only its address with --api";
+            return Err(CommandError::Usage(text.to_owned()));
+        }
+        Ok(())
     }
 
     fn has_several_nodes(&self) -> bool {

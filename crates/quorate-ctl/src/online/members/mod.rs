@@ -1,8 +1,20 @@
-//! `quoratectl members`: the members of the cluster, as one node sees them.
+//! `quoratectl members`: the members of the cluster, as one node sees them. The commands that change them are in
+//! this folder too.
+
+mod add;
+mod changes;
+mod remove;
+mod transfer_leadership;
+
+use std::time::Duration;
 
 use clap::Args;
 use serde_json::Value;
 
+pub(crate) use self::add::Add;
+pub(crate) use self::changes::MemberChange;
+pub(crate) use self::remove::Remove;
+pub(crate) use self::transfer_leadership::TransferLeadership;
 use super::{Api, rows};
 use crate::exit::CommandError;
 use crate::output::print_table;
@@ -33,3 +45,6 @@ pub(super) fn print_members(members: &[Value]) {
     let members = members.iter().map(row).collect();
     print_table(["NAME", "STATE", "KIND", "HEARD", "ADDRESS"], members);
 }
+
+/// Longer than a change of the members takes while the leader changes.
+const CHANGE_MAX: Duration = Duration::from_secs(15);

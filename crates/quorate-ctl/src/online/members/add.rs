@@ -1,12 +1,11 @@
 //! `quoratectl add`: adds a node that was removed, or that does not join by itself.
 
-use std::time::Duration;
-
 use clap::Args;
 use serde_json::json;
 
-use super::Api;
+use super::CHANGE_MAX;
 use crate::exit::CommandError;
+use crate::online::Api;
 use crate::output::print_line;
 
 /// Adds a running node to the cluster, for example one that was removed
@@ -23,13 +22,10 @@ impl Add {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         let node = self.node;
         let body = json!({"node_id": node});
-        let answer = api.call("POST", "/v1/members", Some(&body), ADD_MAX)?;
+        let answer = api.call("POST", "/v1/members", Some(&body), CHANGE_MAX)?;
         if !api.output.print_json(&answer) {
             print_line(&format!("{node} is a member, and is receiving the data"));
         }
         Ok(())
     }
 }
-
-/// Longer than a change of the members takes while the leader changes.
-const ADD_MAX: Duration = Duration::from_secs(15);

@@ -1,12 +1,11 @@
 //! `quoratectl remove`: removes a member permanently.
 
-use std::time::Duration;
-
 use clap::Args;
 
-use super::http_client::encode;
-use super::{Api, rows};
+use super::CHANGE_MAX;
 use crate::exit::CommandError;
+use crate::online::http_client::encode;
+use crate::online::{Api, rows};
 use crate::output::{print_line, print_wrapped};
 
 /// Permanently removes a member, for example a machine that is lost
@@ -23,7 +22,7 @@ impl Remove {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         let node = self.node;
         let path = format!("/v1/members/{}", encode(&node));
-        let answer = api.call("DELETE", &path, None, REMOVE_MAX)?;
+        let answer = api.call("DELETE", &path, None, CHANGE_MAX)?;
         if !api.output.print_json(&answer) {
             let left =
                 rows(&answer["members"]).iter().filter_map(|member| member["node_id"].as_str());
@@ -38,6 +37,3 @@ impl Remove {
         Ok(())
     }
 }
-
-/// Longer than a change of the members takes while the leader changes.
-const REMOVE_MAX: Duration = Duration::from_secs(15);
