@@ -4,6 +4,11 @@
 //!
 //! # Example
 //!
+//! ```toml
+//! [dependencies]
+//! quorate-ctl = { path = "../quorate/crates/quorate-ctl" }
+//! ```
+//!
 //! ```no_run
 //! fn main() -> std::io::Result<std::process::ExitCode> {
 //!     let launcher = vec![std::env::current_exe()?.into()];
