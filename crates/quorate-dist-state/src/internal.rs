@@ -5,6 +5,11 @@ pub use crate::protocol::client_messages::waits_max;
 pub use crate::protocol::ttl_query::{ttl_in, ttl_item, ttl_query, ttl_subject};
 #[cfg(feature = "tokio")]
 pub use crate::running::{
+    collection::mirror::mirror_bytes,
+    collection::service_registration::Registration,
+    collection::transact::bytes_tx::BytesTx,
+    collection::update_steps::update_bytes,
+    compare_and_swap::swap_with_ttl,
     jobs::jobs_as_known_here,
     lifecycle::LifecycleHooks,
     locks::failover_fencing::with_locks_in,

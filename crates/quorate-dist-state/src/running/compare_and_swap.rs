@@ -1,5 +1,7 @@
 //! Compare-and-swap of one key.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::link::Link;
@@ -23,9 +25,25 @@ impl<L: Link> State<L> {
         new: Option<Bytes>,
     ) -> Result<Swapped, L::WriteError> {
         let expected = expected.map_or(Expected::Absent, Expected::Value);
-        match self.run(Op::CompareAndSwap { key: key.into_key(), expected, new }).await? {
+        self.run_swap(Op::CompareAndSwap { key: key.into_key(), expected, new }).await
+    }
+
+    async fn run_swap(&self, swap: Op) -> Result<Swapped, L::WriteError> {
+        match self.run(swap).await? {
             Reply::Swapped { swapped, current, .. } => Ok(Swapped { swapped, current }),
             other => Err(unexpected(&other)),
         }
     }
+}
+
+/// As [`State::compare_and_swap`], but a key without a deadline gets `ttl`.
+pub async fn swap_with_ttl<L: Link>(
+    state: &State<L>,
+    key: Bytes,
+    expected: Option<Bytes>,
+    new: Bytes,
+    ttl: Duration,
+) -> Result<Swapped, L::WriteError> {
+    let expected = expected.map_or(Expected::Absent, Expected::Value);
+    state.run_swap(Op::swap(key, expected, new, Some(ttl))).await
 }

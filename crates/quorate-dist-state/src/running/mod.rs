@@ -6,8 +6,8 @@
 //! This file defines the handle and its options. Most of its methods are in the file of their topic, such as `reads`,
 //! `writes`, `transactions` or `locks`.
 
-mod collection;
-mod compare_and_swap;
+pub(crate) mod collection;
+pub(crate) mod compare_and_swap;
 mod conformance;
 mod deprecated;
 mod error;

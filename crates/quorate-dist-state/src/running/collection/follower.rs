@@ -26,8 +26,12 @@ pub(super) enum Update<T> {
     Changes(Vec<(String, Option<Result<T, Error>>)>),
 }
 
+/// Makes a value from a full key and its stored bytes.
+type Decoder<T> = fn(&[u8], &[u8]) -> Result<T, Error>;
+
 pub(super) struct Follower<T, L> {
     collection: Collection<T, L>,
+    decoder: Decoder<T>,
     /// `None` while a listing is due.
     feed: Option<Feed>,
     pages: Pages,
@@ -37,7 +41,11 @@ pub(super) struct Follower<T, L> {
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<T, L> {
     pub(super) fn new(collection: Collection<T, L>) -> Self {
-        Self { collection, feed: None, pages: Pages::default(), pause: Duration::ZERO }
+        Self::with_decoder(collection, decode)
+    }
+
+    pub(super) fn with_decoder(collection: Collection<T, L>, decoder: Decoder<T>) -> Self {
+        Self { collection, decoder, feed: None, pages: Pages::default(), pause: Duration::ZERO }
     }
 
     /// `None` when the node in this process has stopped.
@@ -88,7 +96,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
         let mut next = Some(Part { items: first.items, changes: Vec::new() });
         while let Some(part) = next {
             for (key, item) in &part.items {
-                values.insert(self.collection.short(key), decode(key, &item.value));
+                values.insert(self.collection.short(key), (self.decoder)(key, &item.value));
             }
             // Decoding only the last change of each key helps the scan to keep up with a hot one.
             let last: BTreeMap<_, _> = part.changes.iter().map(|it| (&it.key, it)).collect();
@@ -103,7 +111,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
     }
 
     fn decode(&self, change: &KeyChange) -> (String, Option<Result<T, Error>>) {
-        let value = change.value.as_ref().map(|value| decode(&change.key, value));
+        let value = change.value.as_ref().map(|value| (self.decoder)(&change.key, value));
         (self.collection.short(&change.key), value)
     }
 }

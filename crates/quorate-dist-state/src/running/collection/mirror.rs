@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_core::{Unanswered, buggify};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -11,9 +12,11 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
-use super::Collection;
 use super::follower::{Follower, Update, Values, apply};
+use super::{Collection, check_is_text};
+use crate::running::State;
 use crate::running::error::{Error, ErrorKind};
+use crate::running::lifecycle::Lifecycle;
 use crate::running::link::Link;
 use crate::running::shutdown_steps::{ShutdownSteps, WATCH_END_PAUSE};
 
@@ -46,20 +49,34 @@ impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static, L: Link> C
     /// Starts a local cache of this collection.
     #[must_use]
     pub fn mirror(&self) -> Mirror<T> {
+        self.mirror_from(Follower::new(self.clone()))
+    }
+
+    fn mirror_from(&self, follower: Follower<T, L>) -> Mirror<T> {
         let (sender, cache) = watch::channel(Cache { values: None, error: None, has_ended: false });
-        self.state.link.spawn(follow(self.clone(), CacheWriter { sender, why_ended: None }));
+        let writer = CacheWriter { sender, why_ended: None };
+        self.state.link.spawn(follow(follower, self.state.lifecycle(), writer));
         let shutdown_steps = self.state.shutdown_steps().clone();
         Mirror { cache, wait: self.state.wait, shutdown_steps, pause_began: None }
     }
 }
 
-async fn follow<T, L>(collection: Collection<T, L>, mut writer: CacheWriter<T>)
-where
+/// A mirror of the keys that begin with `prefix`, whose values need not be JSON.
+pub fn mirror_bytes<L: Link>(state: &State<L>, prefix: &str) -> Mirror<Bytes> {
+    let collection = state.collection(prefix);
+    collection.mirror_from(Follower::with_decoder(collection.clone(), |key, value| {
+        check_is_text(key).map(|()| Bytes::copy_from_slice(value))
+    }))
+}
+
+async fn follow<T, L>(
+    mut follower: Follower<T, L>,
+    lifecycle: Lifecycle,
+    mut writer: CacheWriter<T>,
+) where
     T: Serialize + DeserializeOwned + Send + Sync + 'static,
     L: Link,
 {
-    let lifecycle = collection.state.lifecycle();
-    let mut follower = Follower::new(collection);
     loop {
         let next = tokio::select! {
             biased;

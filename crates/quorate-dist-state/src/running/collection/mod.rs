@@ -5,13 +5,14 @@
 
 pub(super) mod events;
 mod follower;
-pub(super) mod mirror;
+pub(crate) mod mirror;
 mod non_finite;
 pub(crate) mod service_registration;
-pub(super) mod transact;
+pub(crate) mod transact;
 mod ttl;
 pub(super) mod unknown_fields;
 mod update;
+pub(crate) mod update_steps;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -207,10 +208,14 @@ fn check_floats<T: Serialize + DeserializeOwned>(
 }
 
 fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, Error> {
-    // No call of a collection could reach a key that is not text.
-    str::from_utf8(key).map_err(|error| Error::new(ErrorKind::Decode, error).at(key))?;
+    check_is_text(key)?;
     serde_json::from_slice(value)
         .map_err(|error| Error::new(ErrorKind::Decode, without_value(&error)).at(key))
+}
+
+/// No call of a collection could reach a key that is not text.
+fn check_is_text(key: &[u8]) -> Result<(), Error> {
+    str::from_utf8(key).map(drop).map_err(|error| Error::new(ErrorKind::Decode, error).at(key))
 }
 
 /// The message of `error` without the stored data that serde quotes, because errors are logged.

@@ -1,12 +1,13 @@
 //! Service registration: a key that exists while its process is alive and healthy.
 
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
 use super::{Collection, encode};
@@ -47,21 +48,18 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         key: &str,
         value: &T,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<T, L> {
-        let state = self.state.clone().within(CALL_TIMEOUT);
+        let state = self.state.clone();
         let key = self.full(key);
         let value = encode(&key, value);
         async move {
-            // A shutdown waits a moment for the withdrawal.
-            let registration = Registration {
-                state: state.delaying_stop(true),
-                key,
-                value: value?,
-                session: None,
-                has_written: false,
-            };
-            let (caller, result) = oneshot::channel();
+            let mut registration = Registration::new(&state, key, value?);
+            let (mut caller, result) = oneshot::channel();
             // The task outlives this future, so that it can still withdraw.
-            state.link.spawn(registration.run(caller));
+            state.link.spawn(async move {
+                let ended = registration.run_until(caller.closed()).await;
+                // An error means that the caller has gone.
+                let _ = caller.send(ended);
+            });
             result.await.unwrap_or_else(|_| {
                 Err(Error::new(ErrorKind::Unavailable, "the runtime of the node has shut down"))
             })
@@ -69,27 +67,39 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     }
 }
 
-struct Registration<L> {
+/// Keeps a key as [`Collection::register`] describes.
+pub struct Registration<L> {
     state: State<L>,
     key: Bytes,
     value: Bytes,
     session: Option<Session<L>>,
     /// After its first write, a registration only restores a missing key, so that it does not replace a successor.
-    has_written: bool,
+    has_written: watch::Sender<bool>,
 }
 
 impl<L: Link> Registration<L> {
-    async fn run(mut self, mut caller: oneshot::Sender<Result<(), Error>>) {
+    /// Writes nothing yet. A shutdown waits a moment for this to be dropped, so that it can withdraw the key.
+    pub fn new(state: &State<L>, key: Bytes, value: Bytes) -> Self {
+        let state = state.clone().with_retries().within(CALL_TIMEOUT).delaying_stop(true);
+        Self { state, key, value, session: None, has_written: watch::Sender::new(false) }
+    }
+
+    /// Becomes true at the first write.
+    pub fn has_written(&self) -> watch::Receiver<bool> {
+        self.has_written.subscribe()
+    }
+
+    /// Keeps the key until `end`, a shutdown or a lasting error, and then withdraws it.
+    pub async fn run_until(&mut self, end: impl Future<Output = ()>) -> Result<(), Error> {
         let lifecycle = self.state.lifecycle();
         let result = tokio::select! {
             biased;
-            () = caller.closed() => Ok(()),
+            () = end => Ok(()),
             () = lifecycle.stopping() => lifecycle.hooks().stopped().await.map_err(Error::from),
             error = self.while_healthy() => Err(error),
         };
         self.withdraw().await;
-        // An error means that the caller has gone.
-        let _ = caller.send(result.map_err(|error| error.at(&self.key)));
+        result.map_err(|error| error.at(&self.key))
     }
 
     async fn while_healthy(&mut self) -> Error {
@@ -133,7 +143,7 @@ impl<L: Link> Registration<L> {
 
     /// Writes the key: at once the first time, and later when it has been deleted.
     async fn register(&mut self) -> Result<(), Error> {
-        if self.has_written {
+        if *self.has_written.borrow() {
             self.deleted().await?;
         }
         let session = match &mut self.session {
@@ -142,7 +152,9 @@ impl<L: Link> Registration<L> {
         };
         // The session is renewed from now on. If it expires anyway, the key is deleted.
         match session.keep(&self.key, self.value.clone()).await {
-            Ok(_) => self.has_written = true,
+            Ok(_) => {
+                self.has_written.send_replace(true);
+            }
             Err(error)
                 if has_session_ended::<L>(&error)
                     || error.failure() == Some(&Failure::Rejected(Rejection::SessionExpired)) =>
@@ -186,6 +198,12 @@ impl<L: Link> Registration<L> {
             tracing::warn!(key = ?self.key, %error, "could not withdraw a registration; it expires instead");
         }
         self.session = None;
+    }
+}
+
+impl<L> fmt::Debug for Registration<L> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Registration").field(&self.key).finish()
     }
 }
 

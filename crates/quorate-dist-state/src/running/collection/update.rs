@@ -1,35 +1,23 @@
-//! Read-modify-write of one key, committed exactly once.
+//! Read-modify-write of one typed value.
 
 use std::convert::Infallible;
-use std::future::poll_fn;
-use std::pin::pin;
-use std::time::Duration;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_core::{BootClock, Clock as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::task::coop::unconstrained;
-use tokio::time::timeout;
+use tracing::Instrument as _;
 use tracing::field::Empty;
-use tracing::{Instrument as _, Span};
 
 use super::transact::misuse::reject_direct_call;
 use super::unknown_fields::{Versions, with_unknown_fields};
+use super::update_steps::{Changed, Update};
 use super::{Collection, check_floats, decode};
 use crate::deprecated::field_inference::with_inferred_fields;
-use crate::protocol::command::Op;
-use crate::protocol::failure::Failure;
-use crate::protocol::item::Item;
-use crate::protocol::limits::VALUE_BYTES_MAX;
-use crate::protocol::reply::{Rejection, Reply};
 use crate::running::error::{Error, ErrorKind};
-use crate::running::link::{Link, WriteFailure as _};
-use crate::running::session_pool::Loan;
-use crate::running::sessions::retries::has_session_ended;
-use crate::running::update_queue::{Input, Outcome, Place, Turn};
+use crate::running::link::Link;
 use crate::running::writes::key_field;
-use crate::running::{State, unexpected};
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
     /// The same collection, but an update fails rather than guess where a stored field belongs that `T` doesn't know.
@@ -126,14 +114,10 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             attempts = Empty,
             outcome = Empty
         );
-        let update = Update {
-            state: &self.state,
-            key: &key,
-            ttl: self.ttl,
-            place: self.state.pools().updates().join(&key),
-            deadline: BootClock.now() + self.state.wait,
+        let update = Update::new(&self.state, &key, self.ttl);
+        let compute = |stored: Option<&Bytes>, _: &mut Context<'_>| {
+            Poll::Ready(self.changed(&key, stored, missing, &mut change))
         };
-        let compute = |stored: Option<&Bytes>| self.changed(&key, stored, missing, &mut change);
         let result = update.run(compute, &span).instrument(span.clone()).await;
         let outcome = match &result {
             Ok(Ok(_)) => "ok",
@@ -191,9 +175,6 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     }
 }
 
-/// A new value with its JSON, or the refusal `E`.
-type Changed<T, E> = Result<(T, Bytes), E>;
-
 /// A value that cannot be read back would fail all later updates.
 fn encode_readable<T: Serialize + DeserializeOwned>(key: &[u8], value: &T) -> Result<Bytes, Error> {
     let json = serde_json::to_vec(value).map_err(|error| Error::new(ErrorKind::Rejected, error))?;
@@ -214,207 +195,4 @@ fn infallible<T>(
         change(value);
         Ok(())
     }
-}
-
-/// The steps of one update, which share its deadline.
-struct Update<'a, L> {
-    state: &'a State<L>,
-    key: &'a Bytes,
-    ttl: Option<Duration>,
-    place: Place<'a>,
-    deadline: Instant,
-}
-
-/// One run of the change.
-struct Attempt<'a> {
-    input: Input,
-    /// `None` if the caller has passed its turn on, and has since got an input that is committed.
-    turn: Option<Turn<'a>>,
-}
-
-impl Attempt<'_> {
-    /// Whether a result that writes nothing may be returned.
-    const fn is_input_committed(&self) -> bool {
-        self.input.was_read() || self.turn.is_none()
-    }
-}
-
-enum Swap {
-    Done,
-    /// Nothing was written. The key has this item.
-    Conflict(Option<Item>),
-    /// Nothing was written, because the request is too large or the state has no room for the value.
-    TooLarge(Error),
-}
-
-impl<L: Link> Update<'_, L> {
-    async fn run<T, E>(
-        &self,
-        mut compute: impl FnMut(Option<&Bytes>) -> Result<Changed<T, E>, Error>,
-        span: &Span,
-    ) -> Result<Result<T, E>, Error> {
-        let mut attempt = self.first_attempt().await?;
-        let mut attempts = 0;
-        loop {
-            attempts += 1;
-            span.record("attempts", attempts);
-            let is_input_committed = attempt.is_input_committed();
-            let changed = match compute(attempt.input.value()) {
-                Ok(Ok(changed)) if is_input_committed => Some(changed),
-                Ok(Err(refusal)) if is_input_committed => return Ok(Err(refusal)),
-                Err(error) if is_input_committed => return Err(error),
-                Ok(Ok((value, new))) if new.len() <= VALUE_BYTES_MAX => Some((value, new)),
-                // A refusal, an error or a value that is too large may only be due to the input. The change runs again
-                // once that is committed, because keeping a refusal would require `E: Send`.
-                _ => None,
-            };
-            attempt = match changed {
-                Some((value, new)) => match self.write(&mut attempt, new).await? {
-                    Swap::Done => return Ok(Ok(value)),
-                    Swap::Conflict(newer) => self.retry_after_conflict(newer).await?,
-                    Swap::TooLarge(error) if is_input_committed => return Err(error),
-                    Swap::TooLarge(_) => self.attempt_outside_of_rounds().await?,
-                },
-                None => self.await_commit_of_input(attempt).await?,
-            };
-        }
-    }
-
-    async fn first_attempt(&self) -> Result<Attempt<'_>, Error> {
-        let turn = self.wait_for_others(self.place.first_turn()).await?;
-        self.attempt_in(turn).await
-    }
-
-    /// The `newer` item that the conflict has returned saves a lone caller a read.
-    async fn retry_after_conflict(&self, newer: Option<Item>) -> Result<Attempt<'_>, Error> {
-        let mut turn = self.next_turn().await?;
-        if turn.input().is_none() && !turn.has_paused() && self.place.is_alone() {
-            return Ok(Attempt { input: turn.begin_alone(newer), turn: Some(turn) });
-        }
-        self.attempt_in(turn).await
-    }
-
-    async fn next_turn(&self) -> Result<Turn<'_>, Error> {
-        if self.patience().is_zero() {
-            return Err(ErrorKind::Contended.into());
-        }
-        self.wait_for_others(self.place.next_turn()).await
-    }
-
-    /// Joins the open round, or begins one.
-    async fn attempt_in<'t>(&self, mut turn: Turn<'t>) -> Result<Attempt<'t>, Error> {
-        let input = match turn.input() {
-            Some(input) => input,
-            None => turn.begin(self.read()).await?,
-        };
-        Ok(Attempt { input, turn: Some(turn) })
-    }
-
-    /// In a full state, each round would give only its first caller a definite result.
-    async fn attempt_outside_of_rounds(&self) -> Result<Attempt<'_>, Error> {
-        Ok(Attempt { input: Input::from_read(self.read().await?), turn: None })
-    }
-
-    /// Returns an attempt with the same input once that is committed, and a new one if it never will be.
-    async fn await_commit_of_input(&self, attempt: Attempt<'_>) -> Result<Attempt<'_>, Error> {
-        let Attempt { input, turn } = attempt;
-        drop(turn);
-        if self.wait_for_others(input.is_committed()).await? {
-            return Ok(Attempt { input, turn: None });
-        }
-        let turn = self.next_turn().await?;
-        self.attempt_in(turn).await
-    }
-
-    /// Passes the turn on, sends the swap behind that of the predecessor, and waits for the result.
-    async fn write(&self, attempt: &mut Attempt<'_>, new: Bytes) -> Result<Swap, Error> {
-        let input = &attempt.input;
-        let mut turn = attempt.turn.take();
-        let pending = turn.as_mut().map(|turn| turn.add_swap(&new));
-        let (unsent, outcome) = pending.map(|swap| (swap.unsent, swap.outcome)).unzip();
-        let state = self.until_deadline();
-        // Callers get their sessions in order too. Otherwise all might be lent to successors that wait for this one.
-        let session =
-            start_holding(turn, state.borrow_open_session(state.pools().key_sessions())).await;
-        let session = session.map_err(L::write_error)?;
-        // The order only saves a retry, so a predecessor that is stuck must not keep this session from other writes.
-        let _ = timeout(self.patience().min(self.state.wait / 10), input.sent()).await;
-        let swapped = start_holding(unsent, self.swap(session, input, new)).await?;
-        if let Some(mut outcome) = outcome {
-            *outcome = match swapped {
-                Swap::Done => Outcome::Swapped,
-                Swap::Conflict(_) => Outcome::Conflict,
-                Swap::TooLarge(_) => Outcome::Other,
-            };
-        }
-        Ok(swapped)
-    }
-
-    async fn swap(&self, session: Loan, input: &Input, value: Bytes) -> Result<Swap, Error> {
-        if BootClock.now() >= self.deadline {
-            let why = "the update's deadline passed before it could write: make the closure faster, or raise the timeout with `within`";
-            return Err(Error::new(ErrorKind::Unavailable, why));
-        }
-        let op = Op::swap(self.key.clone(), input.expected(), value, self.ttl);
-        let error = match self.until_deadline().write_with(session, op).await.map(|ran| ran.reply) {
-            Ok(Reply::Swapped { swapped: true, .. }) => return Ok(Swap::Done),
-            Ok(Reply::Swapped { current, .. }) => return Ok(Swap::Conflict(current)),
-            Ok(other) => return Err(unexpected(&other)),
-            Err(error) => error,
-        };
-        if let Some(Failure::Rejected(Rejection::Full { .. } | Rejection::TooLarge { .. })) =
-            error.failure()
-        {
-            return Ok(Swap::TooLarge(L::write_error(error)));
-        }
-        // Without its session the write can no longer take effect, and an unchanged revision proves that it has not.
-        // A missing key proves nothing: it may have been written and deleted.
-        if has_session_ended::<L>(&error)
-            && let Ok(Some(item)) = self.read().await
-            && item.mod_revision == input.base()
-        {
-            return Ok(Swap::Conflict(Some(item)));
-        }
-        Err(L::write_error(error))
-    }
-
-    async fn read(&self) -> Result<Option<Item>, Error> {
-        self.until_deadline().get(self.key).await.map_err(L::read_error)
-    }
-
-    /// Waits for something that depends on other updates of the key.
-    async fn wait_for_others<T>(&self, wait: impl Future<Output = T>) -> Result<T, Error> {
-        let waited = tokio::select! {
-            biased;
-            waited = timeout(self.patience(), wait) => waited,
-            lost = self.state.fence_lost() => return Err(lost.into()),
-        };
-        if let Ok(result) = waited {
-            return Ok(result);
-        }
-        // The others may be waiting for the cluster rather than for other writers.
-        self.read().await?;
-        Err(ErrorKind::Contended.into())
-    }
-
-    /// How long the update may still wait for others. A write just before the deadline would only end as unknown.
-    fn patience(&self) -> Duration {
-        self.deadline.since(BootClock.now()).saturating_sub(self.state.wait / 10)
-    }
-
-    fn until_deadline(&self) -> State<L> {
-        self.state.clone().within(self.deadline.since(BootClock.now()))
-    }
-}
-
-/// Runs `future`, and holds `guard` only during its first poll, in which it takes its place in a queue.
-async fn start_holding<G, T>(mut guard: Option<G>, future: impl Future<Output = T>) -> T {
-    // Otherwise tokio could make it yield just before that, once its task has done much work.
-    let mut future = pin!(unconstrained(future));
-    poll_fn(|context| {
-        let poll = future.as_mut().poll(context);
-        guard = None;
-        poll
-    })
-    .await
 }

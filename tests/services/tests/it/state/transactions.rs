@@ -140,7 +140,7 @@ fn the_closure_has_nine_tenths_of_the_timeout() {
             let began = now();
             let error = write_after(state.clone(), millis).await.expect_err("it is too slow");
             assert_eq!(error.kind(), ErrorKind::Unavailable);
-            assert!(error.to_string().contains("raise the timeout with `within`"), "{error}");
+            assert!(error.to_string().contains("raise the timeout (`within`"), "{error}");
             assert!(now() - began < 5_000);
         }
         assert_eq!(numbers.get("a").await?, Some(4_400));

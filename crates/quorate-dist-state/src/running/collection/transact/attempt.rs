@@ -83,10 +83,19 @@ impl<L: Link> Attempt<L> {
         access: Access,
     ) -> Result<(), Error> {
         let Err(error) = self.try_admit(handle, key, access) else { return Ok(()) };
-        let error = error.at(key);
-        self.interrupter.interrupt(error.clone());
+        let error = self.interrupt(error.at(key));
         self.interrupter.ended().await;
         Err(error)
+    }
+
+    /// Like [`admit`](Self::admit), for a key without a collection. It doesn't wait for the end of the attempt.
+    pub(super) fn admit_key(&self, key: &Bytes, access: Access) -> Result<(), Error> {
+        self.try_admit(&self.state, key, access).map_err(|error| self.interrupt(error.at(key)))
+    }
+
+    fn interrupt(&self, error: Error) -> Error {
+        self.interrupter.interrupt(error.clone());
+        error
     }
 
     fn try_admit(&self, handle: &State<L>, key: &Bytes, access: Access) -> Result<(), Error> {

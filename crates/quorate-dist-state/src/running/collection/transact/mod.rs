@@ -5,6 +5,7 @@
 //! `footprint` says which of them it needs.
 
 mod attempt;
+pub(crate) mod bytes_tx;
 pub(in crate::running) mod claims;
 mod deadlines;
 mod footprint;
@@ -234,7 +235,7 @@ impl<'a, L: Link> Call<'a, L> {
             Some(key) => Error::from(ErrorKind::Contended).at(key),
             None => Error::new(
                 ErrorKind::Unavailable,
-                "the transaction's deadline passed before it could commit, because the closure or the store was too slow: try again, or raise the timeout with `within`",
+                "the transaction's deadline passed before it could commit, because its function or the store was too slow: try again, or raise the timeout (`within` in Rust)",
             ),
         }
     }

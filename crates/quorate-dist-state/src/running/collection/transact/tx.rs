@@ -35,6 +35,10 @@ impl<L: Link> Tx<L> {
         Self { attempt }
     }
 
+    pub(super) fn into_attempt(self) -> Arc<Attempt<L>> {
+        self.attempt
+    }
+
     /// The value of `key`.
     ///
     /// # Errors

@@ -1,0 +1,266 @@
+//! [`Update`]: runs a change on the bytes of one key until exactly one of its results is committed.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, Instant};
+use tokio::task::coop::unconstrained;
+use tokio::time::timeout;
+use tracing::Span;
+
+use crate::protocol::command::Op;
+use crate::protocol::failure::Failure;
+use crate::protocol::item::Item;
+use crate::protocol::limits::VALUE_BYTES_MAX;
+use crate::protocol::reply::{Rejection, Reply};
+use crate::running::error::{Error, ErrorKind};
+use crate::running::link::{Link, WriteFailure as _};
+use crate::running::session_pool::Loan;
+use crate::running::sessions::retries::has_session_ended;
+use crate::running::update_queue::{Input, Outcome, Place, Turn};
+use crate::running::{State, unexpected};
+
+/// As [`try_update`](super::Collection::try_update), for a change that runs outside of this task. It refuses by returning
+/// `None`. `Ok` means that its last result was committed, or that its last refusal was about a committed value.
+pub async fn update_bytes<L: Link, F: Future<Output = Option<Bytes>>>(
+    state: State<L>,
+    key: Bytes,
+    ttl: Option<Duration>,
+    mut change: impl FnMut(Option<Bytes>) -> F,
+) -> Result<(), Error> {
+    let state = state.with_retries();
+    let update = Update::new(&state, &key, ttl);
+    let mut running = None;
+    let compute = |stored: Option<&Bytes>, context: &mut Context<'_>| {
+        // A change that hangs must not keep the key's turn.
+        let begin = || Box::pin(timeout(update.patience(), change(stored.cloned())));
+        let changed = ready!(running.get_or_insert_with(begin).as_mut().poll(context));
+        running = None;
+        Poll::Ready(match changed {
+            Ok(Some(new)) => Ok(Ok(((), new))),
+            Ok(None) => Ok(Err(())),
+            Err(_) => Err(too_late()),
+        })
+    };
+    let result = update.run(compute, &Span::none()).await;
+    result.map(drop).map_err(|error| error.at(&key))
+}
+
+/// A new value with its bytes, or the refusal `E`.
+pub(super) type Changed<T, E> = Result<(T, Bytes), E>;
+
+/// The steps of one update, which share its deadline.
+pub(super) struct Update<'a, L> {
+    state: &'a State<L>,
+    key: &'a Bytes,
+    ttl: Option<Duration>,
+    place: Place<'a>,
+    deadline: Instant,
+}
+
+/// One run of the change.
+struct Attempt<'a> {
+    input: Input,
+    /// `None` if the caller has passed its turn on, and has since got an input that is committed.
+    turn: Option<Turn<'a>>,
+}
+
+impl Attempt<'_> {
+    /// Whether a result that writes nothing may be returned.
+    const fn is_input_committed(&self) -> bool {
+        self.input.was_read() || self.turn.is_none()
+    }
+}
+
+enum Swap {
+    Done,
+    /// Nothing was written. The key has this item.
+    Conflict(Option<Item>),
+    /// Nothing was written, because the request is too large or the state has no room for the value.
+    TooLarge(Error),
+}
+
+impl<'a, L: Link> Update<'a, L> {
+    pub(super) fn new(state: &'a State<L>, key: &'a Bytes, ttl: Option<Duration>) -> Self {
+        let place = state.pools().updates().join(key);
+        Self { state, key, ttl, place, deadline: BootClock.now() + state.wait }
+    }
+
+    /// `compute` is polled with the same value until it is ready. If it returned a future, `E` would have to be `Send`.
+    pub(super) async fn run<T, E>(
+        &self,
+        mut compute: impl FnMut(Option<&Bytes>, &mut Context<'_>) -> Poll<Result<Changed<T, E>, Error>>,
+        span: &Span,
+    ) -> Result<Result<T, E>, Error> {
+        let mut attempt = self.first_attempt().await?;
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            span.record("attempts", attempts);
+            let is_input_committed = attempt.is_input_committed();
+            let changed = match poll_fn(|context| compute(attempt.input.value(), context)).await {
+                Ok(Ok(changed)) if is_input_committed => Some(changed),
+                Ok(Err(refusal)) if is_input_committed => return Ok(Err(refusal)),
+                Err(error) if is_input_committed => return Err(error),
+                Ok(Ok((value, new))) if new.len() <= VALUE_BYTES_MAX => Some((value, new)),
+                // A refusal, an error or a value that is too large may only be due to the input. The change runs again
+                // once that is committed, because keeping a refusal would require `E: Send`.
+                _ => None,
+            };
+            attempt = match changed {
+                Some((value, new)) => match self.write(&mut attempt, new).await? {
+                    Swap::Done => return Ok(Ok(value)),
+                    Swap::Conflict(newer) => self.retry_after_conflict(newer).await?,
+                    Swap::TooLarge(error) if is_input_committed => return Err(error),
+                    Swap::TooLarge(_) => self.attempt_outside_of_rounds().await?,
+                },
+                None => self.await_commit_of_input(attempt).await?,
+            };
+        }
+    }
+
+    async fn first_attempt(&self) -> Result<Attempt<'_>, Error> {
+        let turn = self.wait_for_others(self.place.first_turn()).await?;
+        self.attempt_in(turn).await
+    }
+
+    /// The `newer` item that the conflict has returned saves a lone caller a read.
+    async fn retry_after_conflict(&self, newer: Option<Item>) -> Result<Attempt<'_>, Error> {
+        let mut turn = self.next_turn().await?;
+        if turn.input().is_none() && !turn.has_paused() && self.place.is_alone() {
+            return Ok(Attempt { input: turn.begin_alone(newer), turn: Some(turn) });
+        }
+        self.attempt_in(turn).await
+    }
+
+    async fn next_turn(&self) -> Result<Turn<'_>, Error> {
+        if self.patience().is_zero() {
+            return Err(ErrorKind::Contended.into());
+        }
+        self.wait_for_others(self.place.next_turn()).await
+    }
+
+    /// Joins the open round, or begins one.
+    async fn attempt_in<'t>(&self, mut turn: Turn<'t>) -> Result<Attempt<'t>, Error> {
+        let input = match turn.input() {
+            Some(input) => input,
+            None => turn.begin(self.read()).await?,
+        };
+        Ok(Attempt { input, turn: Some(turn) })
+    }
+
+    /// In a full state, each round would give only its first caller a definite result.
+    async fn attempt_outside_of_rounds(&self) -> Result<Attempt<'_>, Error> {
+        Ok(Attempt { input: Input::from_read(self.read().await?), turn: None })
+    }
+
+    /// Returns an attempt with the same input once that is committed, and a new one if it never will be.
+    async fn await_commit_of_input(&self, attempt: Attempt<'_>) -> Result<Attempt<'_>, Error> {
+        let Attempt { input, turn } = attempt;
+        drop(turn);
+        if self.wait_for_others(input.is_committed()).await? {
+            return Ok(Attempt { input, turn: None });
+        }
+        let turn = self.next_turn().await?;
+        self.attempt_in(turn).await
+    }
+
+    /// Passes the turn on, sends the swap behind that of the predecessor, and waits for the result.
+    async fn write(&self, attempt: &mut Attempt<'_>, new: Bytes) -> Result<Swap, Error> {
+        let input = &attempt.input;
+        let mut turn = attempt.turn.take();
+        let pending = turn.as_mut().map(|turn| turn.add_swap(&new));
+        let (unsent, outcome) = pending.map(|swap| (swap.unsent, swap.outcome)).unzip();
+        let state = self.until_deadline();
+        // Callers get their sessions in order too. Otherwise all might be lent to successors that wait for this one.
+        let session =
+            start_holding(turn, state.borrow_open_session(state.pools().key_sessions())).await;
+        let session = session.map_err(L::write_error)?;
+        // The order only saves a retry, so a predecessor that is stuck must not keep this session from other writes.
+        let _ = timeout(self.patience().min(self.state.wait / 10), input.sent()).await;
+        let swapped = start_holding(unsent, self.swap(session, input, new)).await?;
+        if let Some(mut outcome) = outcome {
+            *outcome = match swapped {
+                Swap::Done => Outcome::Swapped,
+                Swap::Conflict(_) => Outcome::Conflict,
+                Swap::TooLarge(_) => Outcome::Other,
+            };
+        }
+        Ok(swapped)
+    }
+
+    async fn swap(&self, session: Loan, input: &Input, value: Bytes) -> Result<Swap, Error> {
+        if BootClock.now() >= self.deadline {
+            return Err(too_late());
+        }
+        let op = Op::swap(self.key.clone(), input.expected(), value, self.ttl);
+        let error = match self.until_deadline().write_with(session, op).await.map(|ran| ran.reply) {
+            Ok(Reply::Swapped { swapped: true, .. }) => return Ok(Swap::Done),
+            Ok(Reply::Swapped { current, .. }) => return Ok(Swap::Conflict(current)),
+            Ok(other) => return Err(unexpected(&other)),
+            Err(error) => error,
+        };
+        if let Some(Failure::Rejected(Rejection::Full { .. } | Rejection::TooLarge { .. })) =
+            error.failure()
+        {
+            return Ok(Swap::TooLarge(L::write_error(error)));
+        }
+        // Without its session the write can no longer take effect, and an unchanged revision proves that it has not.
+        // A missing key proves nothing: it may have been written and deleted.
+        if has_session_ended::<L>(&error)
+            && let Ok(Some(item)) = self.read().await
+            && item.mod_revision == input.base()
+        {
+            return Ok(Swap::Conflict(Some(item)));
+        }
+        Err(L::write_error(error))
+    }
+
+    async fn read(&self) -> Result<Option<Item>, Error> {
+        self.until_deadline().get(self.key).await.map_err(L::read_error)
+    }
+
+    /// Waits for something that depends on other updates of the key.
+    async fn wait_for_others<T>(&self, wait: impl Future<Output = T>) -> Result<T, Error> {
+        let waited = tokio::select! {
+            biased;
+            waited = timeout(self.patience(), wait) => waited,
+            lost = self.state.fence_lost() => return Err(lost.into()),
+        };
+        if let Ok(result) = waited {
+            return Ok(result);
+        }
+        // The others may be waiting for the cluster rather than for other writers.
+        self.read().await?;
+        Err(ErrorKind::Contended.into())
+    }
+
+    /// How long the update may still wait for others. A write just before the deadline would only end as unknown.
+    fn patience(&self) -> Duration {
+        self.deadline.since(BootClock.now()).saturating_sub(self.state.wait / 10)
+    }
+
+    fn until_deadline(&self) -> State<L> {
+        self.state.clone().within(self.deadline.since(BootClock.now()))
+    }
+}
+
+fn too_late() -> Error {
+    let why = "the update's deadline passed before it could write: make its function faster, or raise the timeout (`within` in Rust)";
+    Error::new(ErrorKind::Unavailable, why)
+}
+
+/// Runs `future`, and holds `guard` only during its first poll, in which it takes its place in a queue.
+async fn start_holding<G, T>(mut guard: Option<G>, future: impl Future<Output = T>) -> T {
+    // Otherwise tokio could make it yield just before that, once its task has done much work.
+    let mut future = pin!(unconstrained(future));
+    poll_fn(|context| {
+        let poll = future.as_mut().poll(context);
+        guard = None;
+        poll
+    })
+    .await
+}
