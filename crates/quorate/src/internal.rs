@@ -15,4 +15,5 @@ pub use crate::runtime::handles::node::{
     time_stalled,
 };
 pub use crate::runtime::handles::shutdown::{claim_drain_grace, hold_port, stop_without_drain};
+pub use crate::runtime::link::connect::connect_within;
 pub use crate::runtime::{LoadProgress, is_primary_failing};

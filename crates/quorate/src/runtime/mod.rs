@@ -17,7 +17,7 @@ pub(crate) mod driver;
 mod error;
 pub(crate) mod handles;
 pub(crate) mod inner;
-mod link;
+pub(crate) mod link;
 mod upgrades;
 
 pub use diagnosis::is_primary_failing;

@@ -4,7 +4,7 @@
 //! other link (`erased`).
 
 mod backup;
-mod connect;
+pub(crate) mod connect;
 mod embedded;
 mod erased;
 mod local;

@@ -1,6 +1,7 @@
 //! [`ClusterUrl`]: parses `quorate://TOKEN@host:port,host:port/CLUSTER?tls_ca=FILE`.
 
 use std::fs::File;
+use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use quorate_client::{Client, ReadError};
@@ -29,8 +30,11 @@ impl ClusterUrl {
         })
     }
 
-    pub(super) async fn connect(self) -> Result<Client, Error> {
+    pub(super) async fn connect(self, wait: Option<Duration>) -> Result<Client, Error> {
         let mut builder = Client::builder();
+        if let Some(wait) = wait {
+            builder = builder.connect_within(wait);
+        }
         if let Some(token) = self.token {
             builder = builder.token(token);
         }

@@ -3,6 +3,8 @@
 #[cfg(feature = "client")]
 mod cluster_url;
 
+use std::time::Duration;
+
 use quorate_dist_state::running::{Error, ErrorKind};
 
 use super::State;
@@ -39,22 +41,27 @@ use super::local::adopt;
 /// [`Unavailable`](ErrorKind::Unavailable) if it gets no working connection in time. No error quotes the URL, which may
 /// contain a secret.
 pub async fn connect(url: &str) -> Result<State, Error> {
+    connect_within(url, None).await
+}
+
+/// As [`connect`], but tries to reach a cluster for `wait`, if that is given. A database's URL has its own timeout.
+pub async fn connect_within(url: &str, wait: Option<Duration>) -> Result<State, Error> {
     let url = url.trim();
     match url.split_once("://") {
-        Some(("quorate", rest)) => connect_to_cluster(rest).await,
+        Some(("quorate", rest)) => connect_to_cluster(rest, wait).await,
         Some(("postgres" | "postgresql", _)) => connect_to_postgres(url).await,
         _ => Err(rejected("the URL must begin with `quorate://` or `postgresql://`")),
     }
 }
 
 #[cfg(feature = "client")]
-async fn connect_to_cluster(after_scheme: &str) -> Result<State, Error> {
+async fn connect_to_cluster(after_scheme: &str, wait: Option<Duration>) -> Result<State, Error> {
     let url = cluster_url::ClusterUrl::parse(after_scheme).map_err(rejected)?;
-    Ok(adopt(url.connect().await?))
+    Ok(adopt(url.connect(wait).await?))
 }
 
 #[cfg(not(feature = "client"))]
-async fn connect_to_cluster(_: &str) -> Result<State, Error> {
+async fn connect_to_cluster(_: &str, _: Option<Duration>) -> Result<State, Error> {
     Err(rejected("a `quorate://` URL needs the Cargo feature `client` of quorate"))
 }
 
