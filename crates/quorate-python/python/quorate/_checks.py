@@ -3,7 +3,7 @@
 import asyncio
 import contextvars
 import inspect
-from collections.abc import Callable, Sized
+from collections.abc import Callable, Mapping, Sized
 from concurrent.futures import Future
 from types import SimpleNamespace
 
@@ -44,6 +44,7 @@ class Check:
             "timeout": _arguments.seconds("timeout", timeout),
         }
         self._timeout = timeout
+        self._has_warned = False
         self._context = contextvars.copy_context()
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -64,13 +65,26 @@ class Check:
         finding = ("unhealthy", "it was cancelled")
         try:
             result = await _call(self._check, self._timeout)
-            finding = _finding_of(await _outcome_of(result, self._timeout))
+            result = await _outcome_of(result, self._timeout)
+            self._warn_if_ignored(result)
+            finding = _finding_of(result)
         except (Exception, SystemExit) as error:
             if _runs.is_from_signal(error):
                 raise
             finding = ("healthy" if _runs.is_clean_exit(error) else "unhealthy", ascii(error))
         finally:
             loan.report(*finding)
+
+    def _warn_if_ignored(self, result: object) -> None:
+        """A result such as `(False, "down")` passes, because it could also be a row of a query."""
+        if isinstance(result, tuple | Mapping) and not self._has_warned:
+            self._has_warned = True
+            logger.warning(
+                "the check %r has returned a %s, whose content is ignored, so it passes. To fail, "
+                'raise an exception, or return False or "unhealthy"',
+                self.name,
+                type(result).__name__,
+            )
 
     async def _run_recovery(self, loan: _native.Loan) -> None:
         assert self._recover
