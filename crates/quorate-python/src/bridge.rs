@@ -144,9 +144,8 @@ impl Reply {
 impl Drop for Reply {
     fn drop(&mut self) {
         if let Some(caller) = self.0.take() {
-            let text = "the call has panicked, so its outcome is unknown. This is a bug in quorate; the details are on \
-                        standard error";
-            caller.send("Unknown", Value::Text(text.to_owned()));
+            let Raise(class, text) = Raise::panicked();
+            caller.send(class, Value::Text(text));
         }
     }
 }

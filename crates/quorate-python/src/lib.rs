@@ -5,19 +5,27 @@
 //! interpreter can exit at any time.
 #![cfg(unix)]
 
+mod attempts;
 mod blocking;
 mod bridge;
 mod config;
+mod connect;
 mod connection;
+mod ctl;
 mod fork_safety;
 mod job;
+mod job_commands;
 mod loan;
 mod log;
 mod merged;
+mod mirror;
 mod node;
 mod offer;
 mod queue;
+mod registration;
 mod state;
+mod transaction;
+mod update;
 mod value;
 mod watch;
 mod watchdog;
@@ -25,13 +33,19 @@ mod watchdog;
 #[pyo3::pymodule(gil_used = false)]
 mod _native {
     #[pymodule_export]
+    use super::attempts::Attempts;
+    #[pymodule_export]
     use super::blocking::{Inbox, LockBlock};
     #[pymodule_export]
     use super::bridge::Call;
     #[pymodule_export]
     use super::config::{Config, check_environment, variables};
     #[pymodule_export]
+    use super::connect::{connect, connect_url};
+    #[pymodule_export]
     use super::connection::{finish_all_jobs, stop_all};
+    #[pymodule_export]
+    use super::ctl::quoratectl;
     #[pymodule_export]
     use super::fork_safety::{descriptors, note_fork, process_id};
     #[pymodule_export]
@@ -43,11 +57,19 @@ mod _native {
     #[pymodule_export]
     use super::merged::Merged;
     #[pymodule_export]
+    use super::mirror::Mirror;
+    #[pymodule_export]
     use super::node::Node;
     #[pymodule_export]
     use super::queue::Queue;
     #[pymodule_export]
-    use super::state::{State, connect};
+    use super::registration::Registration;
+    #[pymodule_export]
+    use super::state::State;
+    #[pymodule_export]
+    use super::transaction::TxAttempt;
+    #[pymodule_export]
+    use super::update::UpdateAttempt;
     #[pymodule_export]
     use super::watch::Watch;
     #[pymodule_export]

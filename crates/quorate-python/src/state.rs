@@ -1,27 +1,28 @@
 //! Keys, watches, locks and jobs, over a node in this process or a remote one.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use pyo3::prelude::*;
 use quorate::LockError;
-use quorate::parts::adopt;
-use quorate_client::Client;
 use quorate_core::LockService as _;
+use quorate_dist_state::internal::swap_with_ttl;
 use quorate_dist_state::running::Link as _;
 use quorate_dist_state::{Query, ReadLevel};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use crate::attempts::Attempts;
 use crate::bridge::Call;
 use crate::connection::Connection;
 use crate::fork_safety::Owned;
 use crate::job::{self, JobSettings};
 use crate::loan::{Borrower, give_up};
+use crate::mirror::Mirror;
 use crate::value::{Raise, Value};
 use crate::watch::Watch;
+use crate::{job_commands, registration, transaction, update};
 
 #[pyclass(frozen)]
 pub(crate) struct State(Owned<Handle>);
@@ -61,29 +62,6 @@ impl State {
     }
 }
 
-#[pyfunction]
-pub(crate) fn connect(
-    addresses: Vec<String>,
-    cluster_name: String,
-    token: Option<String>,
-    tls_ca: Option<PathBuf>,
-    timeout: f64,
-) -> Call {
-    let wait = seconds(timeout);
-    let mut builder = Client::builder().connect_within(wait);
-    if let Some(token) = token {
-        builder = builder.token(token);
-    }
-    if let Some(file) = tls_ca {
-        builder = builder.tls_ca(file);
-    }
-    Call::new(async move {
-        let client = builder.cluster_name(cluster_name).connect(addresses).await;
-        let client = client.map_err(|error| Raise::failed(&error))?;
-        Ok(Value::State(State::open(Connection::open(adopt(client).within(wait), None))))
-    })
-}
-
 #[pymethods]
 impl State {
     fn get(&self, key: &[u8], is_dirty: bool) -> Result<Call, Raise> {
@@ -95,11 +73,25 @@ impl State {
         }))
     }
 
-    fn set(&self, key: &[u8], value: &[u8]) -> Result<Call, Raise> {
+    fn set(&self, key: &[u8], value: &[u8], ttl: Option<f64>) -> Result<Call, Raise> {
         let key = copy(key);
         let value = copy(value);
         let state = self.state()?;
-        Ok(Call::new(async move { Ok(state.set(key, value).await.map(|_| Value::NONE)?) }))
+        Ok(Call::new(async move {
+            match ttl {
+                Some(ttl) => state.set_with_ttl(key, value, seconds(ttl)).await?,
+                None => state.set(key, value).await?,
+            };
+            Ok(Value::NONE)
+        }))
+    }
+
+    fn ttl(&self, key: &[u8]) -> Result<Call, Raise> {
+        let key = copy(key);
+        let state = self.state()?;
+        Ok(Call::new(async move {
+            Ok(Value::Seconds(state.ttl(key).await?.map(|left| left.as_secs_f64())))
+        }))
     }
 
     fn delete(&self, key: &[u8]) -> Result<Call, Raise> {
@@ -114,16 +106,40 @@ impl State {
         key: &[u8],
         expected: Option<&[u8]>,
         new: Option<&[u8]>,
+        ttl: Option<f64>,
     ) -> Result<Call, Raise> {
         let key = copy(key);
         let expected = expected.map(copy);
         let new = new.map(copy);
         let state = self.state()?;
         Ok(Call::new(async move {
-            let swap = state.compare_and_swap(key, expected, new).await?;
+            let swap = match (new, ttl.map(seconds)) {
+                (Some(new), Some(ttl)) => swap_with_ttl(&state, key, expected, new, ttl).await?,
+                (new, _) => state.compare_and_swap(key, expected, new).await?,
+            };
             let current = Value::bytes(swap.current.map(|item| item.value));
             Ok(Value::List(vec![Value::Bool(swap.swapped), current]))
         }))
+    }
+
+    fn update(&self, key: &[u8], ttl: Option<f64>) -> Result<Attempts, Raise> {
+        Ok(update::start(self.state()?, copy(key), ttl.map(seconds)))
+    }
+
+    fn transact(&self) -> Result<Attempts, Raise> {
+        Ok(transaction::start(self.state()?))
+    }
+
+    fn timeout(&self) -> Result<f64, Raise> {
+        Ok(self.state()?.timeout().as_secs_f64())
+    }
+
+    fn register(&self, key: &[u8], value: &[u8]) -> Result<Call, Raise> {
+        Ok(Call::new(registration::start(self.state()?, copy(key), copy(value))))
+    }
+
+    fn mirror(&self, prefix: &str) -> Result<Mirror, Raise> {
+        Ok(Mirror::start(self.connection()?, prefix))
     }
 
     fn list(&self, prefix: &[u8]) -> Result<Call, Raise> {
@@ -195,6 +211,18 @@ impl State {
         Ok(job::offer(self.connection()?, settings, max_stall.map(seconds)))
     }
 
+    fn list_jobs(&self) -> Result<Call, Raise> {
+        Ok(Call::new(job_commands::list(self.state()?.jobs())))
+    }
+
+    fn job_status(&self, name: String) -> Result<Call, Raise> {
+        Ok(Call::new(job_commands::status(self.state()?.jobs(), name)))
+    }
+
+    fn command_job(&self, command: String, name: String) -> Result<Call, Raise> {
+        Ok(Call::new(job_commands::send(self.state()?.jobs(), command, name)))
+    }
+
     /// Returns when the node or the client has stopped. Fails if the node has failed.
     fn stopped(&self) -> Result<Call, Raise> {
         let state = self.state()?;
@@ -213,7 +241,7 @@ impl State {
 /// How long the end of a block waits for the release, which then continues in the background.
 const RELEASE_WITHIN: Duration = Duration::from_secs(5);
 
-fn copy(bytes: &[u8]) -> Bytes {
+pub(crate) fn copy(bytes: &[u8]) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }
 

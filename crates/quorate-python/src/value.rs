@@ -1,5 +1,7 @@
 //! Results and errors, as plain data that Rust threads can build without the interpreter.
 
+use std::error::Error as _;
+
 use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
@@ -7,8 +9,12 @@ use quorate::ErrorKind;
 use quorate_core::internal::with_causes;
 
 use crate::loan::Loan;
+use crate::mirror::Mirror;
 use crate::node::Node;
+use crate::registration::Registration;
 use crate::state::State;
+use crate::transaction::TxAttempt;
+use crate::update::UpdateAttempt;
 use crate::watch::Watch;
 
 /// What a call returns to Python: a value, or an exception to raise.
@@ -18,12 +24,17 @@ pub(crate) type CallResult = Result<Value, Raise>;
 pub(crate) enum Value {
     Bool(bool),
     Number(u64),
+    Seconds(Option<f64>),
     Bytes(Option<Binary>),
     Text(String),
     List(Vec<Self>),
     Loan(Loan),
+    Mirror(Mirror),
     Node(Node),
+    Registration(Registration),
     State(State),
+    TxAttempt(TxAttempt),
+    UpdateAttempt(UpdateAttempt),
     Watch(Watch),
 }
 
@@ -59,6 +70,25 @@ impl Raise {
     pub(crate) fn failed(error: &dyn std::error::Error) -> Self {
         Self("Failed", with_causes(error))
     }
+
+    /// The error of a call that waits for no lock. Its message names the key.
+    pub(crate) fn of_key(error: quorate::Error) -> Self {
+        if error.kind() == ErrorKind::Contended {
+            return Self("Contended", error.to_string());
+        }
+        let Self(class, cause) = error.clone().into();
+        match error.key() {
+            Some(key) if error.source().is_some() => Self(class, format!("{key:?}: {cause}")),
+            _ => Self(class, cause),
+        }
+    }
+
+    /// The task of a call has ended without a result.
+    pub(crate) fn panicked() -> Self {
+        let text = "the call has panicked, so its outcome is unknown. This is a bug in quorate; the details are on \
+                    standard error";
+        Self("Unknown", text.to_owned())
+    }
 }
 
 impl<E: Into<quorate::Error>> From<E> for Raise {
@@ -71,7 +101,7 @@ impl<E: Into<quorate::Error>> From<E> for Raise {
             _ => "Failed",
         };
         // The class says what the error's own text would add.
-        let cause = std::error::Error::source(&error).unwrap_or(&error);
+        let cause = error.source().unwrap_or(&error);
         Self(class, cause.to_string())
     }
 }

@@ -5,18 +5,22 @@
         async with node.lock("report") as lock:
             await lock.state.set("sent", "yes")
 
-`connect` reaches a cluster without being a member, and `quorate.sync` does so without asyncio.
+`connect` reaches a cluster or PostgreSQL without a node, and `quorate.sync` does so without asyncio.
 All times are in seconds. The manual is docs/guides/python.md.
 """
 
 from ._client import Client, connect
-from ._errors import ConfigError, Error, Failed, Forked, LockHeld, LockLost, Unknown
+from ._errors import ConfigError, Contended, Error, Failed, Forked, LockHeld, LockLost, Unknown
+from ._job_commands import Jobs
+from ._job_status import CurrentRun, JobStatus, PastRun
 from ._jobs import Job
 from ._keys import JsonKeys, Keys
 from ._locks import Lock, Run
 from ._merged import Merged
+from ._mirror import JsonMirror, Mirror
 from ._node import Failover, Node
 from ._status import Component, FailoverStatus, Health, Info, Leader, Move, Replication
+from ._transactions import JsonTx, Tx
 from ._watch import Change, Gap, Watch
 
 __all__ = [
@@ -24,6 +28,8 @@ __all__ = [
     "Client",
     "Component",
     "ConfigError",
+    "Contended",
+    "CurrentRun",
     "Error",
     "Failed",
     "Failover",
@@ -33,17 +39,24 @@ __all__ = [
     "Health",
     "Info",
     "Job",
+    "JobStatus",
+    "Jobs",
     "JsonKeys",
+    "JsonMirror",
+    "JsonTx",
     "Keys",
     "Leader",
     "Lock",
     "LockHeld",
     "LockLost",
     "Merged",
+    "Mirror",
     "Move",
     "Node",
+    "PastRun",
     "Replication",
     "Run",
+    "Tx",
     "Unknown",
     "Watch",
     "connect",

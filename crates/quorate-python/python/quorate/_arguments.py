@@ -48,6 +48,10 @@ def seconds(name: str, value: object, *, may_be_zero: bool = False) -> float:
     return float(value)
 
 
+def ttl(value: object) -> float | None:
+    return None if value is None else seconds("ttl", value)
+
+
 def addresses(name: str, value: str | Iterable[str]) -> list[str]:
     """Accepts a list, or one comma-separated string."""
     if not isinstance(value, Iterable):

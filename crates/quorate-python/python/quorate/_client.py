@@ -7,10 +7,13 @@ from typing import Any, Self
 
 from . import _arguments, _bridge, _jobs, _native, _runs
 from ._arguments import Data, seconds
-from ._errors import ConfigError, Failed
+from ._connecting import opening
+from ._errors import Failed
 from ._held import lock_arguments
+from ._job_commands import Jobs
 from ._keys import Keys
 from ._locks import Lock, LockRequest
+from ._mirror import Mirror
 from ._watch import Watch
 
 
@@ -25,6 +28,8 @@ class Client(Keys):
         self._process: int | None = None
         self._is_closed_by_run = False
         self._offers: dict[str, _jobs.Offer] = {}
+        #: Lists and controls the jobs of all processes.
+        self.jobs = Jobs(self._state)
 
     def __await__(self) -> Generator[Any, None, Self]:
         return self.__aenter__().__await__()
@@ -60,6 +65,10 @@ class Client(Keys):
     def watch(self, prefix: Data = "") -> Watch:
         """Watches the keys that begin with `prefix`: `async with`, and then `async for`."""
         return Watch(self._state().watch(_arguments.data("prefix", prefix)))
+
+    def mirror(self, prefix: Data = "") -> Mirror:
+        """A local copy of the keys that begin with `prefix`. Create it once, and keep it."""
+        return Mirror(self._open_state, prefix)
 
     def lock(
         self, name: str, *, ttl: float = 10, timeout: float = 5
@@ -129,26 +138,12 @@ def connect(
     timeout: float = 5,
     max_stall: float | None = 30,
 ) -> Client:
-    """A client for the nodes whose cluster ports are at `addresses`. It fails over between them.
+    """A client of a cluster or of a PostgreSQL database.
 
-    `timeout` limits connecting, and each read and write. For `max_stall`, see `Node`.
+    `addresses` lists the cluster ports of nodes, between which the client fails over. It can also
+    be one URL: `quorate://TOKEN@host:7946,host:7946/CLUSTER?tls_ca=FILE`, or `postgresql://..` as
+    libpq reads it.
+
+    `timeout` limits each read and write, and connecting to a cluster. For `max_stall`, see `Node`.
     """
     return Client(opening(addresses, token, tls_ca, cluster_name, timeout), max_stall)
-
-
-def opening(
-    addresses: str | Iterable[str],
-    token: str | None,
-    tls_ca: str | os.PathLike[str] | None,
-    cluster_name: str,
-    timeout: float,
-) -> Callable[[], _native.Call]:
-    """Checks the arguments of `connect`, and returns a function that makes a call to connect."""
-    nodes = _arguments.addresses("addresses", addresses)
-    if not nodes:
-        raise ConfigError("addresses is empty: name the host:port of at least one node")
-    name = _arguments.text("cluster_name", cluster_name)
-    wait = seconds("timeout", timeout)
-    secret = None if token is None else _arguments.text("token", token)
-    file = None if tls_ca is None else os.fspath(tls_ca)
-    return lambda: _native.connect(nodes, name, secret, file, wait)

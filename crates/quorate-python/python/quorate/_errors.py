@@ -9,6 +9,10 @@ class Failed(Error):
     """The call had no effect, so it is safe to repeat."""
 
 
+class Contended(Failed):
+    """Other writers kept changing a key of the update or transaction until the timeout."""
+
+
 class Unknown(Error):
     """The call may have taken effect, or may still do so. Read before you repeat it."""
 
@@ -29,5 +33,9 @@ class Forked(Error):
     """The object belongs to the parent of this process."""
 
 
-for _class in (Error, Failed, Unknown, LockHeld, LockLost, ConfigError, Forked):
+class Interrupted(BaseException):
+    """Unwinds the function of a transaction, which `transact` then repeats or gives up."""
+
+
+for _class in (Error, Failed, Contended, Unknown, LockHeld, LockLost, ConfigError, Forked):
     _class.__module__ = "quorate"

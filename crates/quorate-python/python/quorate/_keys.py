@@ -1,10 +1,14 @@
 """The replicated keys, with values as bytes or as JSON."""
 
-from collections.abc import Callable
-from typing import Any
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from typing import Any, TypeVar
 
-from . import _bridge, _json, _native
+from . import _arguments, _bridge, _json, _misuse, _native, _transactions, _updates
 from ._arguments import Data, data, optional_data
+from ._transactions import JsonTx, Tx
+
+T = TypeVar("T")
 
 
 class Keys:
@@ -15,7 +19,7 @@ class Keys:
     """
 
     def __init__(self, state: Callable[[], _native.State]) -> None:
-        self._state = state
+        self._state = _misuse.guarded(state)
 
     @property
     def json(self) -> "JsonKeys":
@@ -32,9 +36,15 @@ class Keys:
         value: bytes | None = await _bridge.run(self._state().get(data("key", key), True))
         return value
 
-    async def set(self, key: Data, value: Data) -> None:
-        """Sets the key."""
-        await _bridge.run(self._state().set(data("key", key), data("value", value)))
+    async def set(self, key: Data, value: Data, *, ttl: float | None = None) -> None:
+        """Sets the key. It expires after `ttl`, and is otherwise permanent."""
+        arguments = data("key", key), data("value", value), _arguments.ttl(ttl)
+        await _bridge.run(self._state().set(*arguments))
+
+    async def ttl(self, key: Data) -> float | None:
+        """The time until the key expires, or None if it is permanent or absent."""
+        left: float | None = await _bridge.run(self._state().ttl(data("key", key)))
+        return left
 
     async def delete(self, key: Data) -> bool:
         """Deletes the key, and returns whether it existed."""
@@ -47,16 +57,55 @@ class Keys:
         """
         return dict(await _bridge.run(self._state().list(data("prefix", prefix))))
 
-    async def compare_and_swap(self, key: Data, expected: Data | None, new: Data | None) -> bool:
-        """Sets the key if it has the `expected` value. None stands for an absent key."""
+    async def compare_and_swap(
+        self, key: Data, expected: Data | None, new: Data | None, *, ttl: float | None = None
+    ) -> bool:
+        """Sets the key if it has the `expected` value. None stands for an absent key.
+
+        The key keeps its deadline. If it has none, it expires after `ttl`.
+        """
         old = optional_data("expected", expected)
-        swapped, _ = await self._swap(key, old, optional_data("new", new))
+        swapped, _ = await self._swap(key, old, optional_data("new", new), ttl)
         return swapped
 
+    async def update(
+        self, key: Data, function: Callable[[bytes | None], Data], *, ttl: float | None = None
+    ) -> bytes:
+        """Atomically replaces the value with `function(value)`, and returns the new one.
+
+        `function` may run several times, so it should have no side effects. If it raises, nothing
+        is written. The key keeps its deadline. If it has none, it expires after `ttl`.
+        """
+        return await _updates.Update(key, _updates.of_bytes(function), ttl).run(self._state())
+
+    async def transact(self, function: Callable[[Tx], Awaitable[T]]) -> T:
+        """Runs `function(tx)` as a strictly serializable transaction, and returns its result.
+
+        Its writes are committed together when it returns, and not at all if it raises. It runs
+        again if a key that it has read changes first, so it should have no side effects.
+        """
+        _arguments.function("function", function, "tx")
+        return await _transactions.transact(self._state(), function)
+
+    @asynccontextmanager
+    async def register(self, key: Data, value: Data) -> AsyncIterator[None]:
+        """Keeps the key during an `async with` block, while this process is alive and healthy.
+
+        The key disappears 10 s after a crash, and at once while a critical check fails. The block
+        begins once the key is written, or else after the timeout; outages are logged and retried.
+        """
+        call = self._state().register(data("key", key), data("value", value))
+        registration = await _bridge.run(call)
+        try:
+            yield
+        finally:
+            if withdrawal := registration.withdraw():
+                await _bridge.run(withdrawal)
+
     async def _swap(
-        self, key: Data, expected: bytes | None, new: bytes | None
+        self, key: Data, expected: bytes | None, new: bytes | None, ttl: float | None
     ) -> tuple[bool, bytes | None]:
-        call = self._state().compare_and_swap(data("key", key), expected, new)
+        call = self._state().compare_and_swap(data("key", key), expected, new, _arguments.ttl(ttl))
         swapped, current = await _bridge.run(call)
         return swapped, current
 
@@ -73,8 +122,11 @@ class JsonKeys:
     async def get_dirty(self, key: Data) -> Any:
         return _json.decode(await self._keys.get_dirty(key))
 
-    async def set(self, key: Data, value: object) -> None:
-        await self._keys.set(key, _json.encode(value))
+    async def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:
+        await self._keys.set(key, _json.encode(value), ttl=ttl)
+
+    async def ttl(self, key: Data) -> float | None:
+        return await self._keys.ttl(key)
 
     async def delete(self, key: Data) -> bool:
         return await self._keys.delete(key)
@@ -82,9 +134,31 @@ class JsonKeys:
     async def list(self, prefix: Data = "") -> dict[str, Any]:
         return _json.decode_all(await self._keys.list(prefix))
 
-    async def compare_and_swap(self, key: Data, expected: object, new: object) -> bool:
+    async def compare_and_swap(
+        self, key: Data, expected: object, new: object, *, ttl: float | None = None
+    ) -> bool:
         value = _json.encode_optional(new)
-        swapped, current = await self._keys._swap(key, _json.encode_optional(expected), value)
+        swapped, current = await self._keys._swap(key, _json.encode_optional(expected), value, ttl)
         if not swapped and _json.is_same(current, expected):
-            swapped, _ = await self._keys._swap(key, current, value)
+            swapped, _ = await self._keys._swap(key, current, value, ttl)
         return swapped
+
+    async def update(
+        self,
+        key: Data,
+        function: Callable[[Any], object],
+        *,
+        default: object = None,
+        ttl: float | None = None,
+    ) -> Any:
+        """If the key is absent, `function` gets a copy of `default`."""
+        transform = _updates.of_json(function, default)
+        return _json.decode(await self._keys.update(key, transform, ttl=ttl))
+
+    async def transact(self, function: Callable[[JsonTx], Awaitable[T]]) -> T:
+        """`function` gets `tx.json`."""
+        _arguments.function("function", function, "tx")
+        return await self._keys.transact(lambda tx: function(tx.json))
+
+    def register(self, key: Data, value: object) -> AbstractAsyncContextManager[None]:
+        return self._keys.register(key, _json.encode(value))

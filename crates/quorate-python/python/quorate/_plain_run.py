@@ -44,10 +44,10 @@ class _EitherKeys:
 
         return call
 
-    def set(self, key: object, value: object) -> Any:
+    def set(self, key: object, value: object, *, ttl: float | None = None) -> Any:
         if is_in_event_loop():
-            return self._awaited.set(key, value)
-        self._blocking.set(key, value)
+            return self._awaited.set(key, value, ttl=ttl)
+        self._blocking.set(key, value, ttl=ttl)
         return Written()
 
 

@@ -113,13 +113,14 @@ def is_clean_exit(error: BaseException) -> bool:
 
 
 def is_from_signal(error: BaseException) -> bool:
-    """Whether `error` is the exit of a signal handler, and so not the function's own outcome.
+    """Whether `error` is the exit of a signal handler, and so not the function's own outcome."""
+    return isinstance(error, SystemExit) and is_raised_by_handler(error)
 
-    A handler runs inside whatever the main thread is doing, and gets that frame as an argument.
-    One that has deleted or overwritten the argument is recognised by its code.
+
+def is_raised_by_handler(error: BaseException) -> bool:
+    """A signal handler runs inside whatever the main thread is doing, and gets that frame as an
+    argument. One that has deleted or overwritten the argument is recognised by its code.
     """
-    if not isinstance(error, SystemExit):
-        return False
     note_signal_handlers()
     frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
     return any(_interrupts(callee, caller) for caller, callee in itertools.pairwise(frames))

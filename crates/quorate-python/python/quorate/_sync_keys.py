@@ -1,14 +1,18 @@
 """The keys and watches of the blocking client."""
 
-from collections.abc import Callable
-from typing import Any, Self
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from typing import Any, Self, TypeVar
 
-from . import _json, _native
+from . import _arguments, _json, _misuse, _native, _sync_transactions, _updates
 from ._arguments import Data, data, optional_data
 from ._blocking import refuse_event_loop, wait
 from ._cached import cached_property
 from ._errors import Failed
+from ._sync_transactions import JsonTx, Tx
 from ._watch import Change, Gap, item_of, used_watch
+
+T = TypeVar("T")
 
 #: How often a waiting watch lets Python handle signals, and notices that it was closed.
 _POLL = 0.05
@@ -18,7 +22,7 @@ class Keys:
     """See `quorate.Keys`. The outcome of a write that is interrupted by a signal is unknown."""
 
     def __init__(self, state: Callable[[], _native.State]) -> None:
-        self._state = state
+        self._state = _misuse.guarded(state)
 
     @cached_property
     def json(self) -> "JsonKeys":
@@ -31,9 +35,14 @@ class Keys:
     def get_dirty(self, key: Data) -> bytes | None:
         return self._get(data("key", key), is_dirty=True)
 
-    def set(self, key: Data, value: Data) -> None:
-        arguments = data("key", key), data("value", value)
+    def set(self, key: Data, value: Data, *, ttl: float | None = None) -> None:
+        arguments = data("key", key), data("value", value), _arguments.ttl(ttl)
         wait(self._state().set(*arguments))
+
+    def ttl(self, key: Data) -> float | None:
+        key = data("key", key)
+        left: float | None = wait(self._state().ttl(key))
+        return left
 
     def delete(self, key: Data) -> bool:
         key = data("key", key)
@@ -43,19 +52,41 @@ class Keys:
         prefix = data("prefix", prefix)
         return dict(wait(self._state().list(prefix)))
 
-    def compare_and_swap(self, key: Data, expected: Data | None, new: Data | None) -> bool:
-        swapped, _ = self._swap(key, optional_data("expected", expected), optional_data("new", new))
+    def compare_and_swap(
+        self, key: Data, expected: Data | None, new: Data | None, *, ttl: float | None = None
+    ) -> bool:
+        old = optional_data("expected", expected)
+        swapped, _ = self._swap(key, old, optional_data("new", new), ttl)
         return swapped
+
+    def update(
+        self, key: Data, function: Callable[[bytes | None], Data], *, ttl: float | None = None
+    ) -> bytes:
+        return _updates.Update(key, _updates.of_bytes(function), ttl).run_blocking(self._state())
+
+    def transact(self, function: Callable[[Tx], T]) -> T:
+        _arguments.function("function", function, "tx")
+        return _sync_transactions.transact(self._state(), function)
+
+    @contextmanager
+    def register(self, key: Data, value: Data) -> Iterator[None]:
+        arguments = data("key", key), data("value", value)
+        registration = wait(self._state().register(*arguments))
+        try:
+            yield
+        finally:
+            if withdrawal := registration.withdraw():
+                withdrawal.wait()
 
     def _get(self, key: bytes, is_dirty: bool) -> bytes | None:
         value: bytes | None = wait(self._state().get(key, is_dirty))
         return value
 
     def _swap(
-        self, key: Data, expected: bytes | None, new: bytes | None
+        self, key: Data, expected: bytes | None, new: bytes | None, ttl: float | None
     ) -> tuple[bool, bytes | None]:
-        key = data("key", key)
-        swapped, current = wait(self._state().compare_and_swap(key, expected, new))
+        arguments = data("key", key), expected, new, _arguments.ttl(ttl)
+        swapped, current = wait(self._state().compare_and_swap(*arguments))
         return swapped, current
 
 
@@ -71,8 +102,11 @@ class JsonKeys:
     def get_dirty(self, key: Data) -> Any:
         return _json.decode(self._keys.get_dirty(key))
 
-    def set(self, key: Data, value: object) -> None:
-        self._keys.set(key, _json.encode(value))
+    def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:
+        self._keys.set(key, _json.encode(value), ttl=ttl)
+
+    def ttl(self, key: Data) -> float | None:
+        return self._keys.ttl(key)
 
     def delete(self, key: Data) -> bool:
         return self._keys.delete(key)
@@ -80,12 +114,32 @@ class JsonKeys:
     def list(self, prefix: Data = "") -> dict[str, Any]:
         return _json.decode_all(self._keys.list(prefix))
 
-    def compare_and_swap(self, key: Data, expected: object, new: object) -> bool:
+    def compare_and_swap(
+        self, key: Data, expected: object, new: object, *, ttl: float | None = None
+    ) -> bool:
         value = _json.encode_optional(new)
-        swapped, current = self._keys._swap(key, _json.encode_optional(expected), value)
+        swapped, current = self._keys._swap(key, _json.encode_optional(expected), value, ttl)
         if not swapped and _json.is_same(current, expected):
-            swapped, _ = self._keys._swap(key, current, value)
+            swapped, _ = self._keys._swap(key, current, value, ttl)
         return swapped
+
+    def update(
+        self,
+        key: Data,
+        function: Callable[[Any], object],
+        *,
+        default: object = None,
+        ttl: float | None = None,
+    ) -> Any:
+        transform = _updates.of_json(function, default)
+        return _json.decode(self._keys.update(key, transform, ttl=ttl))
+
+    def transact(self, function: Callable[[JsonTx], T]) -> T:
+        _arguments.function("function", function, "tx")
+        return self._keys.transact(lambda tx: function(tx.json))
+
+    def register(self, key: Data, value: object) -> AbstractContextManager[None]:
+        return self._keys.register(key, _json.encode(value))
 
 
 class Watch:

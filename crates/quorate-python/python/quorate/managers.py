@@ -2,9 +2,9 @@
 
 import asyncio
 import dataclasses
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from enum import StrEnum
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 # Programs also get these names with `from quorate.managers import *`.
 from . import ConfigError, Failed, Leader, LockHeld, LockLost, Merged, Node, Run  # noqa: F401
@@ -13,6 +13,9 @@ from ._checks import Check
 from ._log import logger
 from ._managed_node import PATIENCE, ManagedNode
 from ._presets import PRESETS
+from ._transactions import JsonTx
+
+_T = TypeVar("_T")
 
 NodeState = StrEnum("NodeState", "JOINING ACTIVE LEADER DEGRADED LEAVING UNREACHABLE")
 FailoverRole = StrEnum("FailoverRole", "PRIMARY SECONDARY STANDBY")
@@ -168,8 +171,8 @@ class DistributedStateManager(_Manager):
         if not _shared.node.options["state.enabled"]:
             raise ConfigError("DISTRIBUTED_STATE_ENABLED is false: remove it, or set it to true")
 
-    async def set_state(self, key: str, value: object) -> bool:
-        await _shared.data_node.json.set(key, value)
+    async def set_state(self, key: str, value: object, ttl_seconds: float | None = None) -> bool:
+        await _shared.data_node.json.set(key, value, ttl=ttl_seconds)
         return True
 
     async def get_state(self, key: str) -> Any:
@@ -180,8 +183,19 @@ class DistributedStateManager(_Manager):
     async def delete_state(self, key: str) -> bool:
         return await _shared.data_node.delete(key)
 
-    async def compare_and_swap(self, key: str, expected: object, new_value: object) -> bool:
-        return await _shared.data_node.json.compare_and_swap(key, expected, new_value)
+    async def get_ttl(self, key: str) -> float | None:
+        """The seconds until the key expires, or None if it is permanent or absent."""
+        return await _shared.data_node.ttl(key)
+
+    async def compare_and_swap(
+        self, key: str, expected: object, new_value: object, ttl_seconds: float | None = None
+    ) -> bool:
+        keys = _shared.data_node.json
+        return await keys.compare_and_swap(key, expected, new_value, ttl=ttl_seconds)
+
+    async def transact(self, function: Callable[[JsonTx], Awaitable[_T]]) -> _T:
+        """See `quorate.Keys.transact`. Like `set_state`, its `tx` stores objects as JSON."""
+        return await _shared.data_node.json.transact(function)
 
     def acquire_lock(
         self, resource_key: str, ttl_seconds: float = 30, timeout_seconds: float = 10

@@ -13,16 +13,33 @@ import os
 from collections.abc import Callable, Iterable
 from typing import Self
 
-from . import _arguments, _client, _native, _sync_jobs
+from . import _arguments, _connecting, _native, _sync_jobs
 from ._arguments import Data
 from ._blocking import refuse_event_loop
 from ._held import lock_arguments
 from ._runs import JobSettings
+from ._sync_job_commands import Jobs
 from ._sync_jobs import Connection, Job
 from ._sync_keys import JsonKeys, Keys, Watch
 from ._sync_locks import Lock, LockRequest, Run
+from ._sync_mirror import JsonMirror, Mirror
+from ._sync_transactions import JsonTx, Tx
 
-__all__ = ["Client", "Job", "JsonKeys", "Keys", "Lock", "Run", "Watch", "connect"]
+__all__ = [
+    "Client",
+    "Job",
+    "Jobs",
+    "JsonKeys",
+    "JsonMirror",
+    "JsonTx",
+    "Keys",
+    "Lock",
+    "Mirror",
+    "Run",
+    "Tx",
+    "Watch",
+    "connect",
+]
 
 
 class Client(Keys):
@@ -41,6 +58,8 @@ class Client(Keys):
 
         super().__init__(lambda: connection().state())
         self._connection = connection
+        #: Lists and controls the jobs of all processes.
+        self.jobs = Jobs(self._state)
 
     def __enter__(self) -> Self:
         return self
@@ -57,6 +76,10 @@ class Client(Keys):
         """Watches the keys that begin with `prefix`: `with`, and then `for`."""
         start = _arguments.data("prefix", prefix)
         return Watch(lambda: self._state().watch(start))
+
+    def mirror(self, prefix: Data = "") -> Mirror:
+        """A local copy of the keys that begin with `prefix`. Create it once, and keep it."""
+        return Mirror(lambda: self._connection().state(), prefix)
 
     def lock(self, name: str, *, ttl: float = 10, timeout: float = 5) -> LockRequest:
         """Holds a lock during a `with` block. Raises `LockLost` at its end if the lock was lost."""
@@ -100,4 +123,4 @@ def connect(
     timeout: float = 5,
 ) -> Client:
     """See `quorate.connect`."""
-    return Client(_client.opening(addresses, token, tls_ca, cluster_name, timeout))
+    return Client(_connecting.opening(addresses, token, tls_ca, cluster_name, timeout))

@@ -1,0 +1,60 @@
+"""Local copies of the keys below a prefix."""
+
+from typing import Any
+
+from . import _bridge, _json
+from ._arguments import Data
+from ._mirror_cache import Cache, MirrorBase
+
+
+class Mirror(MirrorBase):
+    """A cache that Rust keeps up to date until you drop it.
+
+    Only the first read waits. Later ones may be stale: usually by milliseconds, but during an
+    outage for as long as that lasts. They see each transaction as a whole or not at all.
+    """
+
+    @property
+    def json(self) -> "JsonMirror":
+        """The same reads for dicts, lists, text, numbers and None."""
+        return JsonMirror(self)
+
+    async def get(self, key: Data) -> bytes | None:
+        """The cached value, or None. `key` includes the prefix."""
+        return (await self._loaded()).get(key)
+
+    async def list(self) -> dict[bytes, bytes]:
+        """All cached keys, in order, with their values."""
+        return (await self._loaded()).list()
+
+    async def check(self) -> None:
+        """Raises `Failed` if the cache is stale, at most 7 s after an outage has begun."""
+        (await self._loaded()).native.check()
+
+    async def changed(self, timeout: float | None = None) -> bool:
+        """Waits for a change since this last returned True. The first listing counts as one.
+
+        The result is False if `timeout` passes first. Raises `Failed` when the client is closed.
+        """
+        cache = self._cache()
+        return cache.advance(await _bridge.run(cache.next_change(timeout)))
+
+    async def _loaded(self) -> Cache:
+        cache = self._cache()
+        if not cache.is_loaded:
+            await _bridge.run(cache.native.loaded())
+            cache.is_loaded = True
+        return cache
+
+
+class JsonMirror:
+    """The reads of `Mirror`, for objects."""
+
+    def __init__(self, mirror: Mirror) -> None:
+        self._mirror = mirror
+
+    async def get(self, key: Data) -> Any:
+        return _json.decode(await self._mirror.get(key))
+
+    async def list(self) -> dict[str, Any]:
+        return _json.decode_all(await self._mirror.list())

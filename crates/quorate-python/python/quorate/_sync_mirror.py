@@ -1,0 +1,49 @@
+"""The mirrors of the blocking client."""
+
+from typing import Any
+
+from . import _json
+from ._arguments import Data
+from ._blocking import wait
+from ._mirror_cache import Cache, MirrorBase
+
+
+class Mirror(MirrorBase):
+    """See `quorate.Mirror`. Like its client, it can be created before a fork."""
+
+    @property
+    def json(self) -> "JsonMirror":
+        return JsonMirror(self)
+
+    def get(self, key: Data) -> bytes | None:
+        return self._loaded().get(key)
+
+    def list(self) -> dict[bytes, bytes]:
+        return self._loaded().list()
+
+    def check(self) -> None:
+        self._loaded().native.check()
+
+    def changed(self, timeout: float | None = None) -> bool:
+        cache = self._cache()
+        return cache.advance(wait(cache.next_change(timeout)))
+
+    def _loaded(self) -> Cache:
+        cache = self._cache()
+        if not cache.is_loaded:
+            wait(cache.native.loaded())
+            cache.is_loaded = True
+        return cache
+
+
+class JsonMirror:
+    """See `quorate.JsonMirror`."""
+
+    def __init__(self, mirror: Mirror) -> None:
+        self._mirror = mirror
+
+    def get(self, key: Data) -> Any:
+        return _json.decode(self._mirror.get(key))
+
+    def list(self) -> dict[str, Any]:
+        return _json.decode_all(self._mirror.list())

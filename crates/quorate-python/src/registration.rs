@@ -1,0 +1,63 @@
+//! [`Registration`]: a key that exists while this process is alive and healthy.
+
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use pyo3::prelude::*;
+use quorate_dist_state::internal;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use crate::bridge::Call;
+use crate::fork_safety::{Owned, lock};
+use crate::value::{CallResult, Raise, Value};
+
+/// Dropping it withdraws the key in the background.
+#[pyclass(frozen)]
+pub(crate) struct Registration(Owned<Mutex<Option<Task>>>);
+
+struct Task {
+    /// The task withdraws the key when this is dropped.
+    keep: oneshot::Receiver<()>,
+    handle: JoinHandle<Result<(), quorate::Error>>,
+}
+
+/// Returns once the key is written. After the timeout of `state`, the registration keeps trying in the background.
+pub(crate) async fn start(state: quorate::State, key: Bytes, value: Bytes) -> CallResult {
+    let mut registration = internal::Registration::new(&state, key, value);
+    let mut has_written = registration.has_written();
+    let (mut owner, keep) = oneshot::channel();
+    let handle = tokio::spawn(async move {
+        let ended = registration.run_until(owner.closed()).await;
+        ended.inspect_err(|error| tracing::error!("a registration has ended: {error}"))
+    });
+    let task = Task { keep, handle };
+    let has_ended = matches!(timeout(state.timeout(), has_written.changed()).await, Ok(Err(_)));
+    if has_ended {
+        task.end().await?;
+        return Err(Raise("Failed", "cannot register during a shutdown".to_owned()));
+    }
+    Ok(Value::Registration(Registration(Owned::new(Mutex::new(Some(task))))))
+}
+
+#[pymethods]
+impl Registration {
+    /// A call that waits for the withdrawal; `None` in a forked child, which must leave its parent's key alone.
+    fn withdraw(&self) -> Option<Call> {
+        let task = lock(self.0.get().ok()?).take()?;
+        Some(Call::new(task.end()))
+    }
+}
+
+impl Task {
+    /// The withdrawal begins at once, even if the future is never polled.
+    fn end(self) -> impl Future<Output = CallResult> {
+        let Self { keep, handle } = self;
+        drop(keep);
+        async move {
+            handle.await.map_err(|_| Raise::panicked())?.map_err(Raise::of_key)?;
+            Ok(Value::NONE)
+        }
+    }
+}
