@@ -6,14 +6,15 @@ CLUSTER_PORT=7001 python service.py    # and 7002, 7003
 
 import asyncio
 import os
+import sys
 
 import quorate
 
 
 async def tick(run: quorate.Run) -> None:
     while True:
-        ticks = (await run.state.json.get("ticks") or 0) + 1
-        await run.state.json.set("ticks", ticks)  # refused once the role is lost
+        # The write is refused once the role is lost.
+        ticks = await run.state.json.update("ticks", lambda count: count + 1, default=0)
         print(f"tick {ticks} with token {run.token}")
         await asyncio.sleep(1)
 
@@ -23,7 +24,9 @@ async def report(run: quorate.Run) -> None:
 
 
 async def main() -> None:
-    port, seeds = os.environ["CLUSTER_PORT"], os.environ.get("CLUSTER_SEED_NODES", "")
+    port, seeds = os.environ["CLUSTER_PORT"], os.environ.get("CLUSTER_SEED_NODES")
+    if not seeds:
+        sys.exit("set CLUSTER_SEED_NODES, or each instance would be the primary of its own cluster")
     bind, directory = f"127.0.0.1:{port}", f"quorate-data/{port}"
     async with quorate.Node(f"n{port}", data_dir=directory, bind=bind, seeds=seeds) as node:
         await node.serve(node.as_primary(tick), node.job("report", report, cron="* * * * *"))

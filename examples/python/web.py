@@ -13,9 +13,7 @@ cluster = quorate.sync.connect(os.environ.get("CLUSTER_SEED_NODES", "127.0.0.1:7
 
 
 def app(_: WSGIEnvironment, start_response: StartResponse) -> list[bytes]:
-    with cluster.lock("visits") as lock:
-        visits = (lock.state.json.get("visits") or 0) + 1
-        lock.state.json.set("visits", visits)
+    visits = cluster.json.update("visits", lambda count: count + 1, default=0)
     start_response("200 OK", [("Content-Type", "text/plain")])
     return [b"%d\n" % visits]
 

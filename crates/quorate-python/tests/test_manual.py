@@ -30,7 +30,7 @@ class Manual(Case):
         pages = await asyncio.gather(*(fetch(f"http://{web}/") for _ in range(visits)))
         self.assertEqual(sorted(map(int, pages)), list(range(1, visits + 1)))
 
-    async def test_gunicorn_counts_under_a_lock_and_runs_a_job_once_per_due_time(self):
+    async def test_gunicorn_counts_and_runs_a_job_once_per_due_time(self):
         self.need("gunicorn")
         node, web = await self.node(), address()
         options = ["--preload", "--workers=3", f"--bind={web}", f"--pythonpath={EXAMPLES}"]
@@ -52,9 +52,20 @@ class Manual(Case):
                 await self.asyncSetUp()
                 bind = (await self.node()).info().address if "connect(" in source else address()
                 source = source.replace("127.0.0.1:7946", bind)
-                program = await self.python("-c", source, CLUSTER_PORT=bind.partition(":")[2])
+                settings = {"CLUSTER_PORT": bind.partition(":")[2], "CLUSTER_SEED_NODES": bind}
+                program = await self.python("-c", source, **settings)
                 await program.line()
                 await self.succeeds(program, signal.SIGTERM if ".serve(" in source else None)
+
+    async def test_no_example_starts_a_node_with_an_empty_seed_list(self):
+        self.need("fastapi")
+        port = address().partition(":")[2]
+        for name in ("service.py", "login.py"):
+            for seeds in ({}, {"CLUSTER_SEED_NODES": ""}):
+                program = await self.python(EXAMPLES / name, CLUSTER_PORT=port, **seeds)
+                code, _, errors = await program.exit()
+                self.assertEqual(code, 1)
+                self.assertRegex(errors, "^set .*CLUSTER_SEED_NODES")
 
     async def test_the_fastapi_app_counts_and_shuts_down_with_one_worker_or_several(self):
         self.need("fastapi", "uvicorn")
