@@ -41,6 +41,18 @@ class Data(ManagedCase):
         self.assertEqual(sorted(info["nodes"].values()), ["active", "leader", "unreachable"])
         self.assertFalse(info["is_healthy"])
 
+    async def test_the_state_manager_has_ttls_and_transactions_over_objects(self):
+        node = await self.member()
+        await node("state.enable()")
+        await node("state.set_state('a', [1], ttl_seconds=600)")
+        await node("state.compare_and_swap('b', None, 2, ttl_seconds=6000)")
+        self.assertEqual(
+            await node("state.transact(lambda tx: tx.update('a', lambda it: it + [2]))"), [1, 2]
+        )
+        self.assertEqual(await node("state.get_state('a')"), [1, 2])
+        self.assertAlmostEqual(await node("state.get_ttl('a')"), 600, delta=DEADLINE)
+        self.assertAlmostEqual(await node("state.get_ttl('b')"), 6000, delta=DEADLINE)
+
     async def test_acquire_lock_may_be_called_before_the_loop_runs(self):
         source = """
             from quorate import managers
