@@ -123,6 +123,21 @@ class Transactions(BackendCase):
         self.assertEqual(list(map(type, errors)), [LookupError, asyncio.CancelledError])
         self.assertEqual(await state.json.list(), {"a": -4, "b": 4})
 
+    async def test_a_conflict_does_not_swallow_a_cancellation(self):
+        async def work(tx):
+            if await tx.get("a") is None:
+                await rival.transfer()
+                try:
+                    await tx.get("b")
+                finally:
+                    asyncio.current_task().cancel()
+                    await asyncio.sleep(0)
+
+        node = await self.node()
+        rival = Rival(node)
+        with self.assertRaises(asyncio.CancelledError):
+            await asyncio.create_task(node.transact(work))
+
     @on_each_backend
     async def test_a_cancellation_at_any_moment_leaves_all_writes_or_none(self, state):
         async def total(tx):
@@ -142,6 +157,7 @@ class Transactions(BackendCase):
 
         node = await self.use("node")
         client = await self.connect(timeout=3)
+        await client.transact(lambda _: asyncio.sleep(0))  # Its timeout must cancel nothing later.
         with self.assertRaisesRegex(quorate.Failed, "deadline"):
             await soon(client.transact(hang))
         self.assertEqual(asyncio.current_task().cancelling(), 0)
@@ -253,7 +269,6 @@ class Blocking(BackendCase):
 
     async def test_a_signal_at_any_moment_tears_nothing_and_blocks_no_later_call(self):
         source = """
-            import signal
             cluster = quorate.sync.connect(url, timeout=600)
             def work(tx):
                 a, b = (tx.json.update(key, lambda it: it + 1, default=0) for key in "ab")
@@ -261,17 +276,25 @@ class Blocking(BackendCase):
             def both():
                 cluster.transact(work)
                 cluster.json.update("n", lambda it: it + 1, default=0)
-            signal.signal(signal.SIGALRM, signal.default_int_handler)
+            def interrupt(frame, event, _):
+                global steps
+                # Python runs signal handlers at these events.
+                if event in ("call", "c_return") and frame.f_globals["__package__"] == "quorate":
+                    steps += 1
+                    if steps > len(kept):
+                        raise KeyboardInterrupt
             kept = []
-            for number in range(1, 300):
+            while True:
                 both()
+                steps = 0
                 try:
-                    signal.setitimer(signal.ITIMER_REAL, number / 50_000)
+                    sys.setprofile(interrupt)
                     both()
-                    signal.setitimer(signal.ITIMER_REAL, 0)
+                    sys.setprofile(None)
+                    break
                 except KeyboardInterrupt as error:
                     kept.append(error)
-            assert kept"""
+            assert len(kept) > 100, len(kept)"""
         await self.use("node")
         await self.succeeds(await self.program(source, url=self.url))
 

@@ -52,19 +52,22 @@ class Updates(BackendCase):
 
     @on_each_backend
     async def test_an_exception_about_a_value_that_is_never_committed_does_not_count(self, state):
-        def expect_absent(value):
-            if value is not None:
-                raise LookupError(value)
-            return "second"
+        def check(value):
+            seen.add(value)
+            if value == b"refused":
+                raise LookupError
+            return "checked"
 
-        # The first update is refused only by the store, after the second one has seen its result.
-        first, second = await asyncio.gather(
-            state.update("k", lambda _: "first", ttl=1e9),
-            state.update("k", expect_absent),
-            return_exceptions=True,
-        )
-        self.assertIsInstance(first, quorate.Failed)
-        self.assertEqual(second, b"second")
+        async def refused():
+            # Only the store rejects this TTL, after the next update has seen the value.
+            with self.assertRaises(quorate.Failed):
+                await state.update("k", lambda _: "refused", ttl=1e9)
+
+        seen = set()
+        async with asyncio.timeout(DEADLINE):
+            while b"refused" not in seen:
+                await asyncio.gather(state.update("k", check), refused(), state.update("k", check))
+        self.assertEqual(await state.get("k"), b"checked")
 
     @on_each_backend
     async def test_cancelled_updates_count_at_most_once_and_hold_up_nobody(self, state):
