@@ -375,7 +375,7 @@ fn describe_rejected(id: LogId, writes: usize) -> Parts {
     let text = format!(
         "{writes} writes of this node were rolled back after another node was elected. \
          This matters only if clients use the level `eventual`, because no other write among \
-         them was acknowledged. /v1/replication/rejected/{}-{} lists them",
+         them was acknowledged. `quoratectl rolled-back show {}-{}` lists them",
         id.term.0, id.index.0
     );
     (Level::WARN, "writes_rejected", text)
@@ -384,7 +384,7 @@ fn describe_rejected(id: LogId, writes: usize) -> Parts {
 fn describe_rejected_forgotten(writes: usize) -> Parts {
     let text = format!(
         "{writes} rolled-back writes are lost, because too many were stored. Write the \
-         others again or discard them with /v1/replication/rejected"
+         others again or discard them with `quoratectl rolled-back`"
     );
     (Level::ERROR, "rejected_forgotten", text)
 }

@@ -103,4 +103,4 @@ pub(super) fn still_running(id: &NodeId) -> String {
 
 /// When a removed node may be stopped. Until then, it may have the only copy of acknowledged writes.
 const ONCE_DELIVERED: &str =
-    " (with multi-master data, once its `GET /v1/merged` shows `lag_writes` 0 for a member)";
+    " (with multi-master data, once its `quoratectl merged` shows a lag of 0 for a member)";

@@ -27,7 +27,7 @@ pub fn size_advice(config: &Config, members: &Configuration) -> Vec<String> {
     {
         advice.push(format!(
             "writes wait for one disk only, because {learner} is a learner. If there won't be a third node, promote \
-             it: `POST /v1/members/{learner}/promote`"
+             it: `quoratectl promote {learner}`"
         ));
     }
     if config.failover.enabled && data_nodes == 2 && !members.has_witness() {

@@ -151,12 +151,7 @@ fn no_problem_hides_the_steps_of_another() {
 
 #[test]
 fn the_second_of_two_nodes_should_not_stay_a_learner() {
-    check(
-        &cluster("a b").kind("b", Learner),
-        Good,
-        "",
-        &["one disk only", "/v1/members/b/promote"],
-    );
+    check(&cluster("a b").kind("b", Learner), Good, "", &["one disk only", "quoratectl promote b"]);
 }
 
 #[test]

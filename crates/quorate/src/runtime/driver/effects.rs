@@ -201,7 +201,7 @@ impl Performer {
                     set,
                     counts = member.priority,
                     "`election.priority` applies to new members only: this member keeps its \
-                     priority in the cluster until POST /v1/members/{{id}}/priority changes it"
+                     priority in the cluster until `quoratectl set-priority` changes it"
                 );
             }
         }
