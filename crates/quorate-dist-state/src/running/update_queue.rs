@@ -27,7 +27,7 @@ use crate::protocol::item::{Item, Revision};
 use crate::protocol::limits::VALUE_BYTES_MAX;
 
 /// The most swaps in a round: a quarter of the session pool, so that a hot key leaves room for other writes.
-const SWAPS_MAX: usize = 256;
+pub(super) const SWAPS_MAX: usize = 256;
 
 /// A round admits no further caller once its new values have this size. So nobody builds on a value that is too large.
 const BYTES_MAX: usize = VALUE_BYTES_MAX;
@@ -108,11 +108,12 @@ pub(super) enum Outcome {
 }
 
 impl UpdateQueues {
-    pub(super) fn join(&self, key: &Bytes) -> Place<'_> {
+    /// The caller won't join a round that has `swaps_max` swaps.
+    pub(super) fn join(&self, key: &Bytes, swaps_max: usize) -> Place<'_> {
         let mut queues = self.0.lock();
         let occupied = queues.entry(key.clone()).or_default();
         occupied.callers += 1;
-        Place { queues: self, key: key.clone(), queue: Arc::clone(&occupied.queue) }
+        Place { queues: self, key: key.clone(), queue: Arc::clone(&occupied.queue), swaps_max }
     }
 }
 
@@ -121,6 +122,7 @@ pub(super) struct Place<'a> {
     queues: &'a UpdateQueues,
     key: Bytes,
     queue: Arc<Queue>,
+    swaps_max: usize,
 }
 
 impl Place<'_> {
@@ -131,7 +133,7 @@ impl Place<'_> {
         let _first_newcomer = self.queue.newcomers.lock().await;
         loop {
             let mut rounds = self.queue.rounds.lock().await;
-            if rounds.has_room_for(arrival) {
+            if rounds.has_room_for(arrival, self.swaps_max) {
                 return self.turn(rounds).await;
             }
             rounds.end().await;
@@ -142,7 +144,7 @@ impl Place<'_> {
     pub(super) async fn next_turn(&self) -> Turn<'_> {
         let arrival = self.arrive();
         let mut rounds = self.queue.rounds.lock().await;
-        if !rounds.has_room_for(arrival) {
+        if !rounds.has_room_for(arrival, self.swaps_max) {
             rounds.end().await;
         }
         self.turn(rounds).await
@@ -233,8 +235,8 @@ impl Turn<'_> {
 
 impl Rounds {
     /// Whether the caller of `arrival` can join the open round, or begin one.
-    fn has_room_for(&self, arrival: u64) -> bool {
-        self.open.as_ref().is_none_or(|round| round.admits(arrival))
+    fn has_room_for(&self, arrival: u64, swaps_max: usize) -> bool {
+        self.open.as_ref().is_none_or(|round| round.admits(arrival, swaps_max))
     }
 
     /// Waits until all swaps of the open round have ended, and closes it.
@@ -269,9 +271,9 @@ impl Rounds {
 }
 
 impl Round {
-    fn admits(&self, arrival: u64) -> bool {
+    fn admits(&self, arrival: u64, swaps_max: usize) -> bool {
         let is_in_time = arrival < self.arrivals;
-        let swaps_max = limit("small-sessions", SWAPS_MAX, 3);
+        let swaps_max = limit("small-sessions", swaps_max, 3);
         is_in_time && self.swaps.len() < swaps_max && self.bytes < BYTES_MAX
     }
 }

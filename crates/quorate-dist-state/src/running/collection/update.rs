@@ -17,6 +17,7 @@ use super::{Collection, check_floats, decode};
 use crate::deprecated::field_inference::with_inferred_fields;
 use crate::running::error::{Error, ErrorKind};
 use crate::running::link::Link;
+use crate::running::update_queue::SWAPS_MAX;
 use crate::running::writes::key_field;
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
@@ -114,7 +115,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             attempts = Empty,
             outcome = Empty
         );
-        let update = Update::new(&self.state, &key, self.ttl);
+        let update = Update::new(&self.state, &key, self.ttl, SWAPS_MAX);
         let compute = |stored: Option<&Bytes>, _: &mut Context<'_>| {
             Poll::Ready(self.changed(&key, stored, missing, &mut change))
         };

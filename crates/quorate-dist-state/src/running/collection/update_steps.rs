@@ -32,7 +32,7 @@ pub async fn update_bytes<L: Link, F: Future<Output = Option<Bytes>>>(
     mut change: impl FnMut(Option<Bytes>) -> F,
 ) -> Result<(), Error> {
     let state = state.with_retries();
-    let update = Update::new(&state, &key, ttl);
+    let update = Update::new(&state, &key, ttl, SHORT_ROUND);
     let mut running = None;
     let compute = |stored: Option<&Bytes>, context: &mut Context<'_>| {
         // A change that hangs must not keep the key's turn.
@@ -48,6 +48,9 @@ pub async fn update_bytes<L: Link, F: Future<Output = Option<Bytes>>>(
     let result = update.run(compute, &Span::none()).await;
     result.map(drop).map_err(|error| error.at(&key))
 }
+
+/// The most swaps in a round of [`update_bytes`]. Each one in flight needs a session, whose opening is a log entry too.
+const SHORT_ROUND: usize = 32;
 
 /// A new value with its bytes, or the refusal `E`.
 pub(super) type Changed<T, E> = Result<(T, Bytes), E>;
@@ -84,8 +87,13 @@ enum Swap {
 }
 
 impl<'a, L: Link> Update<'a, L> {
-    pub(super) fn new(state: &'a State<L>, key: &'a Bytes, ttl: Option<Duration>) -> Self {
-        let place = state.pools().updates().join(key);
+    pub(super) fn new(
+        state: &'a State<L>,
+        key: &'a Bytes,
+        ttl: Option<Duration>,
+        swaps_max: usize,
+    ) -> Self {
+        let place = state.pools().updates().join(key, swaps_max);
         Self { state, key, ttl, place, deadline: BootClock.now() + state.wait }
     }
 
