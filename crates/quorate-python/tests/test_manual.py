@@ -47,15 +47,33 @@ class Manual(Case):
     async def test_the_programs_of_the_manual_run(self):
         blocks = [it for it in BLOCKS if it not in (block_with("FastAPI"), block_with("pytest"))]
         self.assertGreaterEqual(len(blocks), 4)
-        for source in [*blocks, (EXAMPLES / "service.py").read_text()]:
+        for source in blocks:
             with self.subTest(source):
                 await self.asyncSetUp()
                 bind = (await self.node()).info().address if "connect(" in source else address()
                 source = source.replace("127.0.0.1:7946", bind)
-                settings = {"CLUSTER_PORT": bind.partition(":")[2], "CLUSTER_SEED_NODES": bind}
-                program = await self.python("-c", source, **settings)
+                program = await self.python("-c", source, CLUSTER_PORT=bind.partition(":")[2])
                 await program.line()
                 await self.succeeds(program, signal.SIGTERM if ".serve(" in source else None)
+
+    async def test_three_instances_of_the_service_take_turns_as_the_primary(self):
+        async def first_tick(instance):
+            while not (line := await instance.line()).startswith("tick"):
+                pass
+            return instance, int(line.split()[1])
+
+        binds = [address() for _ in range(3)]
+        seeds, ticks = ",".join(binds), []
+        for bind in binds:
+            settings = {"CLUSTER_PORT": bind.partition(":")[2], "CLUSTER_SEED_NODES": seeds}
+            instance = await self.python(EXAMPLES / "service.py", **settings)
+            ticks.append(asyncio.create_task(first_tick(instance)))
+            self.addCleanup(ticks[-1].cancel)
+        primaries = asyncio.as_completed(ticks)
+        primary, first = await next(primaries)
+        await self.succeeds(primary, signal.SIGTERM)
+        _, later = await next(primaries)
+        self.assertGreater(later, first)
 
     async def test_no_example_starts_a_node_with_an_empty_seed_list(self):
         self.need("fastapi")
