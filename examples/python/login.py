@@ -55,7 +55,7 @@ async def send_mails(run: quorate.Run) -> None:
 
 async def run_mailer() -> None:
     try:
-        await state.job("mailer", send_mails, every=1, timeout=60).run()
+        await state.job("mailer", send_mails, every=1, timeout=60, attempts=3).run()
     except quorate.Error:
         signal.raise_signal(signal.SIGTERM)  # The node has failed, and needs a restart.
         raise

@@ -1,4 +1,4 @@
-//! Opens a client of a remote cluster or of a database.
+//! Opens a client of a remote cluster.
 
 use std::path::PathBuf;
 

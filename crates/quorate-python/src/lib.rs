@@ -12,6 +12,7 @@ mod config;
 mod connect;
 mod connection;
 mod ctl;
+mod database;
 mod fork_safety;
 mod job;
 mod job_commands;
@@ -23,6 +24,7 @@ mod node;
 mod offer;
 mod queue;
 mod registration;
+mod shared_task;
 mod state;
 mod transaction;
 mod update;
@@ -46,6 +48,8 @@ mod _native {
     use super::connection::{finish_all_jobs, stop_all};
     #[pymodule_export]
     use super::ctl::quoratectl;
+    #[pymodule_export]
+    use super::database::Database;
     #[pymodule_export]
     use super::fork_safety::{descriptors, note_fork, process_id};
     #[pymodule_export]

@@ -1,18 +1,15 @@
 //! [`Mirror`]: a local copy of the keys below a prefix.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use pyo3::prelude::*;
 use quorate_dist_state::internal::mirror_bytes;
-use tokio::time::timeout;
 
 use crate::bridge::Call;
 use crate::connection::Connection;
 use crate::fork_safety::{Owned, Process};
-use crate::state::seconds;
 use crate::value::{CallResult, Raise, Value};
 
 /// Its keys don't include the prefix. `get` and `list` may be called once `loaded` has succeeded.
@@ -59,22 +56,20 @@ impl Mirror {
         }
     }
 
-    /// Returns a handle that has seen the next change, or `None` after `wait`. This handle stays where it is, so a
-    /// cancelled call loses nothing.
-    fn changed(&self, wait: Option<f64>) -> Result<Call, Raise> {
+    /// Returns a handle that has seen the next change, or `None` at the end. This handle stays where it is, so each
+    /// reader has a position of its own.
+    fn changed(&self) -> Result<Call, Raise> {
         let mut next = self.0.get()?.clone();
-        let wait = wait.map_or(Duration::MAX, seconds);
         Ok(Call::new(async move {
-            let changed = tokio::select! {
+            let has_changed = tokio::select! {
                 biased;
-                () = next.connection.drained() => {
-                    return Err(Raise("Failed", "the mirror's node or client was closed".to_owned()));
-                }
-                changed = timeout(wait, next.cache.changed()) => changed,
+                () = next.connection.drained() => false,
+                changed = next.cache.changed() => changed.is_ok(),
             };
-            let Ok(changed) = changed else { return Ok(Value::NONE) };
-            changed?;
-            Ok(Value::Mirror(Self(Owned::new(next))))
+            if has_changed {
+                return Ok(Value::Mirror(Self(Owned::new(next))));
+            }
+            next.connection.end_of_watch().await
         }))
     }
 }

@@ -1,16 +1,19 @@
 //! [`Registration`]: a key that exists while this process is alive and healthy.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use bytes::Bytes;
 use pyo3::prelude::*;
+use quorate::parts::Local;
 use quorate_dist_state::internal;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::bridge::Call;
+use crate::bridge::{Call, Caller};
 use crate::fork_safety::{Owned, lock};
+use crate::loan::give_up;
 use crate::value::{CallResult, Raise, Value};
 
 /// Dropping it withdraws the key in the background.
@@ -24,13 +27,19 @@ struct Task {
 }
 
 /// Returns once the key is written. After the timeout of `state`, the registration keeps trying in the background.
-pub(crate) async fn start(state: quorate::State, key: Bytes, value: Bytes) -> CallResult {
-    let mut registration = internal::Registration::new(&state, key, value);
+pub(crate) async fn start(
+    state: quorate::State,
+    key: Bytes,
+    value: Bytes,
+    caller: Caller,
+    max_stall: Option<Duration>,
+) -> CallResult {
+    let registration = internal::Registration::new(&state, key, value);
     let mut has_written = registration.has_written();
-    let (mut owner, keep) = oneshot::channel();
-    let handle = tokio::spawn(async move {
-        let ended = registration.run_until(owner.closed()).await;
-        ended.inspect_err(|error| tracing::error!("a registration has ended: {error}"))
+    let (owner, keep) = oneshot::channel();
+    let keeper = Keeper { state: state.clone(), registration, owner, caller, max_stall };
+    let handle = tokio::spawn(async {
+        keeper.run().await.inspect_err(|error| tracing::error!("a registration has ended: {error}"))
     });
     let task = Task { keep, handle };
     let has_ended = matches!(timeout(state.timeout(), has_written.changed()).await, Ok(Err(_)));
@@ -58,6 +67,37 @@ impl Task {
         async move {
             handle.await.map_err(|_| Raise::panicked())?.map_err(Raise::of_key)?;
             Ok(Value::NONE)
+        }
+    }
+}
+
+struct Keeper {
+    state: quorate::State,
+    registration: internal::Registration<Local>,
+    owner: oneshot::Sender<()>,
+    caller: Caller,
+    max_stall: Option<Duration>,
+}
+
+impl Keeper {
+    /// Keeps the key whenever the caller's event loop turns.
+    async fn run(mut self) -> Result<(), quorate::Error> {
+        let lifecycle = self.state.lifecycle();
+        loop {
+            let end = async {
+                tokio::select! {
+                    biased;
+                    () = self.owner.closed() => {}
+                    () = self.caller.stalled(self.max_stall) => drop(give_up("a registration")),
+                }
+            };
+            self.registration.run_until(end).await?;
+            tokio::select! {
+                biased;
+                () = self.owner.closed() => return Ok(()),
+                () = lifecycle.stopping() => return Ok(()),
+                () = self.caller.turned() => {}
+            }
         }
     }
 }

@@ -134,8 +134,13 @@ impl State {
         Ok(self.state()?.timeout().as_secs_f64())
     }
 
-    fn register(&self, key: &[u8], value: &[u8]) -> Result<Call, Raise> {
-        Ok(Call::new(registration::start(self.state()?, copy(key), copy(value))))
+    fn register(&self, key: &[u8], value: &[u8], max_stall: Option<f64>) -> Result<Call, Raise> {
+        let key = copy(key);
+        let value = copy(value);
+        let state = self.state()?;
+        Ok(Call::with_events(None, move |caller| {
+            registration::start(state, key, value, caller, max_stall.map(seconds))
+        }))
     }
 
     fn mirror(&self, prefix: &str) -> Result<Mirror, Raise> {

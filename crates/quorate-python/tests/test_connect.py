@@ -1,8 +1,12 @@
 """The URLs of `connect`."""
 
 import asyncio
+import contextlib
 import logging
+import socket
 import traceback
+from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import urlsplit
 
 import quorate
 from backends import PASSWORD, BackendCase
@@ -46,6 +50,50 @@ class Urls(BackendCase):
         ]:
             with self.subTest(target), self.assertLogs("quorate") as logs:
                 with self.assertRaisesRegex(quorate.Error, advice) as caught:
-                    await quorate.connect(target, timeout=1)
+                    await quorate.connect(target, timeout=3 if closed in target else DEADLINE)
                 logging.getLogger("quorate").info(traceback.format_exception(caught.exception))
                 self.assertNotRegex(str(logs.output), r"\bsword|fish")
+
+
+class Postgres(BackendCase):
+    async def proxy(self, refusals=0):
+        """Points `url` at a proxy that drops its first connections. Returns the list of all."""
+        url, connections = urlsplit(self.database()), []
+
+        async def copy(reader, writer):
+            with contextlib.suppress(OSError), contextlib.closing(writer):
+                while data := await reader.read(65536):
+                    writer.write(data)
+
+        async def serve(reader, writer):
+            connections.append(writer)
+            if len(connections) <= refusals:
+                return writer.close()
+            responses, requests = await asyncio.open_connection(url.hostname, url.port)
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.gather(copy(reader, requests), copy(responses, writer))
+
+        host, port = address().split(":")
+        self.addCleanup((await asyncio.start_server(serve, host, port)).close)
+        self.url = url.geturl().replace(f":{url.port}", f":{port}") + "?sslmode=disable"
+        return connections
+
+    async def test_threads_that_connect_together_share_one_client_until_it_is_closed(self):
+        connections = await self.proxy()
+        cluster, pool = self.connect_blocking(), self.enterContext(ThreadPoolExecutor(32))
+        for _ in range(2):
+            calls = (pool.submit(cluster.set, "k", "v") for _ in range(32))
+            await asyncio.gather(*map(asyncio.wrap_future, calls))
+            self.assertIn(len(connections), range(1, 6))
+            await asyncio.to_thread(cluster.close)
+            connections.clear()
+
+    async def test_the_first_call_waits_for_a_server_that_is_restarting(self):
+        await self.proxy(refusals=6)
+        self.assertIsNone(await asyncio.to_thread(self.connect_blocking().get, "k"))
+
+    async def test_the_timeout_covers_a_server_that_is_silent(self):
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+            self.url = f"postgresql://app@127.0.0.1:{silent.getsockname()[1]}?connect_timeout=600"
+            with self.assertRaisesRegex(quorate.Failed, "within 100ms"):
+                await self.connect(timeout=0.1)

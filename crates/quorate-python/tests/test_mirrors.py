@@ -20,22 +20,34 @@ class Mirrors(BackendCase):
         await state.set("other", "")
         mirror = state.mirror("m/")
         self.assertEqual(await mirror.list(), {b"m/a": b"\xff"})
-        self.assertTrue(await mirror.changed(DEADLINE))
-        self.assertFalse(await mirror.changed(0.01))
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(mirror.changed(), 0.01)
+        quick, slow = mirror.changes(), mirror.changes()
+        await soon(asyncio.gather(anext(quick), anext(slow)))
         await state.transact(rename)
-        self.assertTrue(await mirror.changed(DEADLINE))
+        await soon(anext(quick))
+        await soon(anext(slow))
         self.assertEqual(await mirror.json.list(), {"m/b": {"on": True}})
         self.assertEqual(await state.transact(lambda _: mirror.json.get("m/b")), {"on": True})
         self.assertIsNone(await mirror.get("m/a"))
         with self.assertRaisesRegex(ValueError, "prefix 'm/'"):
             await mirror.get("b")
-        waiting = asyncio.create_task(mirror.changed())
+        waiting = asyncio.ensure_future(anext(quick, "ended"))
         await state.get("other")
         await state.close()
-        with self.assertRaises(quorate.Failed):
-            await soon(waiting)
+        self.assertEqual(await soon(waiting), "ended")
+
+    async def test_a_mirror_loads_before_its_first_read(self):
+        node = await self.use("node")
+        await node.set("k", "v")
+        client, cluster = quorate.connect(self.url, timeout=DEADLINE), self.connect_blocking()
+        mirrors = [client.mirror(), cluster.mirror()]
+        await self.enterAsyncContext(client)
+        await asyncio.to_thread(cluster.get, "k")
+        mirrors += [client.mirror(), cluster.mirror()]
+        for mirror in mirrors:
+            # Any public call would start the mirror.
+            await asyncio.to_thread(mirror._started.native.loaded().wait)
+        await node.close()
+        self.assertEqual(await mirrors[0].get("k"), b"v")
 
     async def test_a_mirror_outlasts_an_outage_and_a_restart_of_its_own_node(self):
         async def is_stale():
@@ -48,24 +60,25 @@ class Mirrors(BackendCase):
         async with node:
             await node.set("k", "old")
             remote = (await self.connect()).mirror()
-            self.assertEqual(await own.get("k"), b"old")
+            await eventually(lambda: own.get("k"), b"old")
             self.assertFalse(await is_stale())
         await eventually(is_stale, True)
         self.assertEqual(await remote.get("k"), b"old")
         async with node:
             await node.set("k", "new")
-            self.assertEqual(await own.get("k"), b"new")
+            await eventually(lambda: own.get("k"), b"new")
             await eventually(lambda: remote.get("k"), b"new")
 
     @blocking
     def test_a_blocking_mirror_sees_a_registration_come_and_go(self, cluster):
-        mirror = cluster.mirror("web/")
         with cluster.json.register("web/a", [1]):
+            mirror = cluster.mirror("web/")
+            changes = mirror.changes()
+            next(changes)
             self.assertEqual(mirror.json.get("web/a"), [1])
-            self.assertTrue(mirror.changed(0))
             mirror.check()
         self.assertIsNone(cluster.get("web/a"))
-        self.assertTrue(mirror.changed(DEADLINE))
+        next(changes)
         self.assertEqual(mirror.json.list(), {})
 
     async def test_a_forked_child_has_its_own_mirror_and_leaves_a_registration_alone(self):
@@ -76,6 +89,7 @@ class Mirrors(BackendCase):
                 mirror.list()
                 if os.fork() == 0:
                     cluster.update("child", lambda _: "")
+                    next(_ for _ in mirror.changes() if mirror.get("child") is not None)
                     print(*mirror.json.list())
                     sys.exit()
                 print(os.wait()[1], *cluster.json.list())"""
@@ -124,3 +138,30 @@ class Registrations(BackendCase):
         self.assertEqual(await node.get("k"), b"v")
         await program.exit(signal.SIGKILL)
         await eventually(node.list, {})
+
+    async def test_a_started_registration_lasts_until_the_exit(self):
+        source = """
+            quorate.sync.connect(url, timeout=40).register("k", "v").start()
+            input("registered\\n")"""
+        node = await self.use("node")
+        program = await self.program(source, url=self.url)
+        await program.line()
+        await node.delete("k")
+        await eventually(lambda: node.get("k"), b"v")
+        program.go()
+        await self.succeeds(program)
+        await eventually(node.list, {})
+
+    async def test_a_key_is_withdrawn_while_its_event_loop_hangs(self):
+        source = """
+            async def main():
+                async with quorate.connect(url, timeout=40, max_stall=1) as client:
+                    async with client.register("k", "v"):
+                        input("registered\\n")
+                        await asyncio.Future()"""
+        node = await self.use("node")
+        program = await self.program(source, url=self.url)
+        await program.line()
+        await eventually(node.list, {})
+        program.go()
+        await eventually(node.list, {b"k": b"v"})

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 import functools
 import signal
 from concurrent.futures import ThreadPoolExecutor
@@ -22,17 +23,10 @@ class Rival:
     """Makes transfers in a task that is no part of the transaction that asks for them."""
 
     def __init__(self, state):
-        self._wanted = asyncio.Queue()
-        self._task = asyncio.create_task(self._serve(state))
-
-    async def _serve(self, state):
-        while await self._wanted.get():
-            await state.transact(transfer)
-            self._wanted.task_done()
+        self._state = state
 
     async def transfer(self):
-        self._wanted.put_nowait(True)
-        await self._wanted.join()
+        await asyncio.create_task(self._state.transact(transfer), context=contextvars.Context())
 
 
 class Transactions(BackendCase):
@@ -99,6 +93,7 @@ class Transactions(BackendCase):
             result = await state.transact(functools.partial(work, read_b, []))
             self.assertEqual(result, (-count, count))
             self.assertEqual(await state.list("attempt/"), {b"attempt/2": b""})
+            self.assertEqual(asyncio.current_task().cancelling(), 0)
 
     @on_each_backend
     async def test_an_exception_or_a_cancellation_writes_nothing_and_frees_the_keys(self, state):
@@ -106,8 +101,12 @@ class Transactions(BackendCase):
             raise LookupError
 
         async def cancel():
-            asyncio.current_task().cancel()
+            call.cancel()
             await asyncio.Future()
+
+        async def ignore_cancellation():
+            with contextlib.suppress(asyncio.CancelledError):
+                await cancel()
 
         async def work(steps, tx):
             await transfer(tx)
@@ -115,13 +114,14 @@ class Transactions(BackendCase):
 
         rival, errors = Rival(state), []
         patient = await self.connect(timeout=10 * DEADLINE)
-        for end in (fail, cancel):
+        for end in (fail, cancel, ignore_cancellation):
             # The second attempt holds the turns of both keys.
-            call = patient.transact(functools.partial(work, [rival.transfer, end]))
+            function = functools.partial(work, [rival.transfer, end])
+            call = asyncio.create_task(patient.transact(function))
             errors += await asyncio.gather(call, return_exceptions=True)
             await soon(patient.transact(transfer))
-        self.assertEqual(list(map(type, errors)), [LookupError, asyncio.CancelledError])
-        self.assertEqual(await state.json.list(), {"a": -4, "b": 4})
+        self.assertEqual(list(map(type, errors)), [LookupError] + [asyncio.CancelledError] * 2)
+        self.assertEqual(await state.json.list(), {"a": -6, "b": 6})
 
     async def test_a_conflict_does_not_swallow_a_cancellation(self):
         async def work(tx):
@@ -153,14 +153,14 @@ class Transactions(BackendCase):
     async def test_a_function_is_cancelled_at_the_timeout(self):
         async def hang(tx):
             await tx.set("k", "v")
-            await asyncio.Future()
+            await never
 
+        never = asyncio.Future()
         node = await self.use("node")
         client = await self.connect(timeout=3)
-        await client.transact(lambda _: asyncio.sleep(0))  # Its timeout must cancel nothing later.
         with self.assertRaisesRegex(quorate.Failed, "deadline"):
             await soon(client.transact(hang))
-        self.assertEqual(asyncio.current_task().cancelling(), 0)
+        self.assertTrue(never.cancelled())
         self.assertEqual(await node.list(), {})
 
     async def test_a_transaction_that_loses_until_the_timeout_names_the_key(self):

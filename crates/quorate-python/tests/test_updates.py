@@ -1,6 +1,8 @@
 """`update`, and keys with a TTL."""
 
 import asyncio
+import contextvars
+import itertools
 import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -36,6 +38,30 @@ class Updates(BackendCase):
             counts = await asyncio.gather(*(call() for _ in range(200)))
             self.assertEqual(sorted(counts), list(range(1, 201)))
             self.assertLessEqual(await entries() - before, 250)
+
+    @on_each_backend
+    async def test_updates_share_turns_of_the_loop_but_not_contexts_or_exceptions(self, state):
+        def function(count):
+            # Counts the turns of the loop in which a function runs.
+            if not is_counted.is_set():
+                is_counted.set()
+                next(turns)
+                asyncio.get_running_loop().call_soon(is_counted.clear)
+            if caller.get() == 150:
+                raise SystemExit("150")
+            return count + caller.get()
+
+        async def add(number):
+            caller.set(number)
+            try:
+                await state.json.update("n", function, default=0)
+            except SystemExit:
+                return number
+
+        caller, turns, is_counted = contextvars.ContextVar(""), itertools.count(), asyncio.Event()
+        self.assertEqual(set(await asyncio.gather(*map(add, range(200)))), {None, 150})
+        self.assertEqual(await state.json.get("n"), sum(range(200)) - 150)
+        self.assertLess(next(turns), 50)
 
     @on_each_backend
     async def test_two_clients_sell_exactly_the_stock(self, state):

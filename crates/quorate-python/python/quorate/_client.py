@@ -7,13 +7,14 @@ from typing import Any, Self
 
 from . import _arguments, _bridge, _jobs, _native, _runs
 from ._arguments import Data, seconds
-from ._connecting import opening
+from ._connecting import openers
 from ._errors import Failed
 from ._held import lock_arguments
 from ._job_commands import Jobs
 from ._keys import Keys
 from ._locks import Lock, LockRequest
 from ._mirror import Mirror
+from ._mirror_cache import Mirrors
 from ._watch import Watch
 
 
@@ -28,6 +29,7 @@ class Client(Keys):
         self._process: int | None = None
         self._is_closed_by_run = False
         self._offers: dict[str, _jobs.Offer] = {}
+        self._mirrors = Mirrors()
         #: Lists and controls the jobs of all processes.
         self.jobs = Jobs(self._state)
 
@@ -40,6 +42,7 @@ class Client(Keys):
         if self._native is None:
             self._native = await self._open()
             self._process = os.getpid()
+            self._mirrors.start(self._native)
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -68,7 +71,9 @@ class Client(Keys):
 
     def mirror(self, prefix: Data = "") -> Mirror:
         """A local copy of the keys that begin with `prefix`. Create it once, and keep it."""
-        return Mirror(self._open_state, prefix)
+        mirror = Mirror(self._open_state, prefix)
+        self._mirrors.add(mirror, self._native)
+        return mirror
 
     def lock(
         self, name: str, *, ttl: float = 10, timeout: float = 5
@@ -144,6 +149,7 @@ def connect(
     be one URL: `quorate://TOKEN@host:7946,host:7946/CLUSTER?tls_ca=FILE`, or `postgresql://..` as
     libpq reads it.
 
-    `timeout` limits each read and write, and connecting to a cluster. For `max_stall`, see `Node`.
+    `timeout` limits connecting, and each read and write. For `max_stall`, see `Node`.
     """
-    return Client(opening(addresses, token, tls_ca, cluster_name, timeout), max_stall)
+    new_opener = openers(addresses, token, tls_ca, cluster_name, timeout)
+    return Client(lambda: new_opener()(), max_stall)

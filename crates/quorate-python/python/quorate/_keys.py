@@ -20,6 +20,7 @@ class Keys:
 
     def __init__(self, state: Callable[[], _native.State]) -> None:
         self._state = _misuse.guarded(state)
+        self._max_stall: float | None = None
 
     @property
     def json(self) -> "JsonKeys":
@@ -76,7 +77,7 @@ class Keys:
         `function` may run several times, so it should have no side effects. If it raises, nothing
         is written. The key keeps its deadline. If it has none, it expires after `ttl`.
         """
-        return await _updates.Update(key, _updates.of_bytes(function), ttl).run(self._state())
+        return await _updates.update(self._state(), key, _updates.of_bytes(function), ttl)
 
     async def transact(self, function: Callable[[Tx], Awaitable[T]]) -> T:
         """Runs `function(tx)` as a strictly serializable transaction, and returns its result.
@@ -91,10 +92,11 @@ class Keys:
     async def register(self, key: Data, value: Data) -> AsyncIterator[None]:
         """Keeps the key during an `async with` block, while this process is alive and healthy.
 
-        The key disappears 10 s after a crash, and at once while a critical check fails. The block
-        begins once the key is written, or else after the timeout; outages are logged and retried.
+        The key disappears 10 s after a crash, while a critical check fails, and while the event
+        loop is blocked beyond `max_stall`. The block begins once the key is written, or else after
+        the timeout; outages are logged and retried. Any other write makes the key permanent.
         """
-        call = self._state().register(data("key", key), data("value", value))
+        call = self._state().register(data("key", key), data("value", value), self._max_stall)
         registration = await _bridge.run(call)
         try:
             yield

@@ -1,5 +1,6 @@
 """Local copies of the keys below a prefix."""
 
+from collections.abc import AsyncIterator
 from typing import Any
 
 from . import _bridge, _json
@@ -31,13 +32,14 @@ class Mirror(MirrorBase):
         """Raises `Failed` if the cache is stale, at most 7 s after an outage has begun."""
         (await self._loaded()).native.check()
 
-    async def changed(self, timeout: float | None = None) -> bool:
-        """Waits for a change since this last returned True. The first listing counts as one.
+    async def changes(self) -> AsyncIterator[None]:
+        """Yields once the cache is loaded, and then whenever it has changed since the last time.
 
-        The result is False if `timeout` passes first. Raises `Failed` when the client is closed.
+        It ends when the node or the client is closed.
         """
-        cache = self._cache()
-        return cache.advance(await _bridge.run(cache.next_change(timeout)))
+        position = self._cache().native
+        while position := await _bridge.run(position.changed()):
+            yield
 
     async def _loaded(self) -> Cache:
         cache = self._cache()

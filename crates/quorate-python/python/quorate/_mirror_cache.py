@@ -1,13 +1,14 @@
 """What the mirrors of both APIs have in common."""
 
+import weakref
 from collections.abc import Callable
 
 from . import _native
-from ._arguments import Data, data, seconds
+from ._arguments import Data, data
 
 
 class MirrorBase:
-    """Starts at its first use, and again after a fork or when its client has been reopened."""
+    """Starts again after a fork, or when its client has been reopened."""
 
     def __init__(self, state: Callable[[], _native.State], prefix: Data) -> None:
         self._state = state
@@ -15,10 +16,30 @@ class MirrorBase:
         self._started: Cache | None = None
 
     def _cache(self) -> "Cache":
-        state = self._state()
+        return self._cache_of(self._state())
+
+    def _cache_of(self, state: _native.State) -> "Cache":
         if self._started is None or self._started.state is not state:
             self._started = Cache(state, self._prefix)
         return self._started
+
+
+class Mirrors:
+    """Starts the mirrors of a client as soon as it is open, so that they are ready for an outage."""
+
+    def __init__(self) -> None:
+        # Unlike a `WeakSet`, this can be copied while another thread adds to it.
+        self._all: set[weakref.ref[MirrorBase]] = set()
+
+    def add(self, mirror: MirrorBase, state: _native.State | None) -> None:
+        self._all.add(weakref.ref(mirror, self._all.discard))
+        if state:
+            mirror._cache_of(state)
+
+    def start(self, state: _native.State) -> None:
+        for reference in self._all.copy():
+            if mirror := reference():
+                mirror._cache_of(state)
 
 
 class Cache:
@@ -38,12 +59,3 @@ class Cache:
 
     def list(self) -> dict[bytes, bytes]:
         return {(self._prefix + key).encode(): value for key, value in self.native.list()}
-
-    def next_change(self, timeout: float | None) -> _native.Call:
-        wait = None if timeout is None else seconds("timeout", timeout, may_be_zero=True)
-        return self.native.changed(wait)
-
-    def advance(self, changed: _native.Mirror | None) -> bool:
-        """Takes the result of `next_change`, and returns whether there was a change."""
-        self.native = changed or self.native
-        return changed is not None

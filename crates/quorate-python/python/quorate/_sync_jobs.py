@@ -12,7 +12,9 @@ from typing import Self
 
 from . import _deferred, _log, _native, _runs
 from ._blocking import refuse_event_loop, wait
+from ._connecting import Opener
 from ._errors import Error, Failed
+from ._mirror_cache import Mirrors
 from ._signals import SIGNAL_POLL, stop_at_signal
 from ._sync_locks import Run
 
@@ -26,24 +28,37 @@ _RECONNECT_AFTER = 1.0
 class Connection:
     """The part of a client that belongs to one process."""
 
-    def __init__(self, opening: Callable[[], _native.Call]) -> None:
-        self._opening = opening
+    def __init__(self, new_opener: Callable[[], Opener], mirrors: Mirrors) -> None:
+        self._new_opener = new_opener
+        self._opener = new_opener()
+        self._mirrors = mirrors
         self._opened: dict[str, _native.State] = {}
         #: The latest offer of each job, by name.
         self.offers: dict[str, _Offer] = {}
         self.offering = threading.RLock()
 
+    @property
+    def open_state(self) -> _native.State | None:
+        return self._opened.get("state")
+
     def state(self) -> _native.State:
         """Connects if necessary. Threads that do so at the same time keep the first result."""
-        if state := self._opened.get("state"):
+        if state := self.open_state:
             return state
         _log.forward_in_background()
-        return self._opened.setdefault("state", wait(self._opening()))
+        opener = self._opener
+        state = wait(opener())
+        if opener is not self._opener:
+            return self.state()  # Another thread has closed the client, and perhaps this state.
+        kept = self._opened.setdefault("state", state)
+        self._mirrors.start(kept)
+        return kept
 
     def close(self) -> None:
         offers = list(self.offers.values())
         for offer in offers:
             offer.wind_down()
+        self._opener = self._new_opener()
         state = self._opened.pop("state", None)
         if any(_runs.is_calling(offer.run) for offer in offers):
             if state:

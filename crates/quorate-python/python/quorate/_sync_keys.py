@@ -1,7 +1,6 @@
 """The keys and watches of the blocking client."""
 
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable
 from typing import Any, Self, TypeVar
 
 from . import _arguments, _json, _misuse, _native, _sync_transactions, _updates
@@ -9,6 +8,7 @@ from ._arguments import Data, data, optional_data
 from ._blocking import refuse_event_loop, wait
 from ._cached import cached_property
 from ._errors import Failed
+from ._sync_registration import Registration
 from ._sync_transactions import JsonTx, Tx
 from ._watch import Change, Gap, item_of, used_watch
 
@@ -62,21 +62,15 @@ class Keys:
     def update(
         self, key: Data, function: Callable[[bytes | None], Data], *, ttl: float | None = None
     ) -> bytes:
-        return _updates.Update(key, _updates.of_bytes(function), ttl).run_blocking(self._state())
+        return _updates.update_blocking(self._state(), key, _updates.of_bytes(function), ttl)
 
     def transact(self, function: Callable[[Tx], T]) -> T:
         _arguments.function("function", function, "tx")
         return _sync_transactions.transact(self._state(), function)
 
-    @contextmanager
-    def register(self, key: Data, value: Data) -> Iterator[None]:
+    def register(self, key: Data, value: Data) -> Registration:
         arguments = data("key", key), data("value", value)
-        registration = wait(self._state().register(*arguments))
-        try:
-            yield
-        finally:
-            if withdrawal := registration.withdraw():
-                withdrawal.wait()
+        return Registration(lambda: self._state().register(*arguments, None))
 
     def _get(self, key: bytes, is_dirty: bool) -> bytes | None:
         value: bytes | None = wait(self._state().get(key, is_dirty))
@@ -138,7 +132,7 @@ class JsonKeys:
         _arguments.function("function", function, "tx")
         return self._keys.transact(lambda tx: function(tx.json))
 
-    def register(self, key: Data, value: object) -> AbstractContextManager[None]:
+    def register(self, key: Data, value: object) -> Registration:
         return self._keys.register(key, _json.encode(value))
 
 

@@ -1,5 +1,6 @@
 """The mirrors of the blocking client."""
 
+from collections.abc import Iterator
 from typing import Any
 
 from . import _json
@@ -24,9 +25,10 @@ class Mirror(MirrorBase):
     def check(self) -> None:
         self._loaded().native.check()
 
-    def changed(self, timeout: float | None = None) -> bool:
-        cache = self._cache()
-        return cache.advance(wait(cache.next_change(timeout)))
+    def changes(self) -> Iterator[None]:
+        position = self._cache().native
+        while position := wait(position.changed()):
+            yield
 
     def _loaded(self) -> Cache:
         cache = self._cache()

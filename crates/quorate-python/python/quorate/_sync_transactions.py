@@ -70,8 +70,8 @@ class JsonTx:
 
 def transact(state: _native.State, function: Callable[[Tx], T]) -> T:
     with state.transact() as attempts:
-        while native := wait(attempts.next()):
-            attempt = Attempt(attempts, native)
+        while wait(attempts.next()):
+            attempt = Attempt(attempts)
             with attempt.running():
                 result = function(Tx(attempt))
                 _deferred.refuse_coroutine("the function of a transaction", result)

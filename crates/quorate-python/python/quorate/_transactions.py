@@ -1,10 +1,9 @@
 """Transactions for asyncio."""
 
 import asyncio
-import contextlib
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, TypeVar, cast
 
 from . import _arguments, _bridge, _json, _native, _updates
@@ -106,34 +105,50 @@ class JsonTx:
 async def transact(state: _native.State, function: Callable[[Tx], Awaitable[T]]) -> T:
     with state.transact() as attempts:
         deadline = asyncio.get_running_loop().time() + state.timeout()
-        while native := await _bridge.run(attempts.next()):
-            attempt = Attempt(attempts, native)
-            with attempt.running(), _interrupted_at(deadline, attempt):
-                work = function(Tx(attempt))
+        while await _bridge.run(attempts.next()):
+            result = await _AttemptTask(Attempt(attempts), function).result(deadline)
+    return cast(T, result)
+
+
+class _AttemptTask:
+    """Calls the function in a task of its own, so that it can't affect the caller's cancellations.
+
+    It might catch one, and before Python 3.13, a conflict inside a `TaskGroup` would add one.
+    """
+
+    def __init__(self, attempt: Attempt, function: Callable[[Tx], Awaitable[object]]) -> None:
+        self._attempt = attempt
+        self._result: object = None
+        self._error: BaseException | None = None
+        #: The caller waits for this, so it is cancelled at the same moment as the caller.
+        self._wait: asyncio.Future[None] = asyncio.Future()
+        self._task = asyncio.create_task(self._call(function))
+
+    async def result(self, deadline: float) -> object:
+        """At the deadline, Rust has given up the attempt, and then reports why."""
+        timer = self._task.get_loop().call_at(deadline, _bridge.settle, self._wait, None)
+        try:
+            await self._wait
+            if self._error is not None:
+                raise self._error
+            return self._result
+        finally:
+            timer.cancel()
+            if not self._task.done() and self._task.get_loop().is_running():
+                Cancellation(self._task).enforce()
+                await asyncio.wait([self._task])
+
+    async def _call(self, function: Callable[[Tx], Awaitable[object]]) -> None:
+        try:
+            with self._attempt.running():
+                work = function(Tx(self._attempt))
                 if not inspect.isawaitable(work):
                     raise TypeError("the function of a transaction must be async")
-                result = await work
-    return result
-
-
-@contextlib.contextmanager
-def _interrupted_at(deadline: float, attempt: Attempt) -> Iterator[None]:
-    """Cancels the block. Rust has given up the attempt by then, and reports why."""
-    task = asyncio.current_task()
-    assert task
-    cancellation = Cancellation(task)
-
-    def interrupt() -> None:
-        attempt.interrupt()
-        cancellation.enforce()
-
-    timer = task.get_loop().call_at(deadline, interrupt)
-    try:
-        yield
-    except BaseException as error:
-        if not cancellation.withdraw(error):
-            raise
-    else:
-        cancellation.withdraw(None)
-    finally:
-        timer.cancel()
+                self._result = await work
+                if self._wait.done():
+                    self._attempt.interrupt()
+        except GeneratorExit:
+            raise  # The event loop was closed.
+        except BaseException as error:  # noqa: BLE001 - it is raised in the caller
+            self._error = error
+        _bridge.settle(self._wait, None)

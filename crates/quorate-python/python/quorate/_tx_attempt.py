@@ -14,9 +14,9 @@ from ._updates import Transform
 class Attempt:
     """Only `load` waits. The other calls work on Rust's cache of reads and buffer of writes."""
 
-    def __init__(self, attempts: _native.Attempts, native: _native.TxAttempt) -> None:
+    def __init__(self, attempts: _native.Attempts) -> None:
         self._call = FunctionCall(attempts)
-        self._native = native
+        self._native: _native.TxAttempt = attempts.take()
         self._is_interrupted = False
         #: The writes that the function has asked for, but has not awaited to their end.
         self.unfinished_writes = 0

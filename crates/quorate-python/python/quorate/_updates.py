@@ -1,7 +1,11 @@
 """Calls the function of an update whenever Rust's loop asks for it."""
 
+import asyncio
+import contextlib
+import contextvars
 import inspect
-from collections.abc import Callable
+import itertools
+from collections.abc import Callable, Iterator
 from typing import Any, TypeAlias
 
 from . import _arguments, _bridge, _json, _native
@@ -12,6 +16,12 @@ from ._runs import is_raised_by_handler
 
 #: Computes the bytes to store from the stored ones.
 Transform: TypeAlias = Callable[[bytes | None], bytes]
+
+#: The updates in progress by event loop and key, the oldest first.
+_queues: dict[tuple[asyncio.AbstractEventLoop, bytes], dict["_Update", None]] = {}
+
+#: How many of them may be next. This covers a round in Rust, and those whose results are arriving.
+_CANDIDATES = 128
 
 
 def of_bytes(function: Callable[[bytes | None], Data]) -> Transform:
@@ -40,42 +50,85 @@ def _new_value(result: object) -> object:
     return result
 
 
-class Update:
-    """One call of `update`."""
+async def update(state: _native.State, key: Data, transform: Transform, ttl: float | None) -> bytes:
+    key = _arguments.data("key", key)
+    with state.update(key, _arguments.ttl(ttl)) as attempts:
+        own = _Update(attempts, transform)
+        with _queued(own, key) as queue:
+            while await _bridge.run(attempts.next()):
+                if own.answer():
+                    _answer_round(list(itertools.islice(queue, _CANDIDATES)))
+    return own.result()
 
-    def __init__(self, key: Data, transform: Transform, ttl: float | None) -> None:
-        self._key = _arguments.data("key", key)
-        self._ttl = _arguments.ttl(ttl)
+
+def update_blocking(
+    state: _native.State, key: Data, transform: Transform, ttl: float | None
+) -> bytes:
+    with state.update(_arguments.data("key", key), _arguments.ttl(ttl)) as attempts:
+        own = _Update(attempts, transform)
+        while wait(attempts.next()):
+            own.answer()
+    return own.result()
+
+
+@contextlib.contextmanager
+def _queued(own: "_Update", key: bytes) -> Iterator[dict["_Update", None]]:
+    place = asyncio.get_running_loop(), key
+    queue = _queues.setdefault(place, {})
+    queue[own] = None
+    try:
+        yield queue
+    finally:
+        del queue[own]
+        if not queue:
+            del _queues[place]
+
+
+def _answer_round(waiting: list["_Update"]) -> None:
+    """The updates of a key take turns. If each waited for its own task to be scheduled, a busy
+    event loop would get through only a few of them per second.
+    """
+    while True:
+        unanswered = [it for it in waiting if not it.answer()]
+        if len(unanswered) == len(waiting):
+            return
+        waiting = unanswered
+
+
+class _Update:
+    """One call of `update`. Any task of its event loop may run its function."""
+
+    def __init__(self, attempts: _native.Attempts, transform: Transform) -> None:
+        self._attempts = attempts
         self._transform = transform
+        self._context = contextvars.copy_context()
         #: The result of the latest attempt.
-        self._outcome: bytes | Exception = b""
+        self._outcome: bytes | BaseException = b""
 
-    async def run(self, state: _native.State) -> bytes:
-        with state.update(self._key, self._ttl) as attempts:
-            while attempt := await _bridge.run(attempts.next()):
-                self._answer(attempts, attempt)
-        return self._result()
-
-    def run_blocking(self, state: _native.State) -> bytes:
-        with state.update(self._key, self._ttl) as attempts:
-            while attempt := wait(attempts.next()):
-                self._answer(attempts, attempt)
-        return self._result()
-
-    def _answer(self, attempts: _native.Attempts, attempt: _native.UpdateAttempt) -> None:
+    def answer(self) -> bool:
+        """Runs the function if Rust is waiting for it, and returns whether it has."""
+        self._attempts.advance()
+        attempt: _native.UpdateAttempt | None = self._attempts.take()
+        if attempt is None:
+            return False
         try:
-            with FunctionCall(attempts):
-                self._outcome = self._transform(attempt.value())
-        except Exception as error:
-            if is_raised_by_handler(error):
-                raise
-            # The value may be the result of another update that is never committed.
+            self._outcome = self._context.run(self._call, attempt.value())
+        except BaseException as error:
+            # Not raised yet, because the value may come from an update that is never committed.
             self._outcome = error
             attempt.refuse()
+            if isinstance(error, KeyboardInterrupt) or is_raised_by_handler(error):
+                raise
         else:
             attempt.write(self._outcome)
+        self._attempts.advance()
+        return True
 
-    def _result(self) -> bytes:
-        if isinstance(self._outcome, Exception):
+    def result(self) -> bytes:
+        if isinstance(self._outcome, BaseException):
             raise self._outcome
         return self._outcome
+
+    def _call(self, stored: bytes | None) -> bytes:
+        with FunctionCall(self._attempts):
+            return self._transform(stored)

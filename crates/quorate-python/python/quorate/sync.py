@@ -17,12 +17,14 @@ from . import _arguments, _connecting, _native, _sync_jobs
 from ._arguments import Data
 from ._blocking import refuse_event_loop
 from ._held import lock_arguments
+from ._mirror_cache import Mirrors
 from ._runs import JobSettings
 from ._sync_job_commands import Jobs
 from ._sync_jobs import Connection, Job
 from ._sync_keys import JsonKeys, Keys, Watch
 from ._sync_locks import Lock, LockRequest, Run
 from ._sync_mirror import JsonMirror, Mirror
+from ._sync_registration import Registration
 from ._sync_transactions import JsonTx, Tx
 
 __all__ = [
@@ -35,6 +37,7 @@ __all__ = [
     "Keys",
     "Lock",
     "Mirror",
+    "Registration",
     "Run",
     "Tx",
     "Watch",
@@ -48,13 +51,16 @@ class Client(Keys):
     It disconnects when it is closed, or when neither your program nor a job refers to it.
     """
 
-    def __init__(self, opening: Callable[[], _native.Call]) -> None:
+    def __init__(self, new_opener: Callable[[], _connecting.Opener]) -> None:
+        mirrors = self._mirrors = Mirrors()
         connections: dict[int, Connection] = {}
 
         # Not a method, because a reference cycle would delay the closing of a dropped client.
         def connection() -> Connection:
             process = _native.process_id()
-            return connections.get(process) or connections.setdefault(process, Connection(opening))
+            if process not in connections:
+                connections.setdefault(process, Connection(new_opener, mirrors))
+            return connections[process]
 
         super().__init__(lambda: connection().state())
         self._connection = connection
@@ -79,7 +85,9 @@ class Client(Keys):
 
     def mirror(self, prefix: Data = "") -> Mirror:
         """A local copy of the keys that begin with `prefix`. Create it once, and keep it."""
-        return Mirror(lambda: self._connection().state(), prefix)
+        mirror = Mirror(lambda: self._connection().state(), prefix)
+        self._mirrors.add(mirror, self._connection().open_state)
+        return mirror
 
     def lock(self, name: str, *, ttl: float = 10, timeout: float = 5) -> LockRequest:
         """Holds a lock during a `with` block. Raises `LockLost` at its end if the lock was lost."""
@@ -123,4 +131,4 @@ def connect(
     timeout: float = 5,
 ) -> Client:
     """See `quorate.connect`."""
-    return Client(_connecting.opening(addresses, token, tls_ca, cluster_name, timeout))
+    return Client(_connecting.openers(addresses, token, tls_ca, cluster_name, timeout))
