@@ -7,6 +7,7 @@ from typing import Any, Self
 
 from . import _arguments, _bridge, _jobs, _native, _runs
 from ._arguments import Data, seconds
+from ._cached import cached_property
 from ._connecting import openers
 from ._errors import Failed
 from ._held import lock_arguments
@@ -30,8 +31,11 @@ class Client(Keys):
         self._is_closed_by_run = False
         self._offers: dict[str, _jobs.Offer] = {}
         self._mirrors = Mirrors()
-        #: Lists and controls the jobs of all processes.
-        self.jobs = Jobs(self._state)
+
+    @cached_property
+    def jobs(self) -> Jobs:
+        """Lists and controls the jobs of all processes."""
+        return Jobs(self._state)
 
     def __await__(self) -> Generator[Any, None, Self]:
         return self.__aenter__().__await__()

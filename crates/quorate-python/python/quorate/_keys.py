@@ -125,7 +125,9 @@ class JsonKeys:
         return _json.decode(await self._keys.get_dirty(key))
 
     async def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:
-        await self._keys.set(key, _json.encode(value), ttl=ttl)
+        # A subclass may override `set` without this parameter.
+        expiry = {} if ttl is None else {"ttl": ttl}
+        await self._keys.set(key, _json.encode(value), **expiry)
 
     async def ttl(self, key: Data) -> float | None:
         return await self._keys.ttl(key)
