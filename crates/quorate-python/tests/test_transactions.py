@@ -189,6 +189,10 @@ class Transactions(BackendCase):
         async def forget_await(tx):
             tx.json.set("b", 1).close()
 
+        async def return_the_rest(tx):
+            await tx.set("c", "1")
+            return transfer(tx)
+
         async def read_too_much(tx):
             await asyncio.gather(*(tx.get(str(number)) for number in range(200)))
 
@@ -209,6 +213,8 @@ class Transactions(BackendCase):
                 await node.transact(functools.partial(work, mistake))
         with self.assertRaisesRegex(TypeError, "must be async"):
             await node.transact(lambda _: None)
+        with self.assertRaisesRegex(TypeError, r"transfer\(\) without awaiting"):
+            await node.transact(return_the_rest)
         kept = await node.transact(lambda tx: asyncio.sleep(0, tx))
         with self.assertRaisesRegex(quorate.Failed, "after its function had ended"):
             await kept.set("a", "1")

@@ -145,6 +145,12 @@ class _AttemptTask:
                 if not inspect.isawaitable(work):
                     raise TypeError("the function of a transaction must be async")
                 self._result = await work
+                if inspect.iscoroutine(rest := self._result):
+                    rest.close()
+                    raise TypeError(
+                        f"the function has returned {rest.__name__}() without awaiting it, so "
+                        "nothing was committed"
+                    )
                 if self._wait.done():
                     self._attempt.interrupt()
         except GeneratorExit:
