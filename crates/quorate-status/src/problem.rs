@@ -76,7 +76,8 @@ pub enum Problem {
     FailoverImpaired,
     /// A job has given up.
     JobGaveUp,
-    /// Several attempts of a job in a row have failed.
+    /// Several attempts of a job in a row have failed. A continuous job counts as failing until it has run for a
+    /// minute.
     JobFailing,
     /// Several attempts of a job in a row have lost their nodes.
     JobLosingNodes,

@@ -101,7 +101,7 @@ struct ListParams {
     after: Option<String>,
 }
 
-/// `POST /v1/locks/{name}/acquire`
+/// `POST /v1/locks/{name}/acquire`. The wait depends only on `timeout_ms`, not on `Quorate-Deadline-Ms`.
 pub(crate) async fn acquire(
     State(app): State<App>,
     name: Result<Path<String>, PathRejection>,
