@@ -7,10 +7,12 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate = { path = "../quorate/crates/quorate" }
-//! quorate-api = { path = "../quorate/crates/quorate-api" }
+//! quorate = { git = "REPOSITORY" }
+//! quorate-api = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!

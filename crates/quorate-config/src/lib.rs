@@ -9,9 +9,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-config = { path = "../quorate/crates/quorate-config" }
+//! quorate-config = { git = "REPOSITORY" }
 //! ```
 //!
 //! ```

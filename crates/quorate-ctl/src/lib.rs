@@ -4,9 +4,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-ctl = { path = "../quorate/crates/quorate-ctl" }
+//! quorate-ctl = { git = "REPOSITORY" }
 //! ```
 //!
 //! ```no_run

@@ -5,9 +5,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-status = { path = "../quorate/crates/quorate-status" }
+//! quorate-status = { git = "REPOSITORY" }
 //! ```
 //!
 //! ```

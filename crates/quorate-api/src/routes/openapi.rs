@@ -4,6 +4,8 @@ use axum::http::header;
 use axum::response::{IntoResponse as _, Response};
 
 /// Not generated from the code. The tests in `tests/tests/it/openapi` compare it with running nodes.
+///
+/// A node is slightly stricter than these schemas. For example, it refuses `1.0` as an integer.
 const DOCUMENT: &str = include_str!("openapi.json");
 
 /// `GET /openapi.json`
