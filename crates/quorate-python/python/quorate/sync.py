@@ -16,6 +16,7 @@ from typing import Self
 from . import _arguments, _connecting, _native, _sync_jobs
 from ._arguments import Data
 from ._blocking import refuse_event_loop
+from ._cached import cached_property
 from ._held import lock_arguments
 from ._mirror_cache import Mirrors
 from ._runs import JobSettings
@@ -64,8 +65,11 @@ class Client(Keys):
 
         super().__init__(lambda: connection().state())
         self._connection = connection
-        #: Lists and controls the jobs of all processes.
-        self.jobs = Jobs(self._state)
+
+    @cached_property
+    def jobs(self) -> Jobs:
+        """Lists and controls the jobs of all processes."""
+        return Jobs(self._state)
 
     def __enter__(self) -> Self:
         return self
