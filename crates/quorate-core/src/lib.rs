@@ -12,8 +12,10 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
+//! quorate-core = { git = "REPOSITORY" }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_core::{Configuration, NodeId, VoteResult};

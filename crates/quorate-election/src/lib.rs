@@ -12,11 +12,13 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-election = { path = "../quorate/crates/quorate-election", features = ["tokio"] }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-election = { git = "REPOSITORY", features = ["tokio"] }
 //! tempfile = "3"
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_core::NodeId;

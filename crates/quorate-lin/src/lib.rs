@@ -15,8 +15,10 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-lin = { path = "../quorate/crates/quorate-lin" }
+//! quorate-lin = { git = "REPOSITORY" }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_lin::{Access, Answer, Budget, History, Register, Verdict, check};

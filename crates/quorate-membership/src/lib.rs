@@ -9,9 +9,11 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-membership = { path = "../quorate/crates/quorate-membership", features = ["tokio"] }
+//! quorate-membership = { git = "REPOSITORY", features = ["tokio"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! # #[cfg(feature = "tokio")]

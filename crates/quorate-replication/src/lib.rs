@@ -18,11 +18,13 @@
 //! ```toml
 //! [dependencies]
 //! bytes = "1"
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-replication = { path = "../quorate/crates/quorate-replication", features = ["tokio"] }
-//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-replication = { git = "REPOSITORY", features = ["tokio"] }
+//! quorate-tokio = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```no_run
 //! use quorate_core::{Applied, FixedMaster, NodeId, RawStateMachine, RestoreError};

@@ -12,8 +12,10 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-sim-gossip = { path = "../quorate/crates/quorate-sim-gossip" }
+//! quorate-sim-gossip = { git = "REPOSITORY" }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use std::time::Duration;

@@ -9,8 +9,10 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-sim-models = { path = "../quorate/crates/quorate-sim-models" }
+//! quorate-sim-models = { git = "REPOSITORY" }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_sim_models::{Bounds, Scope, exhaust};

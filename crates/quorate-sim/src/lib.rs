@@ -18,8 +18,10 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-sim = { path = "../quorate/crates/quorate-sim" }
+//! quorate-sim = { git = "REPOSITORY" }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_sim::{Plan, Swarm};

@@ -16,9 +16,11 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-storage = { path = "../quorate/crates/quorate-storage" }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-storage = { git = "REPOSITORY" }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_core::{Ballot, Record, Rng, Term};

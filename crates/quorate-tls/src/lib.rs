@@ -11,9 +11,11 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-tls = { path = "../quorate/crates/quorate-tls" }
+//! quorate-tls = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "net", "rt-multi-thread"] }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```no_run
 //! #[tokio::main]

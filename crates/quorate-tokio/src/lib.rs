@@ -13,10 +13,12 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-tokio = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread", "sync"] }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_core::{Instant, Machine, Outbox};

@@ -14,9 +14,11 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-wire = { path = "../quorate/crates/quorate-wire" }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-wire = { git = "REPOSITORY" }
 //! ```
+//!
+//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_core::{ClusterId, Term};
