@@ -6,6 +6,9 @@
 //! 3. The leader tells the target to campaign without a pre-vote ([`Message::StandNow`]).
 //!
 //! Safety does not depend on this: the target needs the same votes as any candidate.
+//!
+//! The whole log is committed first, so that no write in flight ends as unknown. A voter with newer entries treats the
+//! target like any other candidate, so a delayed message can't depose a working leader.
 
 use std::hash::{Hash, Hasher};
 

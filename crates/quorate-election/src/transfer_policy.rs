@@ -1,4 +1,7 @@
 //! Automatic leadership transfer: when a leader makes room for a better voter, and for which one.
+//!
+//! Priorities come from the replicated configuration, because nodes with differing settings could wait for each other,
+//! or undo an operator's change. If nodes are degraded only while they lead, leadership moves back and forth.
 
 use std::collections::BTreeMap;
 

@@ -5,6 +5,9 @@
 //!
 //! Two more rules make sure that the new cluster can work. A proposal is sent only when every node
 //! that it names has promised, and it is chosen only when all of them have accepted it.
+//!
+//! A member's promise alone would not do: if c only promised and crashed, and b later lost its disk, b and c could
+//! create a second cluster while a is down.
 
 mod acceptor;
 mod config;

@@ -2,6 +2,8 @@
 //!
 //! The other modules answer queries from that state, encode and decode its snapshots, and package the work that is too
 //! slow for the node's loop.
+//!
+//! The replicated state must never depend on `buggify`, or replicas would diverge in simulations.
 
 pub(crate) mod background_work;
 mod batch;

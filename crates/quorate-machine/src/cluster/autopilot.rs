@@ -1,5 +1,8 @@
 //! Autopilot: the leader adds, promotes, replaces and removes members by itself. It makes one
 //! change at a time, and none that would cost the quorum.
+//!
+//! Of two fixed nodes, both vote by default. Otherwise one could acknowledge writes alone without anyone noticing, and
+//! then lose its disk.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

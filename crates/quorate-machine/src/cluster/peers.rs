@@ -1,4 +1,6 @@
 //! [`Peers`]: the gossip about a node's peers, and the connections that the driver should keep.
+//!
+//! Nodes of an old cluster never join a recovered one by themselves, because the old one may still be running.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

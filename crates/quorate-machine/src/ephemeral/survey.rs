@@ -1,4 +1,7 @@
 //! [`Survey`]: decides from the responses of all known nodes whether a cluster may be created or recovered.
+//!
+//! A node with another cluster name or other TLS settings may have the data, so `init` refuses beside it. If that is an
+//! unrelated process at a lost pod's address, start the new pods with seeds instead of the registry.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -3,6 +3,9 @@
 //! A command in the log must run, and delays every later write and lock renewal. The leader therefore proposes only as
 //! many as it can apply soon. The others wait in a queue, where they can still fail without an effect. Like TCP's
 //! congestion window, this one starts small, doubles while the commands prove fast, and shrinks when it isn't used.
+//!
+//! Commands are judged by their predecessors, so if many callers switch to slow ones at once, a whole window of those
+//! enters the log.
 
 use std::collections::VecDeque;
 use std::time::Duration;

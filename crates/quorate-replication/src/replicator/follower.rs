@@ -1,4 +1,6 @@
 //! The follower: appends a leader's entries and truncates conflicting ones.
+//!
+//! It refuses to truncate a committed entry, because it may hold the last copy.
 
 use quorate_core::{
     Entry, Lane, LogId, LogIndex, LogView, NodeId, Outbox, Payload, Record, RolledBackEntries,

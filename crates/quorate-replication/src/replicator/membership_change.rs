@@ -1,5 +1,8 @@
 //! Membership changes by joint consensus (Ongaro 2014, section 4.3): promotion of learners,
 //! removal, and the peers to which the leader sends.
+//!
+//! The configuration that grants a vote must itself name the disk, or a lost disk could return and lead in the same
+//! term as its replacement. A removed node receives entries until it has seen its removal, so that it doesn't campaign.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

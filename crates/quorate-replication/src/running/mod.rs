@@ -1,5 +1,7 @@
 //! The tokio driver of [`Replicated`]: it connects the state machine to sockets, a clock and a
 //! journal, and returns a [`Running`] handle.
+//!
+//! Rolled-back writes stay in files named `rejected-..`, which this driver neither reads nor deletes.
 
 use std::sync::Arc;
 

@@ -65,6 +65,10 @@ impl Options {
     /// Joins a cluster with these members and their addresses. The node waits until the leader adds
     /// it with [`Running::change`](super::Running::change). Unless it binds to the address at which the others reach
     /// it, list this node too.
+    ///
+    /// If one of only two voters is lost, its removal stays pending. Under a named master, a first member or one added
+    /// with `DiskId::NONE` can still be replaced: join under its old name, restart the master, and add the node with
+    /// `DiskId::NONE`. That is safe only if no former member ever starts again.
     pub fn join<A: Into<String>>(mut self, members: impl IntoIterator<Item = (NodeId, A)>) -> Self {
         self.members = members.into_iter().map(|(id, address)| (id, address.into())).collect();
         self.bootstraps = false;

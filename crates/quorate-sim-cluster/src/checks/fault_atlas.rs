@@ -1,4 +1,7 @@
 //! The fault atlas: limits disk faults so that a quorum keeps all acknowledged data.
+//!
+//! A node must detect damage to any data that is followed by later synced data. If it loses other synced data without
+//! noticing, the report counts the run as *beyond* the guarantees.
 
 use quorate_sim_engine::{Fault, Seat, SeatSet};
 

@@ -1,4 +1,6 @@
 //! Liveness: the progress that the cluster must make in the calm phase, after the faults have ended.
+//!
+//! A known failure: if all nodes move to new addresses within one second, gossip may not converge in time.
 
 use quorate_core::LogView as _;
 use quorate_sim_engine::{Program as _, Seat, SeatSet, Violation};

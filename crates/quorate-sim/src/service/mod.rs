@@ -35,7 +35,7 @@
 //! yet.
 //!
 //! To give a process a quorate node, call [`Me::node`], and for its own sockets [`Me::listen`] and [`Me::connect`].
-//! `docs/guides/testing.md` starts with such a service, and this crate's `README.md` lists the faults.
+//! `docs/guides/testing.md` starts with such a service, and lists the faults.
 //!
 //! # Reproducible runs
 //!
@@ -97,6 +97,7 @@ use world::SETTLING;
 /// Sets up the simulation of a service with 1 to 64 `processes`.
 ///
 /// `outside` creates the outside world. `run` takes the place of `main`, and is called each time a process starts.
+/// If it returns an error, the process restarts after a second.
 ///
 /// See [the module](mod@crate::service) for an example.
 pub fn service<S, F, R>(
@@ -306,6 +307,9 @@ impl<S: Debug + 'static> Simulation<S> {
     }
 
     /// Keeps the wall clocks correct, instead of setting some of them wrong. Clocks still drift.
+    ///
+    /// Use this to test that a cron job runs again, because a fast clock can pause it for longer than
+    /// [`finally`](Self::finally) waits.
     pub const fn with_correct_clocks(mut self) -> Self {
         self.0.shape.has_correct_clocks = true;
         self
@@ -346,7 +350,8 @@ impl<S: Debug + 'static> Simulation<S> {
     /// faults that matter. Its timeline and its plan are written to `target/sim`.
     ///
     /// The hunt also fails if any task panics, if a process fails at every start even without faults, or if the service
-    /// never calls the outside world or quorate.
+    /// never calls the outside world or quorate. The start is checked only with the options of the first seed, so
+    /// add a [`finally`](Self::finally) condition that needs a working service.
     ///
     /// # Panics
     ///

@@ -11,6 +11,9 @@ use quorate_storage::SimDisk;
 use tokio::sync::oneshot;
 
 /// The outside world of all processes, such as a bank or a database. It never crashes.
+///
+/// Even a partitioned process reaches it, and its clock is always correct. A task that it spawns runs only when a call
+/// arrives.
 pub struct Outside<S>(pub(super) Arc<Calls<S>>);
 
 impl<S: 'static> Outside<S> {

@@ -1,5 +1,8 @@
 //! Leadership transfer: when a leader passes leadership on (on request, before it stops, when its
 //! disk or its state machine hangs, or to a better voter), and how that ends.
+//!
+//! A leader with a stuck state machine hands over only to a voter with a priority above 0. If there is none, writes
+//! resume when the liveness probe restarts it.
 
 mod slow_disk;
 

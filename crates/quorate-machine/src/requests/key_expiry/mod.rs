@@ -7,6 +7,9 @@
 //! 2. A write with a TTL follows a recent sweep of the same term, so that earlier downtime is never charged to its key.
 //! 3. A read that finds an overdue key waits for the sweep that deletes it. Writes need no such rule, because the store
 //!    deletes the overdue keys that they name.
+//!
+//! Expiry has to be a committed delete. If reads merely filtered keys by a clock, a key could reappear under the next
+//! leader, and one revision would have two contents.
 
 mod batch;
 mod downtime;

@@ -434,7 +434,7 @@ impl Peer {
     ///
     /// A peer without a vote gets committed entries only. With an uncommitted entry it could block
     /// the next election: candidates with a configuration in which it is a voter need its vote, it
-    /// refuses every shorter log, and its own log does not allow it to campaign (sim seed 1126739).
+    /// refuses every shorter log, and its own log does not allow it to campaign.
     /// If there is only one voter, no election can be blocked.
     fn send_limit(&self, context: SendContext<'_>) -> LogIndex {
         let log = context.log;

@@ -1,5 +1,8 @@
 //! The torn tail: tells records that a crash left incomplete from damage, and drops them by copying the valid part
 //! of the last segment.
+//!
+//! An interrupted copy can look like a crash. Nothing records which segment is the newest, and its length proves
+//! nothing, because a failed fsync and a later power loss can shorten it without losing a synced record.
 
 use std::collections::VecDeque;
 use std::io;
