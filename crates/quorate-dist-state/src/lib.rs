@@ -9,12 +9,14 @@
 //! # Example
 //!
 //! The store needs no runtime and reads no clock. Feed it commands in the order of your log, each with its position and
-//! time. Here, a lock expires, and the store refuses a write that depends on it:
+//! time. Here, a lock expires, and the store refuses a write that depends on it.
+//!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-dist-state = { path = "../quorate/crates/quorate-dist-state" }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-dist-state = { git = "REPOSITORY" }
 //! ```
 //!
 //! ```

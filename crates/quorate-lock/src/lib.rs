@@ -14,9 +14,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-lock = { path = "../quorate/crates/quorate-lock" }
+//! quorate-lock = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread", "sync"] }
 //! ```
 //!

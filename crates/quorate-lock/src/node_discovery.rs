@@ -8,8 +8,9 @@ use quorate_core::{
 /// Lets nodes find each other through any [`LockService`], such as PostgreSQL or etcd, instead of a seed list.
 ///
 /// It keeps two records. One lists the last address of each node. The other names the cluster, and new nodes join no
-/// other. Nodes without seeds that start with empty disks while the cluster is down therefore wait, instead of
-/// creating a second one. To start over on purpose, choose a new name.
+/// other. Nodes without seeds that start with empty disks while the cluster is down therefore wait, instead of creating
+/// a second one. To start over on purpose, choose a new name. New nodes also wait if the first node, which alone may
+/// create the cluster, is lost before it has done so.
 #[derive(Debug, Clone)]
 pub struct Registry<S> {
     store: S,

@@ -1,7 +1,8 @@
 //! Tells a quiet watch from one that is cut off.
 //!
 //! A watch receives nothing in either case. While a link has waiting watches, it therefore makes a linearizable read
-//! every few seconds, and all of them share its result.
+//! every few seconds, and all of them share its result. A node that has a leader but doesn't catch up can take 12 s to
+//! be reported.
 
 use std::time::Duration;
 

@@ -32,6 +32,9 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// 4. The runner waits up to 1 s for the release of locks and registrations. The node in this process, if any, stops.
 ///
 /// Use one runner for a node or connection. A shutdown is permanent, and applies to all its handles.
+///
+/// If the backend is down, jobs and the primary spend about 10 s more trying to record their state and release their
+/// locks.
 #[must_use = "a runner starts nothing until it is run"]
 pub struct Runner<L> {
     state: State<L>,

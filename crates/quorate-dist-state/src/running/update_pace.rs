@@ -3,6 +3,8 @@
 //! A swap loses against any write that enters the log after its read. A process that kept a key busy would therefore
 //! starve all others, and could not even tell, because a lost swap leaves no trace. So a winner pauses now and then, and
 //! at once if it has met a competitor. A loser backs off, so that many processes don't fill the log with lost swaps.
+//!
+//! A single task that updates a key in a tight loop can still starve a process that is further from the leader.
 
 use std::time::Duration;
 

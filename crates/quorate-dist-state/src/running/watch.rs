@@ -66,6 +66,8 @@ pub(super) enum Progress {
 impl<L: Link> State<L> {
     /// The changes of all keys that begin with `prefix`, as a stream. `since` is a revision, such as that of a
     /// [listing](Self::list), or the position of an earlier stream at any node.
+    ///
+    /// A remote stream that resumes in the middle of a transaction may repeat some of its changes, but skips none.
     pub fn changes<M>(&self, prefix: impl IntoKey<M>, since: impl Into<Seen>) -> Changes {
         let changes = self.changes_beyond_drain(prefix.into_key(), since.into());
         let responses = changes.responses.take_until(self.shutdown_steps().watches_end()).boxed();

@@ -107,7 +107,9 @@ impl<S: LockService> Jobs<S> {
     /// Retries a waiting run at once, or else asks for one extra run, even while the job is paused. The extra run follows
     /// a run that is under way, and any that is due by then. Pending requests for an extra run merge.
     ///
-    /// An extra run has its own steps and idempotency keys. To finish a run that was given up, use [`retry`](Self::retry).
+    /// An extra run has its own steps and idempotency keys. To finish a run that was given up, use
+    /// [`retry`](Self::retry). An extra run restarts the period of a periodic job, but doesn't move the due times of a
+    /// cron job.
     pub async fn run_now(&self, name: &str) -> Result<(), JobError> {
         let waiting = waiting_run(self.get(name).await?);
         let id = entropy();

@@ -39,6 +39,9 @@ use crate::protocol::reply::Reply;
 /// page of 1,000 keys. Writes are [retried safely](State::with_retries): `Ok` means that a write took effect exactly
 /// once, [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
 ///
+/// JSON reads `Some(())` and `Some(f64::NAN)` back as `None`, and a value nested 128 levels deep can be set but not
+/// read.
+///
 /// To change several keys atomically, use [`State::transact`]. To let keys expire, use [`with_ttl`](Self::with_ttl).
 ///
 /// Reads are cancel safe. If the future of a write is dropped, the write takes effect at most once.

@@ -23,6 +23,9 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// mirror has the key until that arrives. Elections and downtime count towards the TTL. A
     /// [registration](Self::register) has no deadline, because it lasts as long as its process.
     ///
+    /// Expired keys are deleted in batches, so keys that were written together may expire in different revisions.
+    /// During a huge backlog, a listing of their prefix can time out.
+    ///
     /// Writes fail as [`Rejected`](ErrorKind::Rejected) unless `ttl` is between 1 ms and ten years. The first one in a
     /// cluster is [`Unavailable`](ErrorKind::Unavailable) until all members are up and newer than 0.1.1.
     ///

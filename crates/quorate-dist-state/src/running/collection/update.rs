@@ -42,6 +42,9 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// Without `rest`, structs with equal known contents count as the same, an edited copy counts as a new struct, and
     /// one that `skip_serializing_if` begins to omit counts as deleted. Top-level fields, which include those of a flattened
     /// struct, stay even if the update replaces the whole value or changes its enum variant.
+    ///
+    /// A `rest` map sorts its keys and rounds integers beyond 64 bits, so don't add an ordered map or a `u128` beside
+    /// it.
     #[must_use]
     pub const fn strict(mut self) -> Self {
         self.is_strict = true;
@@ -55,7 +58,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// exactly one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none.
     ///
     /// Concurrent updates of one key in a process share their round trips, but each gets a revision of its own. An
-    /// update that has begun and is no longer polled holds up the others, which then fail as `Contended`.
+    /// update that has begun and is no longer polled holds up the others, which then fail as `Contended`. A long outage
+    /// can leave all updates that share a commit `Unknown`.
     ///
     /// Fields of the stored JSON that `T` does not know are kept, so that an older program does not erase those of a newer
     /// one. If `T` has nested structs, make the collection [`strict`](Self::strict). Otherwise an update that changes one

@@ -80,7 +80,7 @@ impl<L: Link> State<L> {
     }
 
     /// Runs `work` while the lock `name` is held. If the lock is lost, the work is dropped. Tasks and threads that the
-    /// work started keep running; only their writes through [`Lock::state`] fail.
+    /// work started keep running; only their writes through [`Lock::state`] fail. The lock has a TTL of 10 s.
     ///
     /// # Errors
     ///

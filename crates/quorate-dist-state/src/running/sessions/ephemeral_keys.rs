@@ -13,8 +13,9 @@ use crate::protocol::reply::Reply;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::{State, unexpected};
 
-/// A key that [`Session::keep`] wrote. The session is renewed until its handle and all its entries are dropped. The
-/// key is deleted when the session is closed, or its TTL after this process has died.
+/// A key that [`Session::keep`] wrote. The session is renewed until its handle and all its entries are dropped. The key
+/// is deleted when the session is closed, or its TTL after this process has died. A live holder keeps it through an
+/// outage, which doesn't count towards the second half of the TTL.
 #[derive(Debug, Clone)]
 #[must_use = "the key expires when the session is no longer renewed"]
 pub struct Entry {

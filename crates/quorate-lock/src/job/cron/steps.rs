@@ -102,6 +102,9 @@ impl<S: LockService> Run<S> {
     /// finished. This attempt gets the result, but a later one fails at that step. Once the names of such steps take
     /// another 128 KiB, further steps fail: without running, unless they had already begun.
     ///
+    /// To process many items, handle a batch per step. Cut the batches from a list that an earlier step has returned,
+    /// because a `HashMap` has another order in each attempt.
+    ///
     /// # Errors
     ///
     /// The error of `work`, that `name` is in use, that the attempt has ended, that the run has too many steps, or that

@@ -120,7 +120,7 @@ impl Conditions {
 /// How long a fault has effects: until the locks of a dead pod have expired, and its vote has moved.
 const AFTERMATH: Duration = seconds(8);
 
-/// How long dead waiters can block a lock, as the README of `quorate-dist-state` promises.
+/// How long dead waiters can block a lock, as `docs/guides/locks.md` promises.
 const DEAD_WAITERS_MAX: Duration = seconds(20);
 
 #[cfg(test)]
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn dead_waiters_are_excused_for_exactly_as_long_as_the_manual_says() {
-        let manual = include_str!("../../../../quorate-dist-state/README.md").replace('\n', " ");
+        let manual = include_str!("../../../../../docs/guides/locks.md").replace('\n', " ");
         let (_, rest) = manual.split_once("block the lock for at most ").unwrap();
         let bound = seconds(rest.split_once(" s ").unwrap().0.parse().unwrap());
 

@@ -6,7 +6,8 @@
 //! moving it to another process costs about as much as a commit.
 //!
 //! Claims are advisory: safety rests on the conditions of the commit, so a transaction goes on without a claim that it
-//! can't get.
+//! can't get. A closure that takes over half a second can therefore fail as `Contended` on a key that another process
+//! keeps busy. Plain writes ignore claims, so a constant stream of them has the same effect.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};

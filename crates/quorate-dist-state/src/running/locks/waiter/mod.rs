@@ -1,7 +1,8 @@
 //! [`Waiter`]: takes one call through the queue of a lock, from enqueueing to holding the lock.
 //!
 //! The waiter takes a place that lasts for [`CLAIM`] at most, and renews it while it waits. The places of all dead
-//! waiters therefore expire during the first unclaimed turn, and together they block the lock only once.
+//! waiters therefore expire during the first unclaimed turn, and together they block the lock only once. After an
+//! outage of more than about 5 s, live waiters may have lost their places too, and queue again in any order.
 
 mod shared_call;
 
