@@ -11,9 +11,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-client = { path = "../quorate/crates/quorate-client" }
+//! quorate-client = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!

@@ -6,11 +6,13 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-etcd = { path = "../quorate/crates/quorate-etcd" }
-//! quorate-lock = { path = "../quorate/crates/quorate-lock" }
-//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
+//! quorate-etcd = { git = "REPOSITORY" }
+//! quorate-lock = { git = "REPOSITORY" }
+//! quorate-tokio = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!

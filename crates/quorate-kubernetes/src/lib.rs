@@ -6,11 +6,13 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-kubernetes = { path = "../quorate/crates/quorate-kubernetes" }
-//! quorate-lock = { path = "../quorate/crates/quorate-lock" }
-//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
+//! quorate-kubernetes = { git = "REPOSITORY" }
+//! quorate-lock = { git = "REPOSITORY" }
+//! quorate-tokio = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!

@@ -59,6 +59,9 @@ impl From<tokio_postgres::Error> for FenceError {
 pub trait Fence {
     /// Makes the rest of `transaction` depend on this lock. Call it first in each transaction that writes.
     ///
+    /// Without a [`Claim`], the first fence claims the lock, and a second transaction fails while that one is still
+    /// open.
+    ///
     /// # Errors
     ///
     /// [`FenceError::Lost`] if a later holder has claimed the lock or written. Any error ends the transaction.

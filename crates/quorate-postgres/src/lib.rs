@@ -17,9 +17,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains the placeholder `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-postgres = { path = "../quorate/crates/quorate-postgres", features = ["cron"] }
+//! quorate-postgres = { git = "REPOSITORY", features = ["cron"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! tokio-postgres = "0.7"
 //! ```
@@ -129,6 +131,9 @@ pub type Tx = running::Tx<Postgres>;
 /// `url` is a connection string of libpq or sqlx, such as `postgresql://shop@db/shop?sslmode=verify-full` or
 /// `host=db user=shop`. The `PG*` variables and `~/.pgpass` supply what it leaves out. Of several hosts, the one that
 /// accepts writes is used. Passwords and certificates are read again for each new connection. Connecting is cancel safe.
+///
+/// Unlike libpq, it uses the first host's password for all hosts, supports neither `sslcrl` nor `require_auth`, and
+/// ignores `PGSERVICE`, `PGSSLCRLDIR`, `PGGSSENCMODE`, `PGREQUIREPEER`, `PGREQUIRESSL` and `root.crl`.
 ///
 /// # Errors
 ///

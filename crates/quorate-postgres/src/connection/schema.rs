@@ -13,6 +13,9 @@ use super::session::Session;
 
 /// The SQL script that creates or migrates this crate's tables and functions. It is idempotent. Connecting runs it for
 /// you; if your service's role may not create tables, run it in one transaction as the owner of the schema.
+///
+/// If you enable row security on the tables, let the service's role see every row, because hidden rows count as
+/// deleted.
 pub const SETUP: &str = concat!(
     include_str!("../sql/tables.sql"),
     include_str!("../sql/transactions.sql"),

@@ -1,4 +1,7 @@
 //! TLS with the checks that libpq makes for each `sslmode`.
+//!
+//! Unlike libpq, this refuses P-521 keys, missing files, and a server certificate that is marked as a CA but isn't in
+//! `sslrootcert`.
 
 use std::path::Path;
 use std::sync::Arc;

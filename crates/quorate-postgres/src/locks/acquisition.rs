@@ -1,4 +1,8 @@
-//! Takes a lock, and claims its fence if it belongs to a job or a primary.
+//! Takes a lock, and claims its fence if it belongs to a job or a primary. Each claim needs a commit of its own, so a
+//! process starts its new jobs one after another.
+//!
+//! Tokens keep rising after lost commits because they follow the server's clock. That requires that the servers' clocks
+//! agree, that fewer than 500 locks are acquired per second, and that no imported token is ahead of the clock.
 
 use std::convert::Infallible;
 use std::time::Duration;

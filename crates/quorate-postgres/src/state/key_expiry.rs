@@ -1,5 +1,5 @@
-//! Keys with a TTL. The server's clock decides, and expiry is a committed delete: a call that loads an overdue row has it
-//! deleted, and loads again.
+//! Keys with a TTL. The server's clock decides, and expiry is a committed delete: a call that loads an overdue row has
+//! it deleted, and loads again. While the database can't commit, a read or listing of an expired key therefore fails.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
