@@ -10,11 +10,13 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains what to write for `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-failover = { path = "../quorate/crates/quorate-failover", features = ["tokio"] }
-//! quorate-lock = { path = "../quorate/crates/quorate-lock" }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-failover = { git = "REPOSITORY", features = ["tokio"] }
+//! quorate-lock = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!

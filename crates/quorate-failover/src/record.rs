@@ -313,7 +313,7 @@ const MOVES_MAX: usize = 3;
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// More candidates than any cluster has voters.
+/// More candidates than any cluster has voters. A further one isn't listed, so the role can't be moved to it.
 const CANDIDATES_MAX: usize = 32;
 
 /// The longest reason of an order, in characters.

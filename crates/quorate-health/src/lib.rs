@@ -9,9 +9,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains what to write for `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-health = { path = "../quorate/crates/quorate-health", features = ["tokio"] }
+//! quorate-health = { git = "REPOSITORY", features = ["tokio"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!

@@ -18,10 +18,12 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains what to write for `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-multi-master = { path = "../quorate/crates/quorate-multi-master", features = ["tokio"] }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-multi-master = { git = "REPOSITORY", features = ["tokio"] }
 //! tempfile = "3"
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```

@@ -6,9 +6,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains what to write for `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-offline = { path = "../quorate/crates/quorate-offline" }
+//! quorate-offline = { git = "REPOSITORY" }
 //! ```
 //!
 //! ```no_run

@@ -35,7 +35,8 @@ pub fn restore(
 }
 
 /// Like [`restore`], for a backup from a program with a state machine of its own. Only that program can
-/// restore it. Fails in the same cases.
+/// restore it. Fails in the same cases. Unlike a recovery, it only warns of stored fields that this build drops,
+/// because the backup still has them.
 pub fn restore_with(
     path: impl AsRef<Path>,
     node: NodeId,

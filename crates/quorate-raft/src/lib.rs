@@ -9,9 +9,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains what to write for `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate-raft = { path = "../quorate/crates/quorate-raft", features = ["tokio"] }
+//! quorate-raft = { git = "REPOSITORY", features = ["tokio"] }
 //! serde = { version = "1", features = ["derive"] }
 //! tempfile = "3"
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }

@@ -51,7 +51,7 @@ use crate::watched_encoding::{DEPTH_MAX, encode_watched};
 /// }
 /// ```
 pub trait StateMachine: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {
-    /// A command.
+    /// A command. Keep it cheap to decode, because a leader does that in the loop that sends its heartbeats.
     type Command: Serialize + DeserializeOwned + Send;
     /// The answer to a command.
     type Reply: Serialize + DeserializeOwned + Send;

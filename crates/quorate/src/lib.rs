@@ -11,9 +11,11 @@
 //!
 //! # Example
 //!
+//! `docs/install.md` explains what to write for `REPOSITORY`.
+//!
 //! ```toml
 //! [dependencies]
-//! quorate = { path = "../quorate/crates/quorate" }
+//! quorate = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!

@@ -118,7 +118,9 @@ impl Check {
         DiskCheck::new(name.into(), path.into())
     }
 
-    /// Begins a session with the PostgreSQL server at `address` (`host:port`).
+    /// Begins a session with the PostgreSQL server at `address` (`host:port`). It asks for the user `postgres`, so it
+    /// may pass while only the superuser slots are free. Check the database itself rather than a pooler, which can ask
+    /// for a password while the database is down.
     pub fn postgres(name: impl Into<Arc<str>>, address: impl Into<String>) -> Self {
         Self::server(name, ComponentType::Database, Server::Postgres, address)
     }
@@ -210,7 +212,8 @@ impl Check {
     }
 
     /// Repairs the component when it becomes unhealthy: at most 3 times in 10 minutes, with a pause
-    /// after each time. The check shows whether the recovery helped. A new component has 30 s to start.
+    /// after each time. The check shows whether the recovery helped. A new component has 30 s to start. The limit
+    /// starts over with the process, so a recovery that reboots the machine can do so endlessly.
     pub fn recover(mut self, recovery: Recovery) -> Self {
         self.settings.recovers = true;
         self.settings.recovery = recovery.shared();

@@ -223,7 +223,8 @@ impl Merged {
     }
 
     /// How far the latest write is ahead of the clock of this machine. More than a few seconds means that some master's
-    /// clock is wrong.
+    /// clock is wrong. Even after that clock is corrected, a master that restarts from a snapshot can resume at the
+    /// future time, so that its next writes win against concurrent ones.
     #[must_use]
     pub fn clock_ahead(&self) -> Duration {
         let stamp = self.shared.master.read().store().stamp();

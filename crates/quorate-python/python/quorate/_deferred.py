@@ -13,6 +13,8 @@ def refuse(name: str, function: Callable[..., object], result: object, run: obje
     """Raises if `result` is the unfinished body of `function`, or a call that was given `run`.
 
     Any other generator is the ordinary result of a function that has done its work.
+
+    A decorator without `functools.wraps` hides its generator from this check.
     """
     # The context managers of `contextlib` keep their generator in this field.
     body = inspect.getattr_static(result, "gen", result)

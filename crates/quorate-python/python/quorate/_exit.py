@@ -3,6 +3,9 @@
 Python first shuts down its thread pools, then waits for the threads that aren't daemons, and
 finally calls the `atexit` handlers. A run may need a pool, so jobs finish before the first step.
 Nodes and clients stop in the last one, because other threads may use them until then.
+
+A thread that isn't a daemon keeps jobs on offer after the main thread has returned, but some
+versions of Python, such as 3.12.1, can't start a thread for a run by then.
 """
 
 import atexit

@@ -30,7 +30,13 @@ _around: contextvars.ContextVar[tuple["Lock", ...]] = contextvars.ContextVar("qu
 
 
 class Lock(HeldLock):
-    """A held lock. Rust extends it, also while Python is busy."""
+    """A held lock. Rust extends it, also while Python is busy.
+
+    A block that loses it is cancelled, and after 2 s repeatedly. If an async generator yields
+    inside the block, its consumer gets those cancellations, so use `contextlib.aclosing`. A block
+    that is also cancelled from outside raises `CancelledError` instead of `LockLost`, as does,
+    before Python 3.13, one whose `TaskGroup` has a child that fails during the cleanup.
+    """
 
     def __init__(self, name: str, loan: _native.Loan, zone: tzinfo = UTC) -> None:
         super().__init__(name, loan, zone)
@@ -66,7 +72,11 @@ class Lock(HeldLock):
             self._waiters -= 1
 
     async def in_thread(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        """Calls a blocking function in a thread. The lock is not released before it returns."""
+        """Calls a blocking function in a thread. The lock is not released before it returns.
+
+        `state` and `ends` are async, so the function uses `check`, `token` and `is_ending`. With
+        nested locks, call this on the innermost one, so that a cancelled call keeps them all.
+        """
         if inspect.iscoroutinefunction(function):
             raise TypeError("in_thread takes a blocking function: await an async one directly")
         if not callable(function):

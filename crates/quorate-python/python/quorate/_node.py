@@ -146,6 +146,7 @@ class Node(Client):
 
         False, 0 or an exception is a failure, and three in a row make the component unhealthy.
         Then `recover` is called, and a `critical` check makes the node give up the primary role.
+        A returned task or thread-pool future passes until it has finished, so wait for your probe.
         Both functions may be async; plain ones run in a thread.
 
         `every` defaults to 10 s, or for a critical check to the failover interval, if that is set.

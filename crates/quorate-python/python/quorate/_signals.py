@@ -25,6 +25,9 @@ def stop_at_signal(stop: Callable[[], object], finish_within: float) -> Iterator
     """Calls `stop` at the first SIGTERM or Ctrl-C. A second one has its usual effect.
 
     If the block or one of its runs has still not ended long after that, Rust ends the process.
+
+    That misses a call that hangs in `asyncio.to_thread`. After the first use in a process or its
+    parent, it also misses native code that blocks the main thread or holds the GIL.
     """
     if threading.current_thread() is not threading.main_thread():
         yield

@@ -1,4 +1,8 @@
-"""A manager-style API: five singletons that share one node, configured from the environment."""
+"""A manager-style API: five singletons that share one node, configured from the environment.
+
+The arguments of `enable` override the environment, except for variables that begin with QUORATE__.
+Changing a setting of the cluster itself restarts the node.
+"""
 
 import asyncio
 import dataclasses
@@ -221,7 +225,11 @@ class HealthMonitor(_Manager):
         await _shared.enable(HEALTH_MONITOR_ENABLED=True)
 
     def add_check(self, name: str, check: Callable[[], object], **settings: Any) -> None:
-        """See `quorate.Node.add_check`. The check stays when the node restarts."""
+        """See `quorate.Node.add_check`. The check stays when the node restarts.
+
+        Call this from the event loop of the first `enable`, where checks run. Once that loop has
+        ended, they fail until another `enable` moves them to its own.
+        """
         _shared.add_check(Check(name, check, **settings))
 
     async def get_overall_health(self) -> dict[str, Any]:

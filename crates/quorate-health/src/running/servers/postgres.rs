@@ -60,7 +60,8 @@ fn refused(body: &[u8]) -> Finding {
     let code = field(b'C');
     let message = field(b'M');
     match &*code {
-        // Unlike a server that is starting, one that is stopping won't come back. Only the text tells them apart.
+        // Unlike a server that is starting, one that is stopping won't come back. Only the text tells them apart. This
+        // needs English `lc_messages`.
         "57P03" if message.contains("shutting down") => Finding::unhealthy(message),
         // cannot_connect_now: starting or in recovery; too_many_connections.
         "57P03" | "53300" => Finding::degraded(message),

@@ -207,7 +207,8 @@ impl<S> NodeBuilder<S> {
     /// The role then moves even without a quorum of nodes, so two machines survive the crash of either.
     ///
     /// All nodes of a failover group must use the same store. The cluster remembers the first one, and a node with
-    /// another store, or with none, never becomes primary. [`Lock::state`](crate::Lock::state) still needs a quorum.
+    /// another store, or with none, never becomes primary. [`Lock::state`](crate::Lock::state) still needs a quorum. A
+    /// node starts even while the store is down, so it can become ready before a wrong store is noticed.
     pub fn failover_over(mut self, store: impl LockService + 'static) -> Self {
         self.parts.failover = Some(Part(Box::new(store)));
         self.config.failover.enabled = true;
