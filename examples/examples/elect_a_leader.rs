@@ -6,8 +6,8 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-election = { path = "../quorate/crates/quorate-election", features = ["tokio"] }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-election = { git = "REPOSITORY", features = ["tokio"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 

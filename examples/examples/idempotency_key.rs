@@ -4,7 +4,7 @@
 //! ```toml
 //! [dependencies]
 //! serde = { version = "1", features = ["derive"] }
-//! quorate = { path = "../quorate/crates/quorate", features = ["client", "postgres"] }
+//! quorate = { git = "REPOSITORY", features = ["client", "postgres"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 

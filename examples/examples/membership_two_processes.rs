@@ -9,8 +9,8 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate-membership = { path = "../quorate/crates/quorate-membership", features = ["tokio"] }
-//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
+//! quorate-membership = { git = "REPOSITORY", features = ["tokio"] }
+//! quorate-tokio = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 

@@ -8,7 +8,7 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate = { path = "../quorate/crates/quorate" }
+//! quorate = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 

@@ -12,7 +12,7 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate = { path = "../quorate/crates/quorate" }
+//! quorate = { git = "REPOSITORY" }
 //! serde = { version = "1", features = ["derive"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```

@@ -6,7 +6,7 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate-raft = { path = "../quorate/crates/quorate-raft", features = ["tokio"] }
+//! quorate-raft = { git = "REPOSITORY", features = ["tokio"] }
 //! serde = { version = "1", features = ["derive"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```

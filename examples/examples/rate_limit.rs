@@ -3,7 +3,7 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate = { path = "../quorate/crates/quorate", features = ["client", "postgres"] }
+//! quorate = { git = "REPOSITORY", features = ["client", "postgres"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 

@@ -7,8 +7,8 @@
 //! [dependencies]
 //! anyhow = "1"
 //! bytes = "1"
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-replication = { path = "../quorate/crates/quorate-replication", features = ["tokio"] }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-replication = { git = "REPOSITORY", features = ["tokio"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 

@@ -4,8 +4,8 @@
 //!
 //! ```toml
 //! [dependencies]
-//! quorate-health = { path = "../quorate/crates/quorate-health", features = ["tokio"] }
-//! quorate-tokio = { path = "../quorate/crates/quorate-tokio" }
+//! quorate-health = { git = "REPOSITORY", features = ["tokio"] }
+//! quorate-tokio = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 use std::process::{Child, Command};

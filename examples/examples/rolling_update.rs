@@ -21,7 +21,7 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate = { path = "../quorate/crates/quorate" }
+//! quorate = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["io-util", "macros", "net", "rt-multi-thread", "sync"] }
 //! ```
 

@@ -27,9 +27,9 @@
 //! [dependencies]
 //! anyhow = "1"
 //! axum = { version = "0.8", default-features = false, features = ["http1", "json", "tokio"] }
-//! quorate = { path = "../quorate/crates/quorate", features = ["client", "cron", "postgres"] }
-//! quorate-api = { path = "../quorate/crates/quorate-api" }
-//! quorate-kubernetes = { path = "../quorate/crates/quorate-kubernetes" }
+//! quorate = { git = "REPOSITORY", features = ["client", "cron", "postgres"] }
+//! quorate-api = { git = "REPOSITORY" }
+//! quorate-kubernetes = { git = "REPOSITORY" }
 //! serde = { version = "1", features = ["derive"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```

@@ -7,8 +7,8 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate = { path = "../quorate/crates/quorate" }
-//! quorate-postgres = { path = "../quorate/crates/quorate-postgres" }
+//! quorate = { git = "REPOSITORY" }
+//! quorate-postgres = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! tokio-postgres = "0.7"
 //! ```

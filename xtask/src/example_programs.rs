@@ -163,12 +163,24 @@ fn copy_examples_of_page(directory: &Path, name: &str, page: &str) -> io::Result
 fn copy(directory: &Path, name: &str, text: &str, program: &str) -> io::Result<()> {
     let dependencies = blocks(text).find(|(kind, _)| *kind == "toml");
     let (_, dependencies) = dependencies.ok_or_else(|| missing(name, "its dependencies"))?;
-    let dependencies = dependencies.replace("../quorate/", &format!("{}/", root().display()));
+    let dependencies = from_this_checkout(dependencies);
     let package = directory.join(name);
     fs::create_dir_all(package.join("src"))?;
     let manifest = format!("[package]\nname = \"{name}\"\nedition = \"2024\"\n\n{dependencies}");
     fs::write(package.join("Cargo.toml"), manifest)?;
     fs::write(package.join("src/main.rs"), program)
+}
+
+/// Replaces each git dependency on quorate with the path of its crate.
+fn from_this_checkout(dependencies: &str) -> String {
+    let mut replaced = String::new();
+    for line in dependencies.lines() {
+        let name = line.split(' ').next().unwrap_or_default();
+        let path = format!("path = {:?}", root().join("crates").join(name));
+        replaced += &line.replace("git = \"REPOSITORY\"", &path);
+        replaced.push('\n');
+    }
+    replaced
 }
 
 /// The documentation at the top of a source file.

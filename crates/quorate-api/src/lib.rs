@@ -7,9 +7,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains the placeholder `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate = { git = "REPOSITORY" }
 //! quorate-api = { git = "REPOSITORY" }

@@ -11,9 +11,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains the placeholder `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-client = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }

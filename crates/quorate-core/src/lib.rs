@@ -11,11 +11,10 @@
 //! # Example
 //!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-core = { git = "REPOSITORY" }
 //! ```
-//!
-//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_core::{Configuration, NodeId, VoteResult};

@@ -11,9 +11,8 @@
 //! The store needs no runtime and reads no clock. Feed it commands in the order of your log, each with its position and
 //! time. Here, a lock expires, and the store refuses a write that depends on it.
 //!
-//! `docs/install.md` explains the placeholder `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-core = { git = "REPOSITORY" }
 //! quorate-dist-state = { git = "REPOSITORY" }

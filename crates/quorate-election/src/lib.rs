@@ -11,14 +11,13 @@
 //! # Example
 //!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-core = { git = "REPOSITORY" }
 //! quorate-election = { git = "REPOSITORY", features = ["tokio"] }
 //! tempfile = "3"
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
-//!
-//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_core::NodeId;

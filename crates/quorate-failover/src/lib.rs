@@ -10,9 +10,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains what to write for `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-core = { git = "REPOSITORY" }
 //! quorate-failover = { git = "REPOSITORY", features = ["tokio"] }

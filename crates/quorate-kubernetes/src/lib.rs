@@ -6,9 +6,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains the placeholder `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-kubernetes = { git = "REPOSITORY" }
 //! quorate-lock = { git = "REPOSITORY" }

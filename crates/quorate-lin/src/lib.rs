@@ -14,11 +14,10 @@
 //! # Example
 //!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-lin = { git = "REPOSITORY" }
 //! ```
-//!
-//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_lin::{Access, Answer, Budget, History, Register, Verdict, check};

@@ -14,9 +14,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains the placeholder `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-lock = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread", "sync"] }

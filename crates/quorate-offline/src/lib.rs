@@ -6,9 +6,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains what to write for `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-offline = { git = "REPOSITORY" }
 //! ```

@@ -17,9 +17,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains the placeholder `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-postgres = { git = "REPOSITORY", features = ["cron"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }

@@ -9,9 +9,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains what to write for `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-raft = { git = "REPOSITORY", features = ["tokio"] }
 //! serde = { version = "1", features = ["derive"] }

@@ -16,6 +16,7 @@
 //! Three processes replicate a sum, with `a` as their master. Start them with the arguments `a`, `b` and `c`.
 //!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! bytes = "1"
 //! quorate-core = { git = "REPOSITORY" }
@@ -23,8 +24,6 @@
 //! quorate-tokio = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
-//!
-//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```no_run
 //! use quorate_core::{Applied, FixedMaster, NodeId, RawStateMachine, RestoreError};

@@ -11,11 +11,10 @@
 //! # Example
 //!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-sim-gossip = { git = "REPOSITORY" }
 //! ```
-//!
-//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use std::time::Duration;

@@ -17,11 +17,10 @@
 //! # Example
 //!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-sim = { git = "REPOSITORY" }
 //! ```
-//!
-//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_sim::{Plan, Swarm};

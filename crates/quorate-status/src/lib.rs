@@ -5,9 +5,8 @@
 //!
 //! # Example
 //!
-//! `docs/install.md` explains the placeholder `REPOSITORY`.
-//!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-status = { git = "REPOSITORY" }
 //! ```

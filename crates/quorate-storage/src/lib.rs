@@ -15,12 +15,11 @@
 //! # Example
 //!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-core = { git = "REPOSITORY" }
 //! quorate-storage = { git = "REPOSITORY" }
 //! ```
-//!
-//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```
 //! use quorate_core::{Ballot, Record, Rng, Term};

@@ -10,12 +10,11 @@
 //! # Example
 //!
 //! ```toml
+//! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! quorate-tls = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "net", "rt-multi-thread"] }
 //! ```
-//!
-//! `docs/install.md` explains `REPOSITORY`.
 //!
 //! ```no_run
 //! #[tokio::main]

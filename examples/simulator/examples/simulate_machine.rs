@@ -8,8 +8,8 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-sim = { path = "../quorate/crates/quorate-sim" }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-sim = { git = "REPOSITORY" }
 //! ```
 
 use std::collections::BTreeSet;

@@ -10,8 +10,8 @@
 //! [dependencies]
 //! anyhow = "1"
 //! bytes = "1"
-//! quorate-core = { path = "../quorate/crates/quorate-core" }
-//! quorate-sim = { path = "../quorate/crates/quorate-sim", features = ["cluster"] }
+//! quorate-core = { git = "REPOSITORY" }
+//! quorate-sim = { git = "REPOSITORY", features = ["cluster"] }
 //! ```
 
 use std::collections::BTreeMap;

@@ -9,8 +9,8 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate = { path = "../quorate/crates/quorate" }
-//! quorate-sim = { path = "../quorate/crates/quorate-sim", features = ["service"] }
+//! quorate = { git = "REPOSITORY" }
+//! quorate-sim = { git = "REPOSITORY", features = ["service"] }
 //! tokio = { version = "1", features = ["time"] }
 //! ```
 
