@@ -1,10 +1,11 @@
-//! `cargo xtask bench`: builds and runs the benchmarks with the release profile.
+//! `cargo xtask bench`: builds and runs the benchmarks with the profile `dist`.
 
 use std::process::ExitCode;
 
 use xtask::say;
 
-use crate::cargo::{cargo, cargo_command, succeeds, target};
+use crate::cargo::{cargo_command, succeeds, target};
+use crate::dist;
 
 const HELP: &str = "\
 Compares the performance of quorate with other systems.
@@ -44,15 +45,14 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
 /// Runs the benchmarks against other systems, with real processes.
 fn systems(arguments: &[String]) -> bool {
     // The benchmarks expect `quorated` in their own directory.
-    cargo(&["build", "--release", "--package=quorate-node"])
-        && run_package("quorate-bench", arguments)
+    dist::programs().is_ok() && run_package("quorate-bench", arguments)
 }
 
 fn run_package(package: &str, arguments: &[String]) -> bool {
     // Not quiet: this build takes minutes, and would look like a benchmark that hangs.
     let call = |command: &[&str], rest: &[String]| {
         let mut cargo = cargo_command();
-        cargo.args(command).args(["--release", BENCHES, "--package", package]).args(rest);
+        cargo.args(command).args(["--profile=dist", BENCHES, "--package", package]).args(rest);
         // `.cargo/config.toml` sets this for the compiler, but Redis has the same allocator.
         cargo.env("MALLOC_CONF", "");
         succeeds(cargo.env("CARGO_TARGET_DIR", target()))

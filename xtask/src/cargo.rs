@@ -58,10 +58,6 @@ pub(crate) fn has_nextest() -> bool {
     is_installed
 }
 
-/// Shortens a release build that is only tested. It doesn't change the code.
-pub(crate) const WITHOUT_LINE_TABLES: [(&str, &str); 1] =
-    [("CARGO_PROFILE_RELEASE_DEBUG", "false")];
-
 /// Builds the Python package for the stable ABI, so that no interpreter is needed.
 const WITHOUT_PYTHON: [(&str, &str); 2] =
     [("PYO3_NO_PYTHON", "1"), ("PYO3_BUILD_EXTENSION_MODULE", "1")];

@@ -5,6 +5,7 @@ mod api;
 mod bench;
 mod cargo;
 mod demo;
+mod dist;
 mod example_programs;
 mod extended;
 mod external;
@@ -38,6 +39,7 @@ Usage: cargo xtask <TASK> [OPTIONS]
   searches        Tests the protocols and the simulators with all seeds, in an optimised build
   fuzz            Searches for bugs with new seeds, for a given time
   release-check   Runs the checks that a release needs in addition to CI
+  dist            Builds the programs and the Python wheel for a release, with checksums
   python          Tests the Python package
   sim             Tests the node in simulated clusters with faults
   lin             Checks whether a recorded history (NDJSON) is linearizable
@@ -67,6 +69,7 @@ fn dispatch(task: &str, options: &[String]) -> ExitCode {
         "searches" => searches::run(options),
         "fuzz" => fuzz::run(options),
         "release-check" => release_check::run(options),
+        "dist" => dist::run(options),
         "python" => python::run(options),
         "sim" | "lin" => match Tools::checked() {
             Some(tools) => exit_code(tools.command().arg(task).args(options)),

@@ -7,9 +7,9 @@ use std::{fs, io};
 
 use xtask::{root, say};
 
-use crate::cargo::{WITHOUT_LINE_TABLES, cargo, command, succeeds, target};
-use crate::external;
+use crate::cargo::{cargo, command, succeeds, target};
 use crate::skips::skip;
+use crate::{dist, external};
 
 const HELP: &str = "\
 Tests the Python package. It needs neither pip nor a network.
@@ -96,8 +96,8 @@ pub(crate) fn wheels() -> bool {
 fn benchmark() -> bool {
     let mut compare = command(environment("python3").join("bin/python"));
     compare.arg(root().join("xtask/bench/python/compare.py")).current_dir(target());
-    cargo(&["build", "--release", "--package=quorate-python", "--example=rust_load"])
-        && succeeds(compare.arg("release/examples/rust_load"))
+    cargo(&["build", "--profile=dist", "--package=quorate-python", "--example=rust_load"])
+        && succeeds(compare.arg("dist/examples/rust_load"))
 }
 
 /// The directory of the virtual environment for `interpreter`.
@@ -112,16 +112,12 @@ fn wheel(interpreter: &str) -> bool {
     let _ = fs::remove_dir_all(&folder);
     let python = folder.join("bin/python");
     let module = |arguments: &[&str]| {
-        let mut python = command(&python);
-        python.arg("-m").args(arguments).current_dir(&folder);
-        succeeds(python.env("CARGO_TARGET_DIR", target()).envs(WITHOUT_LINE_TABLES))
+        succeeds(command(&python).arg("-m").args(arguments).current_dir(&folder))
     };
-    let package = root().join(PACKAGE);
     succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))
         && module(&["pip", "install", "--quiet", "mypy", "pysyncobj"])
         && module(&[&["pip", "install", "--quiet"], EXAMPLE_PACKAGES].concat())
-        // pip builds it with maturin.
-        && module(&["pip", "wheel", "--wheel-dir=wheels", &package.to_string_lossy()])
+        && dist::wheel(interpreter, &folder.join("wheels")).is_ok()
         && module(&["pip", "install", "--no-index", "--find-links=wheels", "quorate"])
         && module(&["mypy.stubtest", "quorate._native"])
         && tests(command(&python).env("QUORATE_FULL_SIZE", "1"))

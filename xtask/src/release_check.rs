@@ -9,14 +9,13 @@ use std::{env, io};
 use xtask::{root, say};
 
 use crate::cargo::{
-    SKIPPED, WITHOUT_LINE_TABLES, cargo, cargo_command, command, has_nextest, is_installed,
-    status_within, succeeds, target,
+    SKIPPED, cargo, command, has_nextest, is_installed, status_within, succeeds, target,
 };
 use crate::parts::{self, Part, all_pass};
 use crate::releases::{RELEASED, Release};
 use crate::searches::{self, Tools};
 use crate::skips::skip;
-use crate::{bench, demo, external, outside, platforms, python};
+use crate::{bench, demo, dist, external, outside, platforms, python};
 
 const TASK: &str = "release-check";
 
@@ -50,7 +49,7 @@ const PARTS: &[Part] = &[
     },
     Part {
         name: "release",
-        about: "Runs the end-to-end tests against an optimised `quorated`",
+        about: "Runs the end-to-end tests against the `quorated` of the release archive",
         run: release,
     },
     Part {
@@ -150,13 +149,12 @@ fn older() -> bool {
 }
 
 fn release() -> bool {
-    let quorated = target().join("release/quorated");
-    let build = ["build", "--release", "--package=quorate-node"];
-    has_nextest()
-        && succeeds(cargo_command().args(build).envs(WITHOUT_LINE_TABLES))
-        && succeeds(
-            external::nextest("processes").arg("--run-ignored=all").env("QUORATED", quorated),
-        )
+    if !has_nextest() {
+        return false;
+    }
+    let Ok(programs) = dist::programs() else { return false };
+    let mut tests = external::nextest("processes");
+    succeeds(tests.arg("--run-ignored=all").env("QUORATED", programs.join("quorated")))
 }
 
 /// Whether equal seeds give equal runs in two different builds.

@@ -106,3 +106,49 @@ fn a_failed_simulation_fails_the_release_check_and_the_search_for_seeded_bugs() 
         assert_eq!(output.status.code(), Some(code), "{arguments:?}: {output:?}");
     }
 }
+
+/// Runs `dist` in a build directory with two programs and an earlier wheel. Scripts stand in for the compilers.
+fn dist(name: &str, cargo: &str) -> (PathBuf, bool) {
+    let (target, mut xtask) = with_own_target(name);
+    let setup = r#"
+        mkdir -p dist artifacts python/maturin/bin
+        touch artifacts/earlier.whl
+        cp /bin/true dist/quorated
+        cp /bin/true dist/quoratectl
+        ln -s /bin/true python3
+        cd python/maturin/bin
+        ln -s /bin/true pip
+        printf '#!/bin/sh\nwhile [ "$1" != --out ]; do shift; done; touch "$2/new.whl"' >maturin
+        chmod +x maturin
+    "#;
+    shell(&target, setup);
+    xtask.env("PATH", format!("{}:/usr/bin:/bin", target.display())).env("CARGO", cargo);
+    let output = xtask.arg("dist").output().expect("xtask is built");
+    (target.join("artifacts"), output.status.success())
+}
+
+fn shell(directory: &Path, script: &str) -> String {
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", script]).env("LC_ALL", "C").current_dir(directory);
+    let output = shell.output().expect("sh runs");
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+#[test]
+fn dist_packs_the_programs_and_has_checksums_of_exactly_its_own_files() {
+    let (artifacts, has_passed) = dist("dist", ECHO_CARGO);
+    assert!(has_passed);
+    let name = format!("quorate-{}-linux-{}", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
+    let checked = shell(&artifacts, "sha256sum --check SHA256SUMS");
+    assert_eq!(checked, format!("new.whl: OK\n{name}.tar.gz: OK\n"));
+    let files = shell(&artifacts, &format!("tar -xzf {name}.tar.gz; {name}/quorated; ls {name}"));
+    assert_eq!(files, "LICENSE-APACHE\nLICENSE-MIT\nquoratectl\nquorated\n");
+}
+
+#[test]
+fn dist_does_not_pack_earlier_programs_after_a_failed_build() {
+    let (artifacts, has_passed) = dist("failed-dist", "/bin/false");
+    assert!(!has_passed);
+    assert_eq!(shell(&artifacts, "ls"), "new.whl\n");
+}

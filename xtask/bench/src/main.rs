@@ -1,6 +1,6 @@
 //! Compares quorate with etcd, Redis and PostgreSQL on this machine, in alternating measurements.
 //!
-//! Run it as `cargo xtask bench`, which builds all programs in the release profile. Each figure for
+//! Run it as `cargo xtask bench`, which builds all programs in the profile `dist`. Each figure for
 //! a write says whether the write waited for the disk.
 
 mod balanced;
