@@ -4,7 +4,6 @@ pub(crate) mod atomic_output;
 pub(crate) mod backup;
 pub(crate) mod binary_values;
 pub(crate) mod durations;
-pub(crate) mod failure_drills;
 pub(crate) mod foreign_responses;
 pub(crate) mod key_watch;
 pub(crate) mod lock_list;

@@ -14,6 +14,7 @@ mod slow_stores;
 mod store_options;
 mod stores;
 mod systemd;
+mod walkthroughs;
 mod wall_clocks;
 mod watch;
 mod work_contract;
