@@ -9,8 +9,8 @@ use tokio::time::{sleep, timeout};
 /// Calls [`LockService::changed`] for a caller that reads the store after each wait.
 ///
 /// A notification only tells the caller to read sooner. A store's watches can fail while its reads and locks work, and
-/// that must not keep a standby from taking over. If watches hang instead of failing, an operator's command can take 75
-/// s to be noticed.
+/// that must not keep a standby from taking over. If watches hang instead of failing, an operator's command can take
+/// 75 s to be noticed.
 #[derive(Debug, Default)]
 pub struct ChangeHints {
     outage: Mutex<Option<Outage>>,

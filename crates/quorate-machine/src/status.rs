@@ -72,7 +72,7 @@ pub struct NodeStatus {
     /// Whether the cluster exists, and if not, the reason why the bootstrap waits.
     #[serde(skip)]
     pub bootstrap: BootstrapStatus,
-    /// The format in force: see `docs/operations/deploy.md`.
+    /// The format of the log. It stays 4 when a large state is stored in format 5.
     pub format: u32,
     /// The members that must be reachable with a current release before the next format (3 or 4) is activated; empty
     /// in the newest format.
@@ -166,7 +166,7 @@ pub struct MemberChanges {
 pub enum NodeState {
     /// The node leaves, or has left, on purpose.
     Leaving,
-    /// The node does not answer.
+    /// The node does not answer. A removed node whose DNS name no longer resolves stays in this state.
     Unreachable,
     /// The node is alive, but not a member yet, or a member that does not hold the data yet.
     Joining,

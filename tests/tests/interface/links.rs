@@ -1,4 +1,4 @@
-//! Every link in the manual, and every page that the code names, exists.
+//! Every link in the manual, and every page that the code names, exists. The pages read well as plain Markdown.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -78,6 +78,17 @@ fn every_page_that_a_message_or_comment_names_exists() {
         let names = text.split("docs/").skip(1).filter_map(|rest| rest.split(is_end).next());
         for name in names.map(|it| it.trim_end_matches('.')).filter(|it| it.contains(".md")) {
             assert!(root().join("docs").join(name).is_file(), "{} names {name}", file.display());
+        }
+    }
+}
+
+#[test]
+fn no_example_has_lines_that_only_rustdoc_hides() {
+    for page in files(root(), &[".md"]) {
+        let text = fs::read_to_string(&page).expect("text");
+        let examples = text.split("```").skip(1).step_by(2).filter(|it| it.starts_with("rust"));
+        for line in examples.flat_map(str::lines).map(str::trim) {
+            assert!(line != "#" && !line.starts_with("# "), "{}: {line}", page.display());
         }
     }
 }

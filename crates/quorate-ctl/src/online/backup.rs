@@ -18,6 +18,7 @@ use crate::platform;
 ///
 /// The file is a consistent snapshot that includes every committed write from before the command. The
 /// cluster keeps running meanwhile. `quoratectl restore` creates a new cluster from the file.
+/// A backup into a pipe fails if the next program reads nothing for 30 s.
 ///
 ///   set -o pipefail   # in bash: otherwise the exit code is that of gzip alone
 ///   quoratectl backup - | gzip >quorate.backup.gz
@@ -91,7 +92,7 @@ impl<R: Read> Read for Copying<'_, R> {
 }
 
 /// Writes the new file `path`. If this fails or the process exits early, there is no such file. Only its
-/// owner can read it.
+/// owner can read it. A killed process leaves `FILE.part`, which the next backup to that path replaces.
 fn write(path: &Path, download: impl Read) -> io::Result<(Revision, u64)> {
     let mut draft = path.as_os_str().to_owned();
     draft.push(".part");

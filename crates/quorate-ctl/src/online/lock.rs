@@ -27,6 +27,7 @@ pub(crate) struct Lock {
     /// The name of the lock
     pub(super) name: String,
     /// How long to wait for the lock, such as 5s or 10m; a plain number means seconds
+    // One request waits for at most 60 s, so a longer wait rejoins the end of the queue every minute.
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse)]
     pub(super) wait: Duration,
     /// The TTL: the lock expires this long after this machine dies

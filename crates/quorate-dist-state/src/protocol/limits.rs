@@ -32,7 +32,8 @@ pub const LOCK_TTL_MS_MIN: u64 = 100;
 /// The longest TTL of a lock, and the longest wait for one, in milliseconds: 24 hours.
 pub const LOCK_TTL_MS_MAX: u64 = 24 * 60 * 60 * 1_000;
 
-/// The largest number of tickets, of holders and waiters together.
+/// The largest number of tickets, of holders and waiters together. One log entry ends all that are due, so tens of
+/// thousands that expire at once pause the nodes for a second or more.
 pub const TICKETS_MAX: usize = 100_000;
 
 /// The largest number of calls that share a ticket.

@@ -159,6 +159,7 @@ impl Survey {
         if self.restarting.is_some() {
             return None;
         }
+        // This may name an observer although a voter has the same log. Deleting its pod makes the voter the choice.
         let (node, report) = self
             .nodes_of(cluster)
             .filter_map(|response| Some((&response.node, response.report?)))

@@ -4,7 +4,8 @@
 //! deterministic. So the leader regularly appends an entry at which each replica takes a digest of
 //! its state and sends it to the leader. A digest that a quorum shares is right, and the next such
 //! entry contains it. Every replica with another digest, the leader included, detects its
-//! divergence when it applies that entry, even if it was offline before.
+//! divergence when it applies that entry, even if it was offline before. A replica that copies a
+//! wrong state as a snapshot before the next comparison shares its digest, so that state can win.
 //!
 //! Only a comparison that took place while this process ran can show that it has diverged. An older
 //! one may stem from a build with other digests, and then every replica would discard its data. A

@@ -57,6 +57,7 @@ const PYTHON_GUIDE: &str = "docs/guides/python.md";
 
 const MANUAL: &[&str] = &[
     "README.md",
+    "docs/before-production.md",
     "docs/choosing.md",
     "docs/concepts.md",
     "docs/tutorial.md",
