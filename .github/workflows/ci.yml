@@ -76,8 +76,9 @@ jobs:
   dist:
     if: github.ref_type == 'tag'
     needs: [test, packages]
-    # The programs need at least the glibc of the machine that builds them.
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-latest
+    # The programs can need as new a glibc as they were built with.
+    container: rust:1.95-bookworm
     permissions:
       contents: write
     steps:
@@ -85,9 +86,11 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: apt-get update && apt-get install -y --no-install-recommends gh python3-venv
       - name: Check that the tag names this version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: cargo xtask dist
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." target/artifacts/*
+      - run: gh release create "$GITHUB_REF_NAME" --draft --notes "See CHANGELOG.md." target/artifacts/*
         env:
           GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}

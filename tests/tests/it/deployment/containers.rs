@@ -56,6 +56,7 @@ fn the_image_has_both_programs_and_the_user_of_the_manifest() {
     let programs = "--from=build /out/bin/quorated /out/bin/quoratectl /usr/local/bin/";
     assert!(steps.contains(&("COPY", programs)), "{steps:?}");
     assert!(text.contains("--features stores"), "`store.url` must work in the image");
+    assert!(text.contains("/etc/ssl/certs/ca-certificates.crt"), "TLS to a store needs the CAs");
     assert_eq!(steps.last(), Some(&("ENTRYPOINT", "[\"quorated\"]")));
     let user = steps.iter().find(|(name, _)| *name == "USER").expect("no root").1;
     assert!(deploy("kubernetes.yaml").contains(&format!("runAsUser: {user}, fsGroup: {user}")));
