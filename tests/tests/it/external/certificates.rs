@@ -27,6 +27,11 @@ fn the_manifest_with_tls_works_with_the_certificates_of_the_documentation() {
         return skip("the_manifest_with_tls_works", "openssl is not installed");
     }
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+    // Python verifies strictly from 3.13 on.
+    let strictly = ["verify", "-x509_strict", "-CAfile", "ca.pem", "node.pem"];
+    let verified = Command::new("openssl").args(strictly).current_dir(at).output();
+    let verified = verified.expect("openssl runs");
+    assert!(verified.status.success(), "{verified:?}");
     for (file, mounted) in [("ca.pem", "ca.crt"), ("node.pem", "tls.crt"), ("node.key", "tls.key")]
     {
         fs::rename(at.join(file), at.join(mounted)).expect("the commands made it");
