@@ -38,8 +38,10 @@ use work::Works;
 pub(super) struct Shared(Arc<Mutex<World>>);
 
 impl Shared {
+    /// A run has only one thread, so waiting for the lock would be a deadlock. A panic is reported with its seed.
+    #[track_caller]
     pub(super) fn lock(&self) -> MutexGuard<'_, World> {
-        self.0.lock()
+        self.0.try_lock().expect("the caller has not locked the world already")
     }
 
     pub(super) fn now(&self) -> Duration {
@@ -128,4 +130,17 @@ pub(super) const fn seconds(count: u64) -> Duration {
 
 pub(super) const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "has not locked the world already")]
+    fn locking_the_world_twice_panics_instead_of_hanging() {
+        let shared = Shared::default();
+        let _world = shared.lock();
+        shared.now();
+    }
 }
