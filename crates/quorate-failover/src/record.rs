@@ -263,6 +263,14 @@ impl Record {
         self.candidates.insert(node.clone(), candidate);
     }
 
+    /// Removes a candidate that stops, and returns whether it was one. An order that names it ends too, because the
+    /// others would leave the role free for a lease. Only a node that restarts asks for that.
+    #[cfg(feature = "tokio")]
+    pub(crate) fn withdraw(&mut self, node: &NodeId) -> bool {
+        self.order.take_if(|order| order.to == *node && order.kind != ChangeKind::Restart);
+        self.candidates.remove(node).is_some()
+    }
+
     /// Begins the epoch of a new primary. This carries out or replaces the order.
     pub(crate) fn begin(
         &mut self,

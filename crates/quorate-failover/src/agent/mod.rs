@@ -132,6 +132,12 @@ impl Agent {
         matches!(self.phase, Phase::Acting { .. })
     }
 
+    /// Whether a request for the primary's lock is in flight.
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn is_acquiring(&self) -> bool {
+        matches!(self.phase, Phase::Acquiring)
+    }
+
     /// The epoch in which the program of this node acts.
     pub(crate) const fn acting_epoch(&self) -> Option<FencingToken> {
         match &self.phase {

@@ -135,12 +135,12 @@ impl<S: LockService> Group<S> {
         }
     }
 
-    /// Removes `node` from the candidates, so that the others stop reading its lock.
+    /// Removes `node` from the candidates, so that the others neither read its lock nor wait for it.
     pub(super) async fn withdraw(&self, node: &NodeId, lease: Duration) -> Result<(), Unanswered> {
         let removal = async {
             loop {
                 let (mut record, version) = self.read_record().await?;
-                if record.candidates.remove(node).is_none() || self.write(version, &record).await? {
+                if !record.withdraw(node) || self.write(version, &record).await? {
                     return Ok(());
                 }
             }
@@ -213,5 +213,5 @@ fn wall_clock_ms() -> u64 {
 /// An acquisition on Kubernetes takes five requests, and may wait for two of another one.
 const ROUND_TRIPS_MAX: u32 = 8;
 
-/// A candidate that stays costs only reads, so its removal must not hold up a shutdown.
+/// A candidate that stays costs only reads and at worst a lease, so its removal must not hold up a shutdown.
 const WITHDRAW_MAX: Duration = Duration::from_secs(2);

@@ -175,11 +175,26 @@ impl<S: LockService + Clone + 'static> Task<S> {
 
     /// Waits until the locks are released, so that others can take over, and withdraws this node as a candidate.
     async fn leave(&mut self, lease: Duration) {
-        self.calls.abort_all();
         let group = self.group.clone();
         let node = self.agent.me().clone();
         self.releases.spawn(async move { (None, group.withdraw(&node, lease).await.err()) });
+        if self.agent.is_acquiring()
+            && let Some(ticket) = self.acquired_ticket().await
+        {
+            self.perform_one(Output::Release { lock: Lock::Primary, ticket }, lease);
+        }
+        self.calls.abort_all();
         while self.releases.join_next().await.is_some() {}
+    }
+
+    /// Waits for the request for the primary's lock that is in flight, and discards all other responses.
+    async fn acquired_ticket(&mut self) -> Option<FencingToken> {
+        while let Some(answer) = self.calls.join_next().await {
+            if let Ok((Some(Input::Locked { lock: Lock::Primary, reply, .. }), _)) = answer {
+                return reply.flatten();
+            }
+        }
+        None
     }
 
     fn answered(&mut self, answer: Result<Answer, JoinError>) {

@@ -13,6 +13,8 @@ mod running;
 mod script;
 mod service;
 mod simulation;
+#[cfg(feature = "tokio")]
+mod successor_stops;
 mod timing;
 mod world;
 
