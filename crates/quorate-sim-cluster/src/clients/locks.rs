@@ -32,6 +32,8 @@ pub(crate) const TTL_MS_OF_FINAL: u64 = 10_000;
 const FINAL_WAIT_MS: u32 = 300_000;
 /// How often a client asks again while a member runs an older release.
 const REFUSED_MAX: u32 = 500;
+/// The longest pause before a client repeats a request.
+const PAUSE_MAX: u64 = 50 * MILLISECOND;
 /// How often a client repeats a release.
 const RELEASES_MAX: u32 = 5;
 
@@ -267,8 +269,19 @@ impl LockClients {
         if !has_answer || step == Step::Wait {
             self.change_seat(number, cx);
         }
-        self.go_on(number, is_new, has_answer, checks, cx);
+        if is_final && step == Step::Acquire && !is_new && !has_answer {
+            self.back_off(number, cx);
+        } else {
+            self.go_on(number, is_new, has_answer, checks, cx);
+        }
         Ok(())
+    }
+
+    /// A client of the calm phase never gives up, so its retries alone could keep a slow cluster from catching up.
+    fn back_off(&mut self, number: usize, cx: &mut Context<KvRequest>) {
+        let most = PAUSE_MAX * u64::from(self.clients[number].tries.clamp(1, 10));
+        let pause = cx.rng().below(most);
+        self.pause(number, 1 + pause, cx);
     }
 
     /// Takes the next step, mostly after a pause.
@@ -309,7 +322,7 @@ impl LockClients {
         }
         // A holder works for a while between its writes.
         let is_working = client.step == Step::Write && has_answer;
-        let most = if is_working { client.ttl / 4 } else { 50 * MILLISECOND };
+        let most = if is_working { client.ttl / 4 } else { PAUSE_MAX };
         let pause = cx.rng().below(most);
         self.pause(number, 1 + pause, cx);
     }
