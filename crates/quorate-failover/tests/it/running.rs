@@ -22,7 +22,7 @@ fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
 }
 
-fn start<S: LockService + Clone + 'static>(
+pub(crate) fn start<S: LockService + Clone + 'static>(
     locks: &S,
     name: &str,
     role: FailoverRole,

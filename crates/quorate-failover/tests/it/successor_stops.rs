@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService, NodeId};
+use quorate_core::{Asked, FencingToken, LockService};
 use quorate_failover::internal::stop_for_restart;
-use quorate_failover::{Failover, FailoverOptions, FailoverRole};
+use quorate_failover::{FailoverOptions, FailoverRole};
 use quorate_lock::MemoryLocks;
 use tokio::time::{sleep, timeout};
 
 use crate::clocks::in_simulated_time;
+use crate::running::start;
 
 const LATENCY: Duration = Duration::from_millis(10);
 
@@ -69,15 +70,6 @@ fn a_primary_that_stops_for_a_restart_keeps_its_reservation() {
         assert!(timeout(lease / 2, b.primary()).await.is_err());
         timeout(lease, b.primary()).await.unwrap().unwrap().release().await.unwrap();
     });
-}
-
-fn start<S: LockService + Clone + 'static>(
-    store: &S,
-    name: &str,
-    role: FailoverRole,
-) -> Failover<S> {
-    let options = FailoverOptions { role, ..FailoverOptions::default() };
-    Failover::start(store.clone(), NodeId::new(name).unwrap(), options).unwrap()
 }
 
 /// A store whose calls take effect at once, and return after [`LATENCY`].
