@@ -24,7 +24,7 @@ then continues. Exit code: 0 if nothing failed, 1 otherwise.";
 /// Some seeds of one search.
 struct Batch {
     name: &'static str,
-    /// Enough for a minute or two on two cores.
+    /// Enough for up to three minutes on two cores.
     seeds: u64,
     search: Search,
 }

@@ -8,6 +8,7 @@ use quorate::status::ClusterId;
 
 use super::conditions::Conditions;
 use super::findings::{Findings, Invariant};
+use super::pods::Kind;
 use super::work::{Attempt, Name, Works};
 use super::{FIRST_DAY, World, millis, seconds};
 use crate::product::options::{CLIENT, JOBS, MISBEHAVIOUR, PRIMARY};
@@ -233,7 +234,7 @@ impl JobStatusChecks {
 impl World {
     /// A pod's summary, which was asked for at this time, has said "All is well".
     pub(crate) fn all_is_well(&mut self, asked_at: Duration) {
-        let Self { job_status, works, clusters, conditions, findings, .. } = self;
+        let Self { job_status, works, pods, clusters, conditions, findings, .. } = self;
         job_status.all_well_at = job_status.all_well_at.max(asked_at);
 
         let Some(cluster) = clusters.current() else { return };
@@ -244,7 +245,12 @@ impl World {
         let feed_must_work = conditions.has(JOBS) && job_status.feed_held_at < since;
         // A primary pauses after its failures, and the summary reports those only for `node.failover()`.
         let fails_unseen = conditions.has(CLIENT) && conditions.has(MISBEHAVIOUR);
-        let primary_must_work = conditions.has(PRIMARY) && !fails_unseen;
+        // A new group waits one lease for its home, and each process counts from its own start. Only a client's lease is
+        // long enough to matter.
+        let waits_for_home = conditions.has(CLIENT)
+            && works.newest(cluster, Name::Primary).is_none()
+            && !pods.has_run_since(Kind::App, since);
+        let primary_must_work = conditions.has(PRIMARY) && !fails_unseen && !waits_for_home;
         for (must_work, name) in [(feed_must_work, Name::Feed), (primary_must_work, Name::Primary)]
         {
             // Work that misbehaves may end before its first write.

@@ -382,6 +382,13 @@ impl Pods {
         self.starts.len()
     }
 
+    /// Whether a process of this kind has been running ever since `time`.
+    pub(crate) fn has_run_since(&self, kind: Kind, time: Duration) -> bool {
+        let mut containers =
+            self.running(kind).into_iter().filter_map(|id| self[id].container.as_ref());
+        containers.any(|container| self.starts[container.number - 1] <= time)
+    }
+
     /// How many processes have run within the last `period`, at most.
     pub(crate) fn processes_within(&self, period: Duration) -> usize {
         // Those that have ended were mostly replaced by one that has started.
