@@ -245,11 +245,12 @@ impl World {
         let feed_must_work = conditions.has(JOBS) && job_status.feed_held_at < since;
         // A primary pauses after its failures, and the summary reports those only for `node.failover()`.
         let fails_unseen = conditions.has(CLIENT) && conditions.has(MISBEHAVIOUR);
-        // A new group waits one lease for its home, and each process counts from its own start. Only a client's lease is
-        // long enough to matter.
-        let waits_for_home = conditions.has(CLIENT)
-            && works.newest(cluster, Name::Primary).is_none()
-            && !pods.has_run_since(Kind::App, since);
+        // A new group first waits one lease for its home. Each client counts from when it has reached the cluster.
+        let wait_began = since.saturating_sub(CLIENT_LEASE);
+        let has_waited =
+            clusters.without_data_at() < wait_began && pods.has_run_since(Kind::App, wait_began);
+        let is_new_group = works.newest(cluster, Name::Primary).is_none();
+        let waits_for_home = conditions.has(CLIENT) && is_new_group && !has_waited;
         let primary_must_work = conditions.has(PRIMARY) && !fails_unseen && !waits_for_home;
         for (must_work, name) in [(feed_must_work, Name::Feed), (primary_must_work, Name::Primary)]
         {
@@ -272,3 +273,6 @@ const ALL_IS_WELL: &str = "\"All is well\" means that the work progresses";
 
 /// How soon work must start without a fault, even if it has to move to another pod first.
 const START_MAX: Duration = seconds(10);
+
+/// The primary's lease without a node, as `docs/guides/failover.md` gives it.
+const CLIENT_LEASE: Duration = millis(9_400);
