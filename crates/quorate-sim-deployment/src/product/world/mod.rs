@@ -84,7 +84,7 @@ pub(super) struct World {
     /// What the critical check finds on each pod that is not healthy.
     pub(super) sick: BTreeMap<PodId, HealthStatus>,
     pub(super) trap: Option<Trap>,
-    /// During an outage: whether a fault of the plan had an effect when it began, or while a pod was stopping.
+    /// During an outage: whether a fault of the plan had an effect when it began, or when a stopping node ended.
     pub(super) has_lost_leader_in_fault: bool,
     pub(super) is_finished: bool,
 }
@@ -99,7 +99,7 @@ impl World {
         self.conditions.tick(stage);
         self.findings.set_time(stage.now);
         // A stopping pod isn't restarted after a crash, so it can't finish its handover.
-        self.has_lost_leader_in_fault |= stage.has_fault && self.pods.is_any_stopping();
+        self.has_lost_leader_in_fault |= stage.has_fault && self.pods.has_stopping_node_ended();
         self.pods.tick(&mut self.conditions, &mut self.findings);
         self.follow_outage();
         self.clusters.check_pods(&self.pods, &self.conditions, &mut self.findings);

@@ -237,6 +237,12 @@ impl Pods {
         self.present().any(|(_, pod)| pod.is_stopping())
     }
 
+    /// Whether the process of a stopping node has ended since the last tick.
+    pub(super) fn has_stopping_node_ended(&self) -> bool {
+        self.present()
+            .any(|(_, pod)| pod.kind == Kind::Node && pod.is_stopping() && pod.container.is_none())
+    }
+
     pub(crate) fn is_any_partitioned(&self) -> bool {
         self.present().any(|(_, pod)| pod.is_partitioned)
     }
