@@ -266,6 +266,27 @@ impl Op {
         }
     }
 
+    /// A short name for logs and spans, such as `set` or `try_lock`.
+    #[must_use]
+    pub const fn label(&self) -> &'static str {
+        match self {
+            Self::Set { .. } | Self::SetWithTtl { .. } => "set",
+            Self::Delete { .. } => "delete",
+            Self::CompareAndSwap { .. } | Self::SwapWithTtl { .. } => "compare_and_swap",
+            Self::Txn { .. } => "transaction",
+            Self::Keep { .. } => "keep",
+            Self::ExpireKeys { .. } => "expire_keys",
+            Self::StateMachine(_) => "execute",
+            Self::Lock(LockOp::Extend { .. } | LockOp::ExtendCall { .. }) => "extend_lock",
+            Self::Lock(LockOp::Release { .. } | LockOp::ReleaseCall { .. }) => "release_lock",
+            Self::Lock(_) => "try_lock",
+            Self::OpenSession { .. }
+            | Self::KeepAlive { .. }
+            | Self::CloseSession { .. }
+            | Self::ExpireSessions { .. } => "session",
+        }
+    }
+
     /// Whether the operation can give a key a deadline.
     #[must_use]
     pub fn has_ttl(&self) -> bool {

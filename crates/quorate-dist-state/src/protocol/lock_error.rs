@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::error_kind::ErrorKind;
 use super::failure::Failure;
 
 /// Why a lock was not acquired. In every case but `Unknown` the caller has no place in its queue.
@@ -47,4 +48,18 @@ pub enum LockError {
     /// The shared state is not enabled on this node.
     #[error("the shared state is off: set state.enabled")]
     Disabled,
+}
+
+impl LockError {
+    /// What a caller can do about the error.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Held { .. } | Self::TimedOut | Self::Deadlock { .. } => ErrorKind::Contended,
+            Self::Reserved | Self::Disabled => ErrorKind::Rejected,
+            Self::Failed(failure) => failure.into(),
+            Self::Unknown { .. } => ErrorKind::Unknown,
+            Self::Lost => ErrorKind::LockLost,
+        }
+    }
 }

@@ -7,6 +7,7 @@
 pub(crate) mod answer;
 pub(crate) mod client_messages;
 pub(crate) mod command;
+pub(crate) mod error_kind;
 pub(crate) mod failure;
 pub(crate) mod item;
 pub(crate) mod key_change;

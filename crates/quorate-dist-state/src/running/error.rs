@@ -6,9 +6,8 @@ use std::sync::Arc;
 use quorate_core::Unanswered;
 
 use crate::protocol::answer::NotDone;
-use crate::protocol::failure::Failure;
+use crate::protocol::error_kind::{ErrorKind, summary_of};
 use crate::protocol::lock_error::LockError;
-use crate::protocol::reply::Rejection;
 
 /// Why a call did not succeed. A write may have taken effect only if the kind is [`ErrorKind::Unknown`].
 ///
@@ -21,28 +20,6 @@ pub struct Error {
     summary: &'static str,
     key: Option<Arc<str>>,
     source: Option<Arc<dyn std::error::Error + Send + Sync>>,
-}
-
-/// What a caller can do about an [`Error`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum ErrorKind {
-    /// The key does not exist. HTTP 404.
-    NotFound,
-    /// The key exists already. HTTP 409.
-    AlreadyExists,
-    /// Other callers kept changing the key, or held the lock, until the deadline. HTTP 409.
-    Contended,
-    /// The write was fenced by a lock that is no longer held. HTTP 409.
-    LockLost,
-    /// The stored value is not valid JSON for the type. HTTP 500.
-    Decode,
-    /// The request is invalid or too large, so repeating it does not help. HTTP 500.
-    Rejected,
-    /// The cluster or database is down, overloaded or full; try again later. HTTP 503.
-    Unavailable,
-    /// The write may have taken effect, or may still do so. HTTP 504.
-    Unknown,
 }
 
 impl Error {
@@ -71,43 +48,6 @@ impl Error {
     }
 }
 
-impl ErrorKind {
-    /// A stable name, such as `not_found`.
-    #[must_use]
-    pub const fn code(self) -> &'static str {
-        self.describe().code
-    }
-
-    /// The HTTP status with which a service reports it.
-    #[must_use]
-    pub const fn http_status(self) -> u16 {
-        self.describe().http_status
-    }
-
-    const fn describe(self) -> Description {
-        let (code, http_status, text) = match self {
-            Self::NotFound => ("not_found", 404, "the key does not exist"),
-            Self::AlreadyExists => ("already_exists", 409, "the key already exists"),
-            Self::Contended => {
-                ("contended", 409, "concurrent updates kept conflicting until the deadline")
-            }
-            Self::LockLost => ("lock_lost", 409, "the lock is no longer held"),
-            Self::Decode => ("decode", 500, "the stored value cannot be decoded"),
-            Self::Rejected => ("rejected", 500, "the request was rejected"),
-            Self::Unavailable => ("unavailable", 503, "the shared state is unavailable"),
-            Self::Unknown => ("unknown", 504, "the outcome of the write is unknown"),
-        };
-        Description { code, http_status, text }
-    }
-}
-
-/// How an [`ErrorKind`] is shown to programs, over HTTP, and to people.
-struct Description {
-    code: &'static str,
-    http_status: u16,
-    text: &'static str,
-}
-
 /// Includes the cause, because most programs log only this text.
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -127,26 +67,7 @@ impl std::error::Error for Error {
 
 impl From<ErrorKind> for Error {
     fn from(kind: ErrorKind) -> Self {
-        Self { kind, summary: kind.describe().text, key: None, source: None }
-    }
-}
-
-impl From<&Failure> for ErrorKind {
-    fn from(failure: &Failure) -> Self {
-        match failure {
-            Failure::Rejected(Rejection::LockLost) => Self::LockLost,
-            // There may be room later.
-            Failure::Rejected(
-                Rejection::Full { .. }
-                | Rejection::TooManySessions { .. }
-                | Rejection::TooManyLocks { .. },
-            ) => Self::Unavailable,
-            Failure::Rejected(_)
-            | Failure::LevelNotOffered { .. }
-            | Failure::Unsupported(_)
-            | Failure::OtherStateMachine(_) => Self::Rejected,
-            _ => Self::Unavailable,
-        }
+        Self { kind, summary: summary_of(kind), key: None, source: None }
     }
 }
 
@@ -161,19 +82,11 @@ impl From<NotDone> for Error {
 
 impl From<LockError> for Error {
     fn from(error: LockError) -> Self {
-        let kind = match &error {
-            LockError::Held { .. } | LockError::TimedOut | LockError::Deadlock { .. } => {
-                ErrorKind::Contended
-            }
-            LockError::Reserved | LockError::Disabled => ErrorKind::Rejected,
-            LockError::Failed(failure) => failure.into(),
-            LockError::Unknown { .. } => ErrorKind::Unknown,
-            LockError::Lost => ErrorKind::LockLost,
-        };
+        let kind = error.kind();
         let summary = match kind {
             ErrorKind::Contended => "the lock is busy",
             ErrorKind::Unknown => "the request for the lock was not confirmed",
-            _ => kind.describe().text,
+            _ => summary_of(kind),
         };
         Self { summary, ..Self::new(kind, error) }
     }
@@ -223,7 +136,8 @@ mod tests {
     use axum_core::response::IntoResponse as _;
 
     use super::*;
-    use crate::protocol::failure::UnknownOutcome;
+    use crate::protocol::failure::{Failure, UnknownOutcome};
+    use crate::protocol::reply::Rejection;
 
     #[test]
     fn each_error_has_its_http_status_and_only_an_outage_asks_for_a_retry() {

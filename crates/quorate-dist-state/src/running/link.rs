@@ -13,11 +13,12 @@ use quorate_core::{
 
 use super::State;
 use super::deprecated::hooks_of;
-use super::error::{Error, ErrorKind, without_effect};
+use super::error::{Error, without_effect};
 use super::pools::Pools;
 use super::watch::Changes;
 use crate::protocol::answer::{Found, NotDone};
 use crate::protocol::command::Command;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::failure::{Failure, UnknownOutcome};
 use crate::protocol::item::Revision;
 use crate::protocol::key_change::Seen;

@@ -9,12 +9,12 @@ use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
 
 use super::State;
-use super::error::ErrorKind;
 use super::feed::{Feed, FeedItem};
 use super::link::Link;
 use super::watch::Changes;
 use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::NotDone;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::failure::Failure;
 use crate::protocol::item::{Item, Listing, Page, Revision};
 use crate::protocol::key_change::KeyChange;

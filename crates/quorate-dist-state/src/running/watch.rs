@@ -11,9 +11,10 @@ use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use parking_lot::Mutex;
 
 use super::State;
-use super::error::{Error, ErrorKind};
+use super::error::Error;
 use super::link::Link;
 use crate::caller::into_key::IntoKey;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::item::Revision;
 use crate::protocol::key_change::{Seen, Watched};
 

@@ -14,7 +14,6 @@ use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::NotDone;
 use crate::protocol::command::{Command, Op};
 use crate::protocol::failure::Failure;
-use crate::protocol::lock_op::LockOp;
 use crate::protocol::reply::Reply;
 use crate::protocol::write_result::{Ran, Written};
 
@@ -131,7 +130,7 @@ pub(super) fn write_span(op: &Op) -> Span {
     };
     let span = tracing::debug_span!(
         "quorate.write",
-        op = op_name(op),
+        op = op.label(),
         key = key(),
         attempts = 1,
         outcome = Empty,
@@ -163,25 +162,5 @@ pub(super) fn record_outcome(span: &Span, ran: &Result<Ran, impl WriteFailure>) 
     span.record("revision", revision.map(|revision| revision.0));
     if let Ok(Ran { reply: Reply::Swapped { swapped, .. }, .. }) = ran {
         span.record("swapped", swapped);
-    }
-}
-
-/// The name of an operation in a span.
-const fn op_name(op: &Op) -> &'static str {
-    match op {
-        Op::Set { .. } | Op::SetWithTtl { .. } => "set",
-        Op::Delete { .. } => "delete",
-        Op::CompareAndSwap { .. } | Op::SwapWithTtl { .. } => "compare_and_swap",
-        Op::Txn { .. } => "transaction",
-        Op::Keep { .. } => "keep",
-        Op::ExpireKeys { .. } => "expire_keys",
-        Op::StateMachine(_) => "execute",
-        Op::Lock(LockOp::Extend { .. } | LockOp::ExtendCall { .. }) => "extend_lock",
-        Op::Lock(LockOp::Release { .. } | LockOp::ReleaseCall { .. }) => "release_lock",
-        Op::Lock(_) => "try_lock",
-        Op::OpenSession { .. }
-        | Op::KeepAlive { .. }
-        | Op::CloseSession { .. }
-        | Op::ExpireSessions { .. } => "session",
     }
 }

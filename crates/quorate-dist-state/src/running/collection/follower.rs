@@ -8,8 +8,9 @@ use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use super::{Collection, decode};
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::key_change::KeyChange;
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::feed::{Feed, FeedItem};
 use crate::running::link::Link;
 use crate::running::listing::{Pages, Part, Scan, ScanError};

@@ -14,8 +14,9 @@ use tokio::time::{Instant, timeout};
 
 use super::follower::{Follower, Update, Values, apply};
 use super::{Collection, check_is_text};
+use crate::protocol::error_kind::ErrorKind;
 use crate::running::State;
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::lifecycle::Lifecycle;
 use crate::running::link::Link;
 use crate::running::shutdown_steps::{ShutdownSteps, WATCH_END_PAUSE};

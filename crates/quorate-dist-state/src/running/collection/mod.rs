@@ -26,10 +26,11 @@ use serde::de::DeserializeOwned;
 
 use self::non_finite::has_non_finite_float;
 use self::transact::misuse::reject_direct_call;
-use super::error::{Error, ErrorKind};
+use super::error::Error;
 use super::link::Link;
 use super::{State, unexpected};
 use crate::protocol::command::{Expected, Op};
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::reply::Reply;
 
 /// A map from text keys to values of type `T`, in the shared state. It is cheap to clone.

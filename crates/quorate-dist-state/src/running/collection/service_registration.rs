@@ -12,12 +12,13 @@ use tokio::time::sleep;
 
 use super::{Collection, encode};
 use crate::protocol::answer::Found;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::failure::Failure;
 use crate::protocol::key_change::{KeyChange, Watched};
 use crate::protocol::reply::Rejection;
 use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::sessions::Session;
 use crate::running::sessions::retries::has_session_ended;

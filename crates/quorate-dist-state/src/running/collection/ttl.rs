@@ -7,7 +7,8 @@ use serde::de::DeserializeOwned;
 
 use super::Collection;
 use super::transact::misuse::reject_direct_call;
-use crate::running::error::{Error, ErrorKind};
+use crate::protocol::error_kind::ErrorKind;
+use crate::running::error::Error;
 use crate::running::link::Link;
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {

@@ -12,11 +12,12 @@ use tokio::time::timeout;
 use tracing::Span;
 
 use crate::protocol::command::Op;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::failure::Failure;
 use crate::protocol::item::Item;
 use crate::protocol::limits::VALUE_BYTES_MAX;
 use crate::protocol::reply::{Rejection, Reply};
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::Loan;
 use crate::running::sessions::retries::has_session_ended;

@@ -8,9 +8,10 @@ use tokio::time::timeout;
 
 use super::{SOON, expect};
 use crate::protocol::answer::NotDone;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::failure::{Failure, UnknownOutcome};
+use crate::running::State;
 use crate::running::link::{Link, WriteFailure as _};
-use crate::running::{ErrorKind, State};
 
 pub(super) async fn check<L: Link>(state: &State<L>) -> Result<(), String> {
     spawns(state.link()).await?;

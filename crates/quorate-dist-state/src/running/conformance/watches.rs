@@ -4,9 +4,10 @@ use bytes::Bytes;
 use tokio::time::timeout;
 
 use super::{SOON, expect, ok};
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::key_change::Watched;
+use crate::running::State;
 use crate::running::link::Link;
-use crate::running::{ErrorKind, State};
 
 /// Whether a link provides [`Link::changes`], which is optional.
 #[derive(Clone, Copy, PartialEq, Eq)]

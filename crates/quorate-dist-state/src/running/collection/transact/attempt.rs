@@ -13,11 +13,12 @@ use super::misuse::{attempt_has_ended, check_handles};
 use super::safety::SnapshotReader;
 use super::turns::Access;
 use super::workspace::Workspace;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::limits::TXN_MAX;
 use crate::protocol::reply::Rejection;
 use crate::reserved_keys::is_reserved;
 use crate::running::State;
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::link::Link;
 
 pub(super) struct Attempt<L> {

@@ -3,8 +3,9 @@
 use quorate_core::ConsistencyLevel;
 
 use super::interruption::Interrupter;
+use crate::protocol::error_kind::ErrorKind;
 use crate::running::State;
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::link::Link;
 
 tokio::task_local! {

@@ -35,9 +35,10 @@ use self::safety::commit;
 use self::turns::HeldTurns;
 use self::tx::Tx;
 use self::workspace::Workspace;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::link::Link;
 
 impl<L: Link> State<L> {

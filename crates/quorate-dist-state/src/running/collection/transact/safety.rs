@@ -16,9 +16,10 @@ use super::deadlines::Deadlines;
 use super::interruption::Interruption;
 use super::workspace::{Workspace, unchanged};
 use crate::protocol::command::{Condition, Op};
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::item::{Item, Revision};
 use crate::protocol::reply::Reply;
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::link::Link;
 use crate::running::{State, unexpected};
 

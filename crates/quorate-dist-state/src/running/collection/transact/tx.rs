@@ -10,9 +10,10 @@ use serde::de::DeserializeOwned;
 
 use super::attempt::Attempt;
 use super::turns::Access;
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::limits::VALUE_BYTES_MAX;
 use crate::running::collection::{Collection, decode, encode};
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 use crate::running::link::Link;
 
 /// Reads and writes collections inside [`State::transact`](crate::running::State::transact).

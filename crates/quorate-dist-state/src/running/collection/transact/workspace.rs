@@ -7,9 +7,10 @@ use bytes::Bytes;
 
 use super::turns::Access;
 use crate::protocol::command::{Condition, Expected, Op};
+use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::item::{Item, Revision};
 use crate::protocol::limits::{TXN_BYTES_MAX, TXN_MAX};
-use crate::running::error::{Error, ErrorKind};
+use crate::running::error::Error;
 
 #[derive(Default)]
 pub(super) struct Workspace {
