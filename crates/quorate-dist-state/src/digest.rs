@@ -5,21 +5,24 @@
 
 /// A digest under construction.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Digest(u64);
+pub struct Digest(u64);
 
 impl Digest {
     /// An empty digest. Equal contents of different `kind` have different digests.
-    pub(crate) fn new(kind: &str) -> Self {
+    #[must_use]
+    pub fn new(kind: &str) -> Self {
         Self(SEED).bytes(kind.as_bytes())
     }
 
     /// Adds a number.
-    pub(crate) const fn word(self, word: u64) -> Self {
+    #[must_use]
+    pub const fn word(self, word: u64) -> Self {
         Self(fold(self.0 ^ word, FACTOR).wrapping_add(SEED))
     }
 
     /// Adds bytes and their length, so that `ab`, `c` and `a`, `bc` have different digests.
-    pub(crate) fn bytes(self, bytes: &[u8]) -> Self {
+    #[must_use]
+    pub fn bytes(self, bytes: &[u8]) -> Self {
         let (words, rest) = bytes.as_chunks::<8>();
         let digest = words.iter().fold(self.word(bytes.len() as u64), |digest, word| {
             digest.word(u64::from_le_bytes(*word))
@@ -33,7 +36,8 @@ impl Digest {
     }
 
     /// The final digest.
-    pub(crate) const fn finish(self) -> u64 {
+    #[must_use]
+    pub const fn finish(self) -> u64 {
         fold(self.0, SEED)
     }
 }

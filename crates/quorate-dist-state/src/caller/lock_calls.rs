@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use quorate_core::{FencingToken, Unanswered, millis};
 
 use super::Commands;
+use super::numbered_calls::{bytes, extend_call, release_call, run};
 use crate::protocol::answer::{Found, TicketState};
 use crate::protocol::command::{Expected, Op};
 use crate::protocol::item::Revision;
@@ -50,17 +50,6 @@ pub async fn extend(
     extend_call(state, name, ticket, DEFAULT_CALL).await
 }
 
-/// As [`extend`], for one call of the holder.
-pub(crate) async fn extend_call(
-    state: &impl Commands,
-    name: &str,
-    ticket: FencingToken,
-    call: u64,
-) -> Result<bool, Unanswered> {
-    let reply = run(state, LockOp::extend(bytes(name), ticket, call)).await?;
-    Ok(reply == LockReply::Extended { extended: true })
-}
-
 /// As [`LockService::release`](quorate_core::LockService::release).
 pub async fn release(
     state: &impl Commands,
@@ -68,16 +57,6 @@ pub async fn release(
     ticket: FencingToken,
 ) -> Result<(), Unanswered> {
     release_call(state, name, ticket, DEFAULT_CALL).await
-}
-
-/// As [`release`], for one call of the holder.
-pub(crate) async fn release_call(
-    state: &impl Commands,
-    name: &str,
-    ticket: FencingToken,
-    call: u64,
-) -> Result<(), Unanswered> {
-    run(state, LockOp::release(bytes(name), ticket, call)).await.map(drop)
 }
 
 /// As [`LockService::holder`](quorate_core::LockService::holder).
@@ -112,15 +91,4 @@ pub async fn compare_and_swap<S: Commands>(
         Reply::Swapped { swapped, .. } => Ok(swapped),
         other => Err(S::unexpected(&other).into()),
     }
-}
-
-async fn run<S: Commands>(state: &S, op: LockOp) -> Result<LockReply, Unanswered> {
-    match state.execute(Op::Lock(op)).await.map_err(Into::into)? {
-        Reply::Lock(reply) => Ok(reply),
-        other => Err(S::unexpected(&other).into()),
-    }
-}
-
-fn bytes(text: &str) -> Bytes {
-    Bytes::copy_from_slice(text.as_bytes())
 }

@@ -5,6 +5,7 @@
 
 pub(crate) mod into_key;
 pub mod lock_calls;
+pub(crate) mod numbered_calls;
 pub(crate) mod sequence_numbers;
 pub(crate) mod transaction;
 

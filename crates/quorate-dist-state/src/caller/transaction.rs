@@ -7,7 +7,7 @@ use quorate_core::FencingToken;
 
 use super::Commands;
 use super::into_key::IntoKey;
-use crate::protocol::command::{Condition, Expected, Op};
+use crate::protocol::command::{Condition, Expected, Op, set_op};
 use crate::protocol::item::Revision;
 use crate::protocol::reply::Reply;
 
@@ -73,7 +73,7 @@ impl<S: Commands> Transaction<S> {
         value: impl Into<Bytes>,
         ttl: Duration,
     ) -> Self {
-        self.op(Op::set(key.into_key(), value.into(), Some(ttl)))
+        self.op(set_op(key.into_key(), value.into(), Some(ttl)))
     }
 
     /// Deletes `key`, if it exists.

@@ -243,29 +243,25 @@ impl KeyWrite<'_> {
     }
 }
 
+/// Sets `key`, permanently or with a TTL.
+#[must_use]
+pub fn set_op(key: Bytes, value: Bytes, ttl: Option<Duration>) -> Op {
+    match ttl {
+        Some(ttl) => Op::SetWithTtl { key, value, ttl_ms: millis(ttl) },
+        None => Op::Set { key, value },
+    }
+}
+
+/// Sets `key` if it is as expected. It keeps its deadline, and otherwise gets `ttl`.
+#[must_use]
+pub fn swap_op(key: Bytes, expected: Expected, value: Bytes, ttl: Option<Duration>) -> Op {
+    match ttl {
+        Some(ttl) => Op::SwapWithTtl { key, expected, value, ttl_ms: millis(ttl) },
+        None => Op::CompareAndSwap { key, expected, new: Some(value) },
+    }
+}
+
 impl Op {
-    /// Sets `key`, permanently or with a TTL.
-    pub(crate) fn set(key: Bytes, value: Bytes, ttl: Option<Duration>) -> Self {
-        match ttl {
-            Some(ttl) => Self::SetWithTtl { key, value, ttl_ms: millis(ttl) },
-            None => Self::Set { key, value },
-        }
-    }
-
-    /// Sets `key` if it is as expected. It keeps its deadline, and otherwise gets `ttl`.
-    #[cfg(feature = "tokio")]
-    pub(crate) fn swap(
-        key: Bytes,
-        expected: Expected,
-        value: Bytes,
-        ttl: Option<Duration>,
-    ) -> Self {
-        match ttl {
-            Some(ttl) => Self::SwapWithTtl { key, expected, value, ttl_ms: millis(ttl) },
-            None => Self::CompareAndSwap { key, expected, new: Some(value) },
-        }
-    }
-
     /// A short name for logs and spans, such as `set` or `try_lock`.
     #[must_use]
     pub const fn label(&self) -> &'static str {

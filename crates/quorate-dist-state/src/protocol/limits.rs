@@ -18,7 +18,7 @@ pub const TXN_MAX: usize = 128;
 pub const TXN_BYTES_MAX: u64 = 2 << 20;
 
 /// The default of [`Limits::value_bytes_max`].
-pub(crate) const VALUE_BYTES_MAX: usize = 1 << 20;
+pub const VALUE_BYTES_MAX: usize = 1 << 20;
 
 /// The largest number of sessions in one [`Op::ExpireSessions`], and of keys in one [`Op::ExpireKeys`].
 pub const EXPIRE_MAX: usize = 1_024;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::digest::Digest;
 
 /// Call 0, to which the operations without a call number apply. Before format 4, it is the only call of a ticket.
-pub(crate) const DEFAULT_CALL: u64 = 0;
+pub const DEFAULT_CALL: u64 = 0;
 
 /// An operation on a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

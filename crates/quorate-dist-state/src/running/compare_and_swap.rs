@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::link::Link;
 use super::{State, unexpected};
 use crate::caller::into_key::IntoKey;
+use crate::protocol::command::swap_op;
 use crate::protocol::command::{Expected, Op};
 use crate::protocol::reply::Reply;
 use crate::protocol::write_result::Swapped;
@@ -45,5 +46,5 @@ pub async fn swap_with_ttl<L: Link>(
     ttl: Duration,
 ) -> Result<Swapped, L::WriteError> {
     let expected = expected.map_or(Expected::Absent, Expected::Value);
-    state.run_swap(Op::swap(key, expected, new, Some(ttl))).await
+    state.run_swap(swap_op(key, expected, new, Some(ttl))).await
 }

@@ -12,6 +12,7 @@ use super::session_pool::Loan;
 use super::{State, unexpected};
 use crate::caller::into_key::IntoKey;
 use crate::protocol::answer::NotDone;
+use crate::protocol::command::set_op;
 use crate::protocol::command::{Command, Op};
 use crate::protocol::failure::Failure;
 use crate::protocol::reply::Reply;
@@ -48,7 +49,7 @@ impl<L: Link> State<L> {
         value: impl Into<Bytes> + Send,
         ttl: Duration,
     ) -> Result<Written, L::WriteError> {
-        let op = Op::set(key.into_key(), value.into(), Some(ttl));
+        let op = set_op(key.into_key(), value.into(), Some(ttl));
         let ran = self.write(Command { tag: None, op }).await?;
         ran.into_written().map_err(|reply| unexpected(&reply))
     }

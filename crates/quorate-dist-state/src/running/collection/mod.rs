@@ -29,7 +29,9 @@ use self::transact::misuse::reject_direct_call;
 use super::error::Error;
 use super::link::Link;
 use super::{State, unexpected};
-use crate::protocol::command::{Expected, Op};
+use crate::protocol::command::Expected;
+use crate::protocol::command::set_op;
+use crate::protocol::command::swap_op;
 use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::reply::Reply;
 
@@ -124,7 +126,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     pub async fn set(&self, key: &str, value: &T) -> Result<(), Error> {
         reject_direct_call()?;
         let (key, value) = self.entry(key, value)?;
-        let written = self.state.run(Op::set(key.clone(), value, self.ttl)).await;
+        let written = self.state.run(set_op(key.clone(), value, self.ttl)).await;
         written.map(drop).map_err(|error| L::write_error(error).at(&key))
     }
 
@@ -136,7 +138,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     pub async fn create(&self, key: &str, value: &T) -> Result<(), Error> {
         reject_direct_call()?;
         let key = self.full(key);
-        let op = Op::swap(key.clone(), Expected::Absent, encode(&key, value)?, self.ttl);
+        let op = swap_op(key.clone(), Expected::Absent, encode(&key, value)?, self.ttl);
         match self.state.run(op).await {
             Ok(Reply::Swapped { swapped: true, .. }) => Ok(()),
             Ok(Reply::Swapped { .. }) => Err(Error::from(ErrorKind::AlreadyExists).at(&key)),

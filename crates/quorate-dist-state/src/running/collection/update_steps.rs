@@ -11,7 +11,7 @@ use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 use tracing::Span;
 
-use crate::protocol::command::Op;
+use crate::protocol::command::swap_op;
 use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::failure::Failure;
 use crate::protocol::item::Item;
@@ -205,7 +205,7 @@ impl<'a, L: Link> Update<'a, L> {
         if BootClock.now() >= self.deadline {
             return Err(too_late());
         }
-        let op = Op::swap(self.key.clone(), input.expected(), value, self.ttl);
+        let op = swap_op(self.key.clone(), input.expected(), value, self.ttl);
         let error = match self.until_deadline().write_with(session, op).await.map(|ran| ran.reply) {
             Ok(Reply::Swapped { swapped: true, .. }) => return Ok(Swap::Done),
             Ok(Reply::Swapped { current, .. }) => return Ok(Swap::Conflict(current)),

@@ -7,6 +7,8 @@ use std::time::Duration;
 use quorate_core::{Asked, BoxFuture, FencingToken, LockService, Unanswered};
 
 use crate::caller::lock_calls;
+use crate::caller::numbered_calls::extend_call;
+use crate::caller::numbered_calls::release_call;
 use crate::running::State;
 use crate::running::link::Link;
 
@@ -66,7 +68,7 @@ impl<L: Link> LockService for State<L> {
                 Some(store) => self.confirmed(store.extend_within(name, ticket, wait)).await,
                 None => {
                     let state = self.clone().within(wait);
-                    lock_calls::extend_call(&state, name, ticket, self.call).await
+                    extend_call(&state, name, ticket, self.call).await
                 }
             }
         })
@@ -76,7 +78,7 @@ impl<L: Link> LockService for State<L> {
         Box::pin(async move {
             let released = match self.external().await? {
                 Some(store) => store.release(name, ticket).await,
-                None => lock_calls::release_call(self, name, ticket, self.call).await,
+                None => release_call(self, name, ticket, self.call).await,
             };
             if let Some(external) = &self.external {
                 external.forget(ticket);

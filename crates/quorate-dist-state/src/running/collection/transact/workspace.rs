@@ -6,6 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::turns::Access;
+use crate::protocol::command::set_op;
+use crate::protocol::command::swap_op;
 use crate::protocol::command::{Condition, Expected, Op};
 use crate::protocol::error_kind::ErrorKind;
 use crate::protocol::item::{Item, Revision};
@@ -35,8 +37,8 @@ impl Put {
     fn to_op(&self, key: Bytes) -> Op {
         let value = self.value.clone();
         match self.updates {
-            Some(revision) => Op::swap(key, Expected::Revision(revision), value, self.ttl),
-            None => Op::set(key, value, self.ttl),
+            Some(revision) => swap_op(key, Expected::Revision(revision), value, self.ttl),
+            None => set_op(key, value, self.ttl),
         }
     }
 }

@@ -18,7 +18,8 @@ use tokio::time::sleep;
 
 use super::call_number::{CallNumber, new_call};
 use super::take_lock::{LockQueue, QueuePlace, Turn};
-use crate::caller::lock_calls;
+use crate::caller::numbered_calls::extend_call;
+use crate::caller::numbered_calls::release_call;
 use crate::protocol::answer::{Found, LockInfo, TicketState};
 use crate::protocol::failure::Failure;
 use crate::protocol::limits::LOCK_TTL_MS_MAX;
@@ -363,8 +364,7 @@ impl<L: LockQueue> Waiter<L> {
             let found = self.state.read(query, ReadLevel::Local).await;
             if !matches!(found, Ok(Found::Ticket(TicketState::Gone))) {
                 // If this fails, the lock lasts for `CLAIM` or until its guard extends it.
-                let _ = lock_calls::extend_call(&self.state, &self.name, place.ticket, place.call)
-                    .await;
+                let _ = extend_call(&self.state, &self.name, place.ticket, place.call).await;
             }
         }
         self.clean_up().await;
@@ -386,7 +386,7 @@ impl<L: LockQueue> Waiter<L> {
             }
         }
         for QueuePlace { name, ticket, call } in &self.places {
-            let release = || lock_calls::release_call(&self.state, name, *ticket, *call);
+            let release = || release_call(&self.state, name, *ticket, *call);
             if let Err(error) = repeat(patience, release).await {
                 tracing::warn!(lock = name, %error, "could not leave the queue of a lock; the place expires instead");
             }
@@ -405,12 +405,12 @@ impl<L: LockQueue> Waiter<L> {
     /// Tries once to release a place, and returns whether it is gone.
     async fn release(&self, QueuePlace { name, ticket, call }: &QueuePlace) -> bool {
         let state = self.state_with_deadline(self.release_deadline());
-        lock_calls::release_call(&state, name, *ticket, *call).await.is_ok()
+        release_call(&state, name, *ticket, *call).await.is_ok()
     }
 
     async fn extend(&self, place: &QueuePlace) -> Result<bool, Unanswered> {
         let state = self.state_with_deadline(self.request_deadline());
-        lock_calls::extend_call(&state, &self.name, place.ticket, place.call).await
+        extend_call(&state, &self.name, place.ticket, place.call).await
     }
 
     async fn holder(&self, level: ReadLevel) -> Option<LockInfo> {
