@@ -34,6 +34,7 @@ const WITHOUT_SEARCHES: &[&str] = &[
     "quorate-examples",
     "quorate-health",
     "quorate-kubernetes",
+    "quorate-kv",
     "quorate-lock",
     "quorate-machine",
     "quorate-node",

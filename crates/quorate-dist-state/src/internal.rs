@@ -1,14 +1,8 @@
 //! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
 #![doc(hidden)]
 
-pub use crate::caller::numbered_calls::{extend_call, release_call};
-pub use crate::digest::Digest;
-pub use crate::protocol::client_messages::waits_max;
-pub use crate::protocol::command::{set_op, swap_op};
-pub use crate::protocol::error_kind::summary_of;
-pub use crate::protocol::limits::VALUE_BYTES_MAX;
-pub use crate::protocol::lock_op::DEFAULT_CALL;
-pub use crate::protocol::ttl_query::{ttl_in, ttl_item, ttl_query, ttl_subject};
+pub use quorate_kv::internal::*;
+
 #[cfg(feature = "tokio")]
 pub use crate::running::{
     collection::mirror::mirror_bytes,
@@ -25,8 +19,3 @@ pub use crate::running::{
     sessions::retries::{open_command_session, write_command},
     shutdown_steps::{InUse, ShutdownSteps},
 };
-pub use crate::store::image_items::{ImageItem, ImageItems, ImageStart};
-pub use crate::store::keys::KeysView;
-pub use crate::store::keys_view;
-pub use crate::store::rows::with_deadlines;
-pub use crate::store::snapshot::{flip_a_byte, replace_items, take_items};

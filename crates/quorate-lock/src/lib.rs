@@ -59,7 +59,7 @@
 //!
 //! # Out of scope
 //!
-//! Queueing the waiters of a lock is up to the lock service; `quorate-dist-state` does it for a quorate cluster. To
+//! Queueing the waiters of a lock is up to the lock service; `quorate-kv` does it for a quorate cluster. To
 //! choose a primary, use `quorate-failover`.
 //!
 //! # Sources

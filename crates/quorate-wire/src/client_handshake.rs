@@ -1,5 +1,5 @@
 //! The handshake between a client and a node, which checks the protocol version, the cluster and the access token. The
-//! requests that follow it are defined in `quorate-dist-state`.
+//! requests that follow it are defined in `quorate-kv`.
 
 use bytes::Bytes;
 use quorate_core::{ClusterId, NodeId};

@@ -248,7 +248,7 @@ fn limits_agree_with_the_code() {
     let rows = rows.filter(|row| !row.starts_with("limit |")).filter_map(limit_and_value);
     compare(page, rows.collect(), defined.into_iter());
 
-    for line in read("crates/quorate-dist-state/src/protocol/limits.rs").lines() {
+    for line in read("crates/quorate-kv/src/protocol/limits.rs").lines() {
         let limit = line.strip_prefix("    pub ").and_then(|field| field.strip_suffix(": u64,"));
         let is_there = limit.is_none_or(|limit| definitions.contains(&format!("| {limit}: ")));
         assert!(is_there, "limits.txt and {page} lack a limit: add a row for {}", line.trim());

@@ -3,14 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_kv::internal::swap_op;
+use quorate_kv::{Expected, IntoKey, Op, Reply, Swapped};
 
 use super::link::Link;
 use super::{State, unexpected};
-use crate::caller::into_key::IntoKey;
-use crate::protocol::command::swap_op;
-use crate::protocol::command::{Expected, Op};
-use crate::protocol::reply::Reply;
-use crate::protocol::write_result::Swapped;
 
 impl<L: Link> State<L> {
     /// Sets `key` to `new` if it holds `expected`. In both, `None` means that the key does not

@@ -4,16 +4,12 @@
 use std::time::Duration;
 
 use quorate_core::{Asked, BoxFuture};
+use quorate_kv::{Failure, IntoKey, NotDone, Query, ReadLevel, Seen};
 
 use super::State;
 use super::lifecycle::{LifecycleHooks, NoHooks};
 use super::link::Link;
 use super::shutdown_steps::ShutdownSteps;
-use crate::caller::into_key::IntoKey;
-use crate::protocol::answer::NotDone;
-use crate::protocol::failure::Failure;
-use crate::protocol::key_change::Seen;
-use crate::protocol::request::{Query, ReadLevel};
 
 #[doc(hidden)]
 impl<L: Link> State<L> {

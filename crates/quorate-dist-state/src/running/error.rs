@@ -4,10 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use quorate_core::Unanswered;
-
-use crate::protocol::answer::NotDone;
-use crate::protocol::error_kind::{ErrorKind, summary_of};
-use crate::protocol::lock_error::LockError;
+use quorate_kv::internal::summary_of;
+use quorate_kv::{ErrorKind, LockError, NotDone};
 
 /// Why a call did not succeed. A write may have taken effect only if the kind is [`ErrorKind::Unknown`].
 ///
@@ -136,8 +134,7 @@ mod tests {
     use axum_core::response::IntoResponse as _;
 
     use super::*;
-    use crate::protocol::failure::{Failure, UnknownOutcome};
-    use crate::protocol::reply::Rejection;
+    use quorate_kv::{Failure, Rejection, UnknownOutcome};
 
     #[test]
     fn each_error_has_its_http_status_and_only_an_outage_asks_for_a_retry() {

@@ -3,9 +3,8 @@
 use std::mem;
 
 use quorate_core::mutant;
+use quorate_kv::{KeyChange, Revision, Watched};
 
-use crate::protocol::item::Revision;
-use crate::protocol::key_change::{KeyChange, Watched};
 use crate::running::error::Error;
 use crate::running::watch::{Changes, Progress};
 
@@ -57,7 +56,8 @@ impl Feed {
                     }
                     FeedItem::Transaction(mem::replace(&mut self.open, vec![change]))
                 }
-                Ok(Progress::Watched(Watched::Gap { .. })) => FeedItem::Gap,
+                // Reading everything again is right for a gap, and safe for anything else.
+                Ok(Progress::Watched(_)) => FeedItem::Gap,
                 Ok(Progress::Reached) => self.close(),
                 Ok(Progress::Quiet) => FeedItem::Quiet,
                 Err(error) => return Some(Err(error)),

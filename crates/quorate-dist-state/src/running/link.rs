@@ -10,21 +10,16 @@ use quorate_core::{
     Asked, BoxFuture, ConsistencyLevel, FencingToken, Instant, LogId, NodeId, Unanswered,
     WriteStatus,
 };
+use quorate_kv::{
+    Command, ErrorKind, Failure, Found, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen,
+    UnknownOutcome,
+};
 
 use super::State;
 use super::deprecated::hooks_of;
 use super::error::{Error, without_effect};
 use super::pools::Pools;
 use super::watch::Changes;
-use crate::protocol::answer::{Found, NotDone};
-use crate::protocol::command::Command;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::failure::{Failure, UnknownOutcome};
-use crate::protocol::item::Revision;
-use crate::protocol::key_change::Seen;
-use crate::protocol::lock_error::LockError;
-use crate::protocol::request::{Query, ReadLevel};
-use crate::protocol::write_result::Ran;
 
 /// Connects a [`State`] to the cluster, through a node in this process or over the network. Each call ends by its
 /// deadline.

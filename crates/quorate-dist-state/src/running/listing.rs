@@ -7,17 +7,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
+use quorate_kv::{ErrorKind, Failure, IntoKey, Item, KeyChange, Listing, NotDone, Page, Revision};
 
 use super::State;
 use super::feed::{Feed, FeedItem};
 use super::link::Link;
 use super::watch::Changes;
-use crate::caller::into_key::IntoKey;
-use crate::protocol::answer::NotDone;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::failure::Failure;
-use crate::protocol::item::{Item, Listing, Page, Revision};
-use crate::protocol::key_change::KeyChange;
 
 impl<L: Link> State<L> {
     /// All keys that start with `prefix`, in order, as they were at one moment during the call. To follow them,

@@ -37,6 +37,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{ConsistencyLevel, millis};
+pub use quorate_kv::ErrorKind;
+use quorate_kv::internal::DEFAULT_CALL;
+use quorate_kv::{NotDone, Op, Reply, Revision, UnknownOutcome};
 
 pub use self::collection::Collection;
 pub use self::collection::events::{Event, Events};
@@ -60,13 +63,6 @@ pub use self::sessions::Session;
 pub use self::sessions::ephemeral_keys::Entry;
 use self::shutdown_steps::{InUse, ShutdownSteps};
 pub use self::watch::{ChangeSource, Changes};
-use crate::protocol::answer::NotDone;
-use crate::protocol::command::Op;
-pub use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::failure::UnknownOutcome;
-use crate::protocol::item::Revision;
-use crate::protocol::lock_op::DEFAULT_CALL;
-use crate::protocol::reply::Reply;
 
 /// A handle to the shared state. It is cheap to clone.
 ///

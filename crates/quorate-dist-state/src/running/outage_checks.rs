@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use parking_lot::Mutex;
+use quorate_kv::{Query, ReadLevel};
 use tokio::sync::{mpsc, oneshot};
 
 use super::error::Error;
 use super::link::Link;
 use super::{State, WAIT};
-use crate::protocol::request::{Query, ReadLevel};
 
 type Waiter = oneshot::Sender<Result<(), Error>>;
 

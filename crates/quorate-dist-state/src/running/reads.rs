@@ -3,18 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_kv::internal::{ttl_in, ttl_query};
+use quorate_kv::{
+    Failure, Found, IntoKey, Item, NotDone, Page, Query, ReadLevel, Revision, Staleness,
+};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
 use super::State;
 use super::link::Link;
 use super::writes::{key_field, record_value};
-use crate::caller::into_key::IntoKey;
-use crate::protocol::answer::{Found, NotDone};
-use crate::protocol::failure::Failure;
-use crate::protocol::item::{Item, Page, Revision};
-use crate::protocol::request::{Query, ReadLevel, Staleness};
-use crate::protocol::ttl_query::{ttl_in, ttl_query};
 
 impl<L: Link> State<L> {
     /// The item of `key`. Includes every write acknowledged before the call.

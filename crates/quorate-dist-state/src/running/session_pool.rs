@@ -7,10 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::internal::limit;
 use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_kv::{SEQ_WINDOW, SessionId, Tag};
 use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
-
-use crate::protocol::command::{SessionId, Tag};
-use crate::protocol::limits::SEQ_WINDOW;
 
 #[derive(Debug)]
 pub(super) struct SessionPool {

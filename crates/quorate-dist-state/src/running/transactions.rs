@@ -1,15 +1,10 @@
 //! The entry point for raw transactions, and how a [`State`] executes the [`Commands`] of transactions and lock services.
 
 use quorate_core::Unanswered;
+use quorate_kv::{Command, Commands, Found, Op, Query, ReadLevel, Reply, Transaction};
 
 use super::link::Link;
 use super::{State, unexpected};
-use crate::caller::Commands;
-use crate::caller::transaction::Transaction;
-use crate::protocol::answer::Found;
-use crate::protocol::command::{Command, Op};
-use crate::protocol::reply::Reply;
-use crate::protocol::request::{Query, ReadLevel};
 
 impl<L: Link> State<L> {
     /// Begins a transaction on raw keys: up to 128 conditions and changes, 2 MiB in all, and each key changed at most

@@ -18,13 +18,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use quorate_core::internal::limit;
 use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_kv::internal::VALUE_BYTES_MAX;
+use quorate_kv::{Expected, Item, Revision};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tokio::time::sleep;
 
 use super::update_pace::Pace;
-use crate::protocol::command::Expected;
-use crate::protocol::item::{Item, Revision};
-use crate::protocol::limits::VALUE_BYTES_MAX;
 
 /// The most swaps in a round: a quarter of the session pool, so that a hot key leaves room for other writes.
 pub(super) const SWAPS_MAX: usize = 256;

@@ -9,14 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use parking_lot::Mutex;
+use quorate_kv::{ErrorKind, IntoKey, Revision, Seen, Watched};
 
 use super::State;
 use super::error::Error;
 use super::link::Link;
-use crate::caller::into_key::IntoKey;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::item::Revision;
-use crate::protocol::key_change::{Seen, Watched};
 
 /// Every change of the keys with a common prefix, once and in order, or an explicit gap: see [`State::changes`].
 ///

@@ -4,19 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::internal::is_simulated;
+use quorate_kv::internal::set_op;
+use quorate_kv::{Command, Failure, IntoKey, NotDone, Op, Ran, Reply, Written};
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
 use super::link::{Link, WriteFailure};
 use super::session_pool::Loan;
 use super::{State, unexpected};
-use crate::caller::into_key::IntoKey;
-use crate::protocol::answer::NotDone;
-use crate::protocol::command::set_op;
-use crate::protocol::command::{Command, Op};
-use crate::protocol::failure::Failure;
-use crate::protocol::reply::Reply;
-use crate::protocol::write_result::{Ran, Written};
 
 impl<L: Link> State<L> {
     /// Sets `key` to `value`, and removes any TTL that it had.

@@ -15,7 +15,7 @@ use xtask::{root, say};
 
 /// The protocol crates. They must not depend on each other.
 const PROTOCOLS: &[&str] =
-    &["membership", "election", "replication", "dist-state", "failover", "health", "multi-master"];
+    &["membership", "election", "replication", "kv", "failover", "health", "multi-master"];
 
 /// Crates without input and output: no runtime, socket, file or clock.
 const SANS_IO: &[&str] = &[
@@ -26,6 +26,7 @@ const SANS_IO: &[&str] = &[
     "quorate-election",
     "quorate-raft",
     "quorate-replication",
+    "quorate-kv",
     "quorate-dist-state",
     "quorate-failover",
     "quorate-health",
@@ -136,6 +137,14 @@ fn manifest(folder: &Path, broken: &mut Vec<String>) {
         for other in ["quorate-wire", "quorate-storage"] {
             forbid(other, "protocol crates must not encode messages or write files");
         }
+    }
+    if name == "quorate-dist-state" {
+        for other in PROTOCOLS.iter().filter(|other| **other != "kv").chain(&["wire", "storage"]) {
+            forbid(&format!("quorate-{other}"), "the API must reach the cluster through a `Link`");
+        }
+    }
+    if name == "quorate-sim-cluster" {
+        forbid("quorate-dist-state", "use quorate-kv, or each change to the API rebuilds it");
     }
     if name == "quorate" {
         for other in ["axum", "hyper", "quorate-sim", "quorate-lin", "quorate-node"] {

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_kv::{ErrorKind, KeyChange};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use super::{Collection, decode};
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::key_change::KeyChange;
 use crate::running::error::Error;
 use crate::running::feed::{Feed, FeedItem};
 use crate::running::link::Link;

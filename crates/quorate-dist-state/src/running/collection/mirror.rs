@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Unanswered, buggify};
+use quorate_kv::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
@@ -14,7 +15,6 @@ use tokio::time::{Instant, timeout};
 
 use super::follower::{Follower, Update, Values, apply};
 use super::{Collection, check_is_text};
-use crate::protocol::error_kind::ErrorKind;
 use crate::running::State;
 use crate::running::error::Error;
 use crate::running::lifecycle::Lifecycle;

@@ -21,6 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_kv::internal::{set_op, swap_op};
+use quorate_kv::{ErrorKind, Expected, Reply};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -29,11 +31,6 @@ use self::transact::misuse::reject_direct_call;
 use super::error::Error;
 use super::link::Link;
 use super::{State, unexpected};
-use crate::protocol::command::Expected;
-use crate::protocol::command::set_op;
-use crate::protocol::command::swap_op;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::reply::Reply;
 
 /// A map from text keys to values of type `T`, in the shared state. It is cheap to clone.
 ///

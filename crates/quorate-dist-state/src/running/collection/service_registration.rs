@@ -5,18 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
+use quorate_kv::{ErrorKind, Failure, Found, KeyChange, Query, ReadLevel, Rejection, Watched};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
 use super::{Collection, encode};
-use crate::protocol::answer::Found;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::failure::Failure;
-use crate::protocol::key_change::{KeyChange, Watched};
-use crate::protocol::reply::Rejection;
-use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::error::Error;
 use crate::running::link::{Link, WriteFailure as _};

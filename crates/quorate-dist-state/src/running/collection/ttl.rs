@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use quorate_kv::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Collection;
 use super::transact::misuse::reject_direct_call;
-use crate::protocol::error_kind::ErrorKind;
 use crate::running::error::Error;
 use crate::running::link::Link;
 

@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
+use quorate_kv::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::Instrument as _;
@@ -15,7 +16,6 @@ use super::unknown_fields::{Versions, with_unknown_fields};
 use super::update_steps::{Changed, Update};
 use super::{Collection, check_floats, decode};
 use crate::deprecated::field_inference::with_inferred_fields;
-use crate::protocol::error_kind::ErrorKind;
 use crate::running::error::Error;
 use crate::running::link::Link;
 use crate::running::update_queue::SWAPS_MAX;

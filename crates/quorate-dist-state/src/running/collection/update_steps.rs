@@ -7,16 +7,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_kv::internal::{VALUE_BYTES_MAX, swap_op};
+use quorate_kv::{ErrorKind, Failure, Item, Rejection, Reply};
 use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 use tracing::Span;
 
-use crate::protocol::command::swap_op;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::failure::Failure;
-use crate::protocol::item::Item;
-use crate::protocol::limits::VALUE_BYTES_MAX;
-use crate::protocol::reply::{Rejection, Reply};
 use crate::running::error::Error;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::Loan;

@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use quorate_core::Unanswered;
+use quorate_kv::{ErrorKind, Failure, NotDone, UnknownOutcome};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::{SOON, expect};
-use crate::protocol::answer::NotDone;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::failure::{Failure, UnknownOutcome};
 use crate::running::State;
 use crate::running::link::{Link, WriteFailure as _};
 

@@ -1,11 +1,9 @@
 //! The rules for the levels and the deadlines of writes and reads.
 
 use quorate_core::ConsistencyLevel;
+use quorate_kv::{Found, Query, ReadLevel, Revision};
 
 use super::{ROUNDS, ends_by_deadline, expect, ok};
-use crate::protocol::answer::Found;
-use crate::protocol::item::Revision;
-use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::link::Link;
 

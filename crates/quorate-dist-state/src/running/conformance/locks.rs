@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, LockService as _, certain};
+use quorate_kv::{Found, Query, ReadLevel, TicketState};
 use tokio::time::timeout;
 
 use super::{PATIENCE, SOON, ends_by_deadline, expect, ok, value};
-use crate::protocol::answer::{Found, TicketState};
-use crate::protocol::request::{Query, ReadLevel};
 use crate::running::link::{Link, TakeLock};
 use crate::running::{State, new_call};
 

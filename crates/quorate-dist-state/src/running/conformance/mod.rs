@@ -12,12 +12,11 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_kv::{Query, ReadLevel, Revision};
 use tokio::time::{Instant, timeout};
 
 use super::State;
 use super::link::Link;
-use crate::protocol::item::Revision;
-use crate::protocol::request::{Query, ReadLevel};
 
 /// Checks an implementation of [`Link`] in about twenty seconds, through two independent handles to the same state. It
 /// uses keys and locks that begin with `prefix`, which must be unused. It includes

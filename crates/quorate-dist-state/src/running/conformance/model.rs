@@ -2,18 +2,14 @@
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, Rng};
+use quorate_kv::{
+    Command, Condition, Expected, Failure, KeyChange, Limits, Op, Reply, Revision, Store, Watched,
+};
 
 use super::watches::Watches;
 use super::{expect, ok};
-use crate::protocol::command::{Command, Condition, Expected, Op};
-use crate::protocol::failure::Failure;
-use crate::protocol::item::Revision;
-use crate::protocol::key_change::{KeyChange, Watched};
-use crate::protocol::limits::Limits;
-use crate::protocol::reply::Reply;
 use crate::running::State;
 use crate::running::link::{Link, WriteFailure as _};
-use crate::store::Store;
 
 pub(super) async fn compare<L: Link>(
     states: [&State<L>; 2],

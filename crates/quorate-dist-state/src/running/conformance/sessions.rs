@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_kv::Op;
 use tokio::time::{sleep, timeout};
 
 use super::{PATIENCE, SOON, expect, ok, value};
-use crate::protocol::command::Op;
 use crate::running::State;
 use crate::running::link::{Link, WriteFailure as _};
 

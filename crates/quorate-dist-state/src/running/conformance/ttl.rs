@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use quorate_kv::Watched;
 use tokio::time::{sleep, timeout};
 
 use super::watches::Watches;
 use super::{SOON, expect, ok, value};
-use crate::protocol::key_change::Watched;
 use crate::running::State;
 use crate::running::link::{Link, WriteFailure as _};
 

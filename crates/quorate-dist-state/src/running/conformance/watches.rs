@@ -1,11 +1,10 @@
 //! The rules for [`Link::changes`], and a real mirror on top of it.
 
 use bytes::Bytes;
+use quorate_kv::{ErrorKind, Watched};
 use tokio::time::timeout;
 
 use super::{SOON, expect, ok};
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::key_change::Watched;
 use crate::running::State;
 use crate::running::link::Link;
 

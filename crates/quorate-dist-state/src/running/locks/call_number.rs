@@ -1,8 +1,7 @@
 //! The numbers that tell the calls of one lock owner apart.
 
 use quorate_core::entropy;
-
-use crate::protocol::lock_op::DEFAULT_CALL;
+use quorate_kv::internal::DEFAULT_CALL;
 
 /// Which call holds or waits for a lock. The protocol sends both `Shared` and `Unnumbered` as [`DEFAULT_CALL`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

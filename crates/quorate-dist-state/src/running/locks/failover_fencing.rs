@@ -13,14 +13,10 @@ use quorate_core::internal::reserved_names::STORE_ID;
 use quorate_core::{
     Asked, BootClock, Clock as _, FencingToken, Instant, LockService, Unanswered, entropy,
 };
+use quorate_kv::{Failure, Found, LOCK_TTL_MS_MAX, NotDone, Query, ReadLevel, lock_calls};
 use quorate_lock::internal::STORE_ID_PREFIX;
 use quorate_lock::store_id;
 
-use crate::caller::lock_calls;
-use crate::protocol::answer::{Found, NotDone};
-use crate::protocol::failure::Failure;
-use crate::protocol::limits::LOCK_TTL_MS_MAX;
-use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::link::Link;
 

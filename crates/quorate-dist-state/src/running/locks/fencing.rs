@@ -7,15 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::internal::GuardStatus;
 use quorate_core::{BootClock, Clock as _, Fenced, FencingToken, Instant};
+use quorate_kv::internal::DEFAULT_CALL;
+use quorate_kv::{Command, Failure, NotDone, Op, Ran, Rejection, Reply, UnknownOutcome};
 
 use super::bytes;
 use super::failover_fencing::FailoverStore;
-use crate::protocol::answer::NotDone;
-use crate::protocol::command::{Command, Op};
-use crate::protocol::failure::{Failure, UnknownOutcome};
-use crate::protocol::lock_op::DEFAULT_CALL;
-use crate::protocol::reply::{Rejection, Reply};
-use crate::protocol::write_result::Ran;
 use crate::running::State;
 use crate::running::link::Link;
 

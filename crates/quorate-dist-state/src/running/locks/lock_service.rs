@@ -5,10 +5,9 @@
 use std::time::Duration;
 
 use quorate_core::{Asked, BoxFuture, FencingToken, LockService, Unanswered};
+use quorate_kv::internal::{extend_call, release_call};
+use quorate_kv::lock_calls;
 
-use crate::caller::lock_calls;
-use crate::caller::numbered_calls::extend_call;
-use crate::caller::numbered_calls::release_call;
 use crate::running::State;
 use crate::running::link::Link;
 

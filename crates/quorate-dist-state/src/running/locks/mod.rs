@@ -26,6 +26,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, FencingToken, Lease, millis};
+use quorate_kv::internal::DEFAULT_CALL;
+use quorate_kv::{Failure, LockError, LockOp, LockReply, Op, Reply};
 use quorate_lock::Lock;
 use tracing::Instrument as _;
 use tracing::field::Empty;
@@ -36,11 +38,6 @@ use super::link::{Link, TakeLock, TakenLock};
 use super::pools::Pools;
 use super::shutdown_steps::long_lock_wait_ends;
 use super::{State, unexpected};
-use crate::protocol::command::Op;
-use crate::protocol::failure::Failure;
-use crate::protocol::lock_error::LockError;
-use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
-use crate::protocol::reply::{LockReply, Reply};
 
 impl<L: Link> State<L> {
     /// The same handle with a named owner. Locks that are acquired through handles with the same name belong to one

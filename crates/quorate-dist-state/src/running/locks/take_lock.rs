@@ -3,14 +3,10 @@
 use std::time::Duration;
 
 use quorate_core::{BootClock, BoxFuture, Clock as _, FencingToken, Instant};
+use quorate_kv::{Failure, Found, LockError, Query, ReadLevel, TicketState, is_reserved};
 use tokio::sync::oneshot;
 
 use super::waiter::Waiter;
-use crate::protocol::answer::{Found, TicketState};
-use crate::protocol::failure::Failure;
-use crate::protocol::lock_error::LockError;
-use crate::protocol::request::{Query, ReadLevel};
-use crate::reserved_keys::is_reserved;
 use crate::running::link::{Link, TakeLock, TakenLock};
 
 /// A [`Link`] that tells a waiter when its turn has come.

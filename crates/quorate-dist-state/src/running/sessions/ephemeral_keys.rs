@@ -2,14 +2,11 @@
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Lease, certain};
+use quorate_kv::{IntoKey, Op, Reply, SessionId, UnknownOutcome};
 use quorate_lock::{reached, renew};
 use tokio::sync::{Notify, watch};
 
 use super::Session;
-use crate::caller::into_key::IntoKey;
-use crate::protocol::command::{Op, SessionId};
-use crate::protocol::failure::UnknownOutcome;
-use crate::protocol::reply::Reply;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::{State, unexpected};
 

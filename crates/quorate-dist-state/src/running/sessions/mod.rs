@@ -10,15 +10,12 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use quorate_core::Lease;
+use quorate_kv::{Command, NotDone, Op, Reply, SequenceNumbers, SessionId, Tag};
 use tokio::sync::watch;
 
 use self::ephemeral_keys::Kept;
 use super::link::{Link, WriteFailure as _};
 use super::{State, unexpected};
-use crate::caller::sequence_numbers::SequenceNumbers;
-use crate::protocol::answer::NotDone;
-use crate::protocol::command::{Command, Op, SessionId, Tag};
-use crate::protocol::reply::Reply;
 
 /// A session of the cluster, opened by [`State::session`]. Its methods fail as [`State::set`] does.
 #[derive(Debug)]

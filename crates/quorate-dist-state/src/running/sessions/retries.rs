@@ -6,16 +6,13 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use quorate_core::internal::Backoff;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
+use quorate_kv::{
+    Command, Failure, NotDone, Op, Ran, Rejection, Reply, StateMachineOp, Tag, UnknownOutcome,
+};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
 
-use crate::protocol::answer::NotDone;
-use crate::protocol::command::{Command, Op, Tag};
-use crate::protocol::failure::{Failure, UnknownOutcome};
-use crate::protocol::reply::{Rejection, Reply};
-use crate::protocol::state_machine::StateMachineOp;
-use crate::protocol::write_result::Ran;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::{Loan, SessionPool, TurnToOpen};
 use crate::running::writes::{record_outcome, write_span};

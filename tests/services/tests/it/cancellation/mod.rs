@@ -200,7 +200,7 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         ("State", "quorate-dist-state/src/running/compare_and_swap.rs"),
         ("State", "quorate-dist-state/src/running/remote_client.rs"),
         ("State", "quorate-dist-state/src/running/locks/mod.rs"),
-        ("Transaction", "quorate-dist-state/src/caller/transaction.rs"),
+        ("Transaction", "quorate-kv/src/caller/transaction.rs"),
         ("Session", "quorate-dist-state/src/running/sessions/mod.rs"),
         ("Session", "quorate-dist-state/src/running/sessions/ephemeral_keys.rs"),
         ("Collection", "quorate-dist-state/src/running/collection/mod.rs"),

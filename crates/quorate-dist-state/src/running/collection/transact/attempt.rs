@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
+use quorate_kv::{ErrorKind, Rejection, TXN_MAX, is_reserved};
 use tokio::sync::{mpsc, oneshot};
 
 use super::deadlines::Deadlines;
@@ -13,10 +14,6 @@ use super::misuse::{attempt_has_ended, check_handles};
 use super::safety::SnapshotReader;
 use super::turns::Access;
 use super::workspace::Workspace;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::limits::TXN_MAX;
-use crate::protocol::reply::Rejection;
-use crate::reserved_keys::is_reserved;
 use crate::running::State;
 use crate::running::error::Error;
 use crate::running::link::Link;

@@ -20,11 +20,10 @@ use futures_util::FutureExt as _;
 use futures_util::future::{Shared, WeakShared};
 use parking_lot::Mutex;
 use quorate_core::{BootClock, BoxFuture, Clock as _, FencingToken, Instant};
+use quorate_kv::internal::Digest;
+use quorate_kv::{Found, LockInfo, Query, ReadLevel};
 use tokio::time::timeout;
 
-use crate::digest::Digest;
-use crate::protocol::answer::{Found, LockInfo};
-use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::link::Link;
 

@@ -1,9 +1,9 @@
 //! Detects calls that look like part of a transaction, but wouldn't get its guarantees or would lose their own.
 
 use quorate_core::ConsistencyLevel;
+use quorate_kv::ErrorKind;
 
 use super::interruption::Interrupter;
-use crate::protocol::error_kind::ErrorKind;
 use crate::running::State;
 use crate::running::error::Error;
 use crate::running::link::Link;

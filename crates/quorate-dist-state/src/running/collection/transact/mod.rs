@@ -21,6 +21,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::future::maybe_done;
+use quorate_kv::{ErrorKind, Query, ReadLevel};
 use tokio::time::timeout;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
@@ -35,8 +36,6 @@ use self::safety::commit;
 use self::turns::HeldTurns;
 use self::tx::Tx;
 use self::workspace::Workspace;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::error::Error;
 use crate::running::link::Link;

@@ -11,14 +11,11 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, mutant};
+use quorate_kv::{Condition, ErrorKind, Item, Op, Reply, Revision};
 
 use super::deadlines::Deadlines;
 use super::interruption::Interruption;
 use super::workspace::{Workspace, unchanged};
-use crate::protocol::command::{Condition, Op};
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::item::{Item, Revision};
-use crate::protocol::reply::Reply;
 use crate::running::error::Error;
 use crate::running::link::Link;
 use crate::running::{State, unexpected};

@@ -5,13 +5,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_kv::ErrorKind;
+use quorate_kv::internal::VALUE_BYTES_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::attempt::Attempt;
 use super::turns::Access;
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::limits::VALUE_BYTES_MAX;
 use crate::running::collection::{Collection, decode, encode};
 use crate::running::error::Error;
 use crate::running::link::Link;

@@ -4,14 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_kv::internal::{set_op, swap_op};
+use quorate_kv::{Condition, ErrorKind, Expected, Item, Op, Revision, TXN_BYTES_MAX, TXN_MAX};
 
 use super::turns::Access;
-use crate::protocol::command::set_op;
-use crate::protocol::command::swap_op;
-use crate::protocol::command::{Condition, Expected, Op};
-use crate::protocol::error_kind::ErrorKind;
-use crate::protocol::item::{Item, Revision};
-use crate::protocol::limits::{TXN_BYTES_MAX, TXN_MAX};
 use crate::running::error::Error;
 
 #[derive(Default)]

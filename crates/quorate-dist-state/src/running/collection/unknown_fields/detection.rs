@@ -7,9 +7,10 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_kv::internal::Digest;
+
 use super::RoundTrip;
 use super::json::{Json, Outline, Position};
-use crate::digest::Digest;
 
 /// The unknown fields of `stored`, which the type writes back as `written`.
 ///

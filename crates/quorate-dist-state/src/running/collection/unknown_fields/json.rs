@@ -4,9 +4,8 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use quorate_kv::internal::Digest;
 use serde_json::value::RawValue;
-
-use crate::digest::Digest;
 
 /// A value, or one of its fields or elements.
 pub(super) struct Json<'a> {

@@ -12,24 +12,19 @@ use bytes::Bytes;
 use quorate_core::{
     BootClock, Clock as _, FencingToken, Instant, Lease, Unanswered, entropy, millis,
 };
+use quorate_kv::internal::{DEFAULT_CALL, extend_call, release_call};
+use quorate_kv::{
+    CLAIM, Failure, Found, LOCK_TTL_MS_MAX, LockError, LockInfo, LockOp, LockReply, Query,
+    ReadLevel, TicketState,
+};
 use quorate_lock::{refresh, repeat};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::call_number::{CallNumber, new_call};
 use super::take_lock::{LockQueue, QueuePlace, Turn};
-use crate::caller::numbered_calls::extend_call;
-use crate::caller::numbered_calls::release_call;
-use crate::protocol::answer::{Found, LockInfo, TicketState};
-use crate::protocol::failure::Failure;
-use crate::protocol::limits::LOCK_TTL_MS_MAX;
-use crate::protocol::lock_error::LockError;
-use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
-use crate::protocol::reply::LockReply;
-use crate::protocol::request::{Query, ReadLevel};
 use crate::running::State;
 use crate::running::link::{TakeLock, TakenLock, WriteFailure as _};
-use crate::store::locks::CLAIM;
 
 /// Closes when the caller has dropped its future.
 type Caller = oneshot::Sender<Result<TakenLock, LockError>>;

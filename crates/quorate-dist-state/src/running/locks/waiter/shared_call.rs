@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use quorate_core::{BootClock, Clock as _, Instant, Lease};
+use quorate_kv::internal::DEFAULT_CALL;
+use quorate_kv::{LockError, LockReply};
 use tokio::time::sleep;
 
 use super::{Caller, RETRY, Waiter, is_final};
-use crate::protocol::lock_error::LockError;
-use crate::protocol::lock_op::DEFAULT_CALL;
-use crate::protocol::reply::LockReply;
 use crate::running::link::{TakenLock, WriteFailure as _};
 use crate::running::locks::call_number::{CallNumber, new_call};
 use crate::running::locks::take_lock::{LockQueue, QueuePlace};

@@ -1,4 +1,4 @@
-//! The tests of quorate-dist-state.
+//! The tests of quorate-kv.
 
 mod invariants;
 mod key_ttl;

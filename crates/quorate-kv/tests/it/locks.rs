@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_core::{Applied, ClusterTime, LogId};
-use quorate_dist_state::{
+use quorate_kv::{
     CLAIM, Command, Condition, Expected, FencingToken, LimitKind, Limits, LockOp, LockReply, Op,
     Rejection, Reply, Revision, Store, TICKETS_MAX, TXN_MAX,
 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_core::ClusterTime;
-use quorate_dist_state::{
+use quorate_kv::{
     Command, Condition, Expected, FencingToken, LimitKind, Limits, LockOp, Op, Rejection, Reply,
     Revision, SESSION_KEYS_MAX, SessionId, StateMachineOp, Store, TXN_MAX,
 };

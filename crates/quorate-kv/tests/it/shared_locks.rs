@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use quorate_dist_state::{
-    CALLS_MAX, CLAIM, FencingToken, LockOp, LockReply, Op, Rejection, Reply, Store,
-};
+use quorate_kv::{CALLS_MAX, CLAIM, FencingToken, LockOp, LockReply, Op, Rejection, Reply, Store};
 
 use crate::locks::Locks;
 

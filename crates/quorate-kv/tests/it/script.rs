@@ -5,7 +5,7 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quorate_core::{Applied, ClusterTime, LogId};
-use quorate_dist_state::{Command, Expected, Limits, Op, Revision, SessionId, Tag};
+use quorate_kv::{Command, Expected, Limits, Op, Revision, SessionId, Tag};
 
 /// A command with the id and time of its log entry.
 pub(crate) type Step = (Applied, Command);

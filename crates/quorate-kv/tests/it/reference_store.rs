@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime};
-use quorate_dist_state::{
+use quorate_kv::{
     Command, Expected, Item, Limits, Op, Rejection, Reply, Revision, SEQ_WINDOW, SessionId,
 };
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_core::{Applied, ClusterTime, LogId};
-use quorate_dist_state::{
+use quorate_kv::{
     Command, Image, Item, Op, Page, Rejection, Reply, RestoreError, Revision, SEQ_WINDOW,
     SessionId, Store, Tag,
 };

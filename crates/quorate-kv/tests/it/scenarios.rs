@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId};
-use quorate_dist_state::{
+use quorate_kv::{
     Command, EXPIRE_MAX, Expected, Image, Limits, Op, Rejection, Reply, RestoreError, Revision,
     SEQ_WINDOW, SessionId, Store, Tag,
 };

@@ -63,7 +63,7 @@ impl Ran {
 ///
 /// ```compile_fail
 /// # #![deny(unused_must_use)]
-/// # fn compare_and_swap() -> Option<quorate_dist_state::Swapped> { None }
+/// # fn compare_and_swap() -> Option<quorate_kv::Swapped> { None }
 /// compare_and_swap().unwrap();
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
