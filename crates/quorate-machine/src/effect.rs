@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use quorate_core::{ClusterId, DiskId, Instant, Lane, NodeId, Record, Snapshot, Token};
-use quorate_dist_state::{Answer, KeyChange, Request};
+use quorate_kv::{Answer, KeyChange, Request};
 use quorate_membership::{Channel, HealthDigest, Packet};
 use quorate_replication::SnapshotHead;
 

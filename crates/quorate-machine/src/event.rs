@@ -124,7 +124,7 @@ pub enum NodeEvent {
     /// `eventual`. The node keeps them, so that an operator can have them written again. Reported
     /// once the loss is certain, and after each start.
     Rejected {
-        /// The id of the batch: see [`Request::Rejected`](quorate_dist_state::Request::Rejected).
+        /// The id of the batch: see [`Request::Rejected`](quorate_kv::Request::Rejected).
         id: LogId,
         /// The number of writes.
         writes: usize,

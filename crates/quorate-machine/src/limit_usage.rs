@@ -1,6 +1,6 @@
 //! The limits at which the state refuses writes. Metrics, the log and the health summary all use this table.
 
-use quorate_dist_state::{Store, TICKETS_MAX};
+use quorate_kv::{Store, TICKETS_MAX};
 
 use crate::cluster::state_cap::state_cap;
 
@@ -66,7 +66,7 @@ pub const fn multi_master_usage(used: usize, max: usize) -> LimitUsage {
 #[cfg(test)]
 mod tests {
     use quorate_core::{Applied, ClusterTime, LogId, LogIndex, Term};
-    use quorate_dist_state::{Command, Limits, Op, Reply};
+    use quorate_kv::{Command, Limits, Op, Reply};
 
     use super::*;
 

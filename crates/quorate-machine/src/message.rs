@@ -1,7 +1,7 @@
 //! Messages between nodes on their streams.
 
 use quorate_core::{Lane, Term};
-use quorate_dist_state::{Answer, Request};
+use quorate_kv::{Answer, Request};
 use serde::{Deserialize, Serialize};
 
 /// A message from node to node. Its sender is known from the stream's handshake.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{BootEpoch, BootstrapProposal, DiskId, NodeId};
-use quorate_dist_state::{Limits, OtherStateMachine};
 use quorate_election::{self as election, BootstrapConfig};
+use quorate_kv::{Limits, OtherStateMachine};
 use quorate_membership::{self as membership, Tags};
 use quorate_replication as replication;
 

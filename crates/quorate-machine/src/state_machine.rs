@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, Instant, LogId, RawStateMachine, RestoreError};
-use quorate_dist_state::{Limits, OtherStateMachine, StateMachineOp};
+use quorate_kv::{Limits, OtherStateMachine, StateMachineOp};
 use quorate_raft::internal::{
     DecodedCommand, Supervision, active_version, apply_decoded, decode_command, decode_state,
     encode_state_and_read_back, finalization, recode_state, split_version, with_enough_stack,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{ClusterId, Configuration, DiskId, Instant, LogId, LogIndex, NodeId, Term};
-use quorate_dist_state::Revision;
 use quorate_election::{BootstrapStatus, Role};
+use quorate_kv::Revision;
 use quorate_membership::{Counters, HealthDigest, Incarnation, State, Tags};
 use serde::Serialize;
 

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use bytes::Bytes;
 use quorate_core::internal::{SnapshotSource, detached_state};
 use quorate_core::{ClusterId, ClusterTime, Configuration, LogId, Snapshot};
-use quorate_dist_state::Revision;
+use quorate_kv::Revision;
 use quorate_machine::internal::SplitSnapshot;
 use serde::{Deserialize, Serialize};
 

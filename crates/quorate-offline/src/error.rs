@@ -3,7 +3,7 @@
 use std::io;
 
 use quorate_core::{ClusterId, RestoreError};
-use quorate_dist_state::OtherStateMachine;
+use quorate_kv::OtherStateMachine;
 use quorate_machine::internal::Unreadable;
 use quorate_storage::{DataDirError, OpenError, WriteError};
 

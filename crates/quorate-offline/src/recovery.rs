@@ -9,7 +9,7 @@ use quorate_core::{
     Ballot, BootstrapPromise, ClusterId, Configuration, Disk, DiskId, Identity, LogId,
     LogView as _, Member, MemberKind, Payload, Recovered, RestoreError, Term, entropy, since_1970,
 };
-use quorate_dist_state::{Limits, Revision};
+use quorate_kv::{Limits, Revision};
 use quorate_machine::NamedStateMachine;
 use quorate_machine::internal::{
     Applier, CHECKED, LoadedState, Supervision, has_dropped_field, is_of_witness, split_snapshot,

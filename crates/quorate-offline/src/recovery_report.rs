@@ -3,7 +3,7 @@
 use std::{fmt, io};
 
 use quorate_core::{ClusterId, Disk, LogId, LogIndex, NodeId, Term, since_1970};
-use quorate_dist_state::Revision;
+use quorate_kv::Revision;
 use quorate_storage::Torn;
 
 /// The effects of a recovery, for its records. Displayed as one line.

@@ -4,7 +4,7 @@
 use std::mem::discriminant;
 
 use quorate_core::{LogId, Snapshot};
-use quorate_dist_state::Limits;
+use quorate_kv::Limits;
 
 use super::Applier;
 use super::batch::{Batch, FinishedBatch};

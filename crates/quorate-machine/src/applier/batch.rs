@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Entry, LogId, Payload};
-use quorate_dist_state::Command;
+use quorate_kv::Command;
 
 use super::Applier;
 use crate::state_machine::{NamedStateMachine, Unreadable};

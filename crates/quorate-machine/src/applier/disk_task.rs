@@ -5,8 +5,8 @@ use std::io::{self, Read};
 
 use quorate_core::internal::{SnapshotPiece, SnapshotSource};
 use quorate_core::{RestoreError, Snapshot};
-use quorate_dist_state::Limits;
-use quorate_dist_state::internal::ImageItems;
+use quorate_kv::Limits;
+use quorate_kv::internal::ImageItems;
 
 use super::Applier;
 use super::background_work::{Done, WorkResult};

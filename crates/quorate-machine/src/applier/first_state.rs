@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::internal::SnapshotSource;
 use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member};
-use quorate_dist_state::{Limits, Revision};
+use quorate_kv::{Limits, Revision};
 
 use super::Applier;
 use super::split_snapshot::SplitSnapshot;

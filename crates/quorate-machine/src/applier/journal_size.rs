@@ -2,7 +2,7 @@
 
 use quorate_core::Entry;
 use quorate_core::internal::large_state_bytes;
-use quorate_dist_state::Store;
+use quorate_kv::Store;
 
 /// Replaying an entry takes about as long as decoding this many bytes of a snapshot, apart from its command.
 const REPLAY_COST_BYTES: u64 = 256;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_core::internal::{LazyState, SnapshotSource, large_state_bytes, limit};
 use quorate_core::{RestoreError, Snapshot};
-use quorate_dist_state::internal::{ImageItems, ImageStart};
+use quorate_kv::internal::{ImageItems, ImageStart};
 use quorate_replication::SnapshotHead;
 use quorate_replication::internal::head_of_source;
 use quorate_wire::{decode_first, encode_into, encoded_len};
@@ -178,7 +178,7 @@ impl Drop for LazyEncoding {
 mod tests {
     use proptest::prelude::*;
     use quorate_core::{ClusterTime, Entry, LogId, Payload, Term};
-    use quorate_dist_state::{Command, Limits, Op};
+    use quorate_kv::{Command, Limits, Op};
 
     use super::*;
     use crate::applier::Applier;

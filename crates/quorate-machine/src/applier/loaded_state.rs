@@ -4,7 +4,7 @@ use std::io::Read;
 
 use quorate_core::internal::state_bytes_of;
 use quorate_core::{Entry, Payload, Snapshot, mutant};
-use quorate_dist_state::Limits;
+use quorate_kv::Limits;
 
 use super::Applier;
 use super::journal_size::JournalSize;

@@ -21,8 +21,8 @@ use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
     Term, should_diverge,
 };
-use quorate_dist_state::internal::{ImageItems, flip_a_byte, replace_items, take_items};
-use quorate_dist_state::{Command, KeyChange, Limits, Op, Reply, StateMachineOp, Store};
+use quorate_kv::internal::{ImageItems, flip_a_byte, replace_items, take_items};
+use quorate_kv::{Command, KeyChange, Limits, Op, Reply, StateMachineOp, Store};
 
 pub(crate) use self::batch::Batch;
 use self::batch::Mode;
@@ -289,7 +289,7 @@ impl Applier {
     pub fn begin_anew(
         &mut self,
         last: LogId,
-        revision: quorate_dist_state::Revision,
+        revision: quorate_kv::Revision,
         configuration: Configuration,
     ) {
         self.store.advance_revision_to(revision);

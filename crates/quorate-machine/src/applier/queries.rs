@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::ClusterTime;
-use quorate_dist_state::internal::{ttl_item, ttl_subject};
-use quorate_dist_state::{Found, Item, LockInfo, Query};
+use quorate_kv::internal::{ttl_item, ttl_subject};
+use quorate_kv::{Found, Item, LockInfo, Query};
 
 use super::Applier;
 

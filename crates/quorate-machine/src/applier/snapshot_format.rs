@@ -5,7 +5,7 @@ use quorate_core::internal::detached_state;
 use quorate_core::{
     ClusterTime, Configuration, LogId, RestoreError, Snapshot, mutant, newest_format,
 };
-use quorate_dist_state::{
+use quorate_kv::{
     CallImage, Image, ImageParts, KeyDeadlines, LockImage, SessionKeysImage, StateMachineRecord,
     Store,
 };

@@ -5,7 +5,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use quorate_core::internal::{limit, state_bytes_of};
 use quorate_core::{RestoreError, Snapshot};
-use quorate_dist_state::internal::{ImageItems, ImageStart, replace_items};
+use quorate_kv::internal::{ImageItems, ImageStart, replace_items};
 use quorate_wire::{DecodeError, Limit, decode_first};
 use serde::de::DeserializeOwned;
 

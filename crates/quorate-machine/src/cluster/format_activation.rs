@@ -2,7 +2,7 @@
 //! back the writes that need that format. See `docs/operations/deploy.md`.
 
 use quorate_core::{Instant, NodeId, mutant, newest_format};
-use quorate_dist_state::{Failure, Op};
+use quorate_kv::{Failure, Op};
 use quorate_replication as replication;
 
 use crate::cluster::members::Members;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_core::internal::reserved_names;
 use quorate_core::{Instant, MemberKind, NodeId};
-use quorate_dist_state::{Command, Op, Store};
+use quorate_kv::{Command, Op, Store};
 use quorate_membership::{MemberView, Tags};
 
 use crate::cluster::members::Members;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_core::{Instant, NodeId, Outbox};
-use quorate_dist_state::{Command, Failure, Op, OtherStateMachine, Rejection, StateMachineOp};
+use quorate_kv::{Command, Failure, Op, OtherStateMachine, Rejection, StateMachineOp};
 use quorate_membership::{MemberView, Tags};
 
 use crate::cluster::members::Members;

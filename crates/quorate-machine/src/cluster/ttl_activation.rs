@@ -4,7 +4,7 @@
 //! write with a TTL, so that a cluster which never uses one can roll back.
 
 use quorate_core::{Entry, LogView as _, NodeId, Payload};
-use quorate_dist_state::{Command, Failure, Op};
+use quorate_kv::{Command, Failure, Op};
 
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{Change, ChangeRefused, ClusterId, Instant, Lane, Outbox, Rng};
-use quorate_dist_state::{Answer, Failure, Request};
+use quorate_kv::{Answer, Failure, Request};
 
 use super::{CREATE, DRAINED, LEAVING};
 use crate::effect::Effect;

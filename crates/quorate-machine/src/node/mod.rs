@@ -9,8 +9,8 @@ pub(crate) mod view;
 use std::time::Duration;
 
 use quorate_core::{DiskId, Instant, Machine, NodeId, Outbox, Token, mutant};
-use quorate_dist_state::{Answer, Failure, UnknownOutcome};
 use quorate_election::{self as election, RollbackCheckInput};
+use quorate_kv::{Answer, Failure, UnknownOutcome};
 use quorate_membership::{self as membership, HealthDigest};
 use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};

@@ -36,7 +36,7 @@ impl NodeMachine {
 
     /// The shared state as far as it is applied.
     #[must_use]
-    pub const fn store(&self) -> &quorate_dist_state::Store {
+    pub const fn store(&self) -> &quorate_kv::Store {
         self.raft.applier().store()
     }
 
@@ -280,14 +280,14 @@ pub fn copy_state(machine: &NodeMachine) -> Option<StateImage> {
     (machine.raft.has_state() && is_state_whole(machine)).then(|| machine.raft.applier().image())
 }
 
-/// The [keys](quorate_dist_state::LockImage::ticket_key) of the lock tickets that the entries after `index`
+/// The [keys](quorate_kv::LockImage::ticket_key) of the lock tickets that the entries after `index`
 /// changed; `None` if there were too many, or if a snapshot has replaced the state.
 pub fn tickets_after(
     machine: &NodeMachine,
     index: quorate_core::LogIndex,
 ) -> Option<impl Iterator<Item = bytes::Bytes>> {
     let tickets = machine.raft.state().recent_tickets().after(index)?;
-    Some(tickets.map(|(name, ticket)| quorate_dist_state::LockImage::ticket_key(name, *ticket)))
+    Some(tickets.map(|(name, ticket)| quorate_kv::LockImage::ticket_key(name, *ticket)))
 }
 
 /// How long ago the oldest overdue key should have been deleted; zero if there is none.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use quorate_core::{ClusterTime, Term};
-use quorate_dist_state::Session;
+use quorate_kv::Session;
 
 /// The times between the entries of two terms, and the pauses of leaders.
 #[derive(Debug, Default)]

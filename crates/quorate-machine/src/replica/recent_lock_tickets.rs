@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use quorate_core::LogIndex;
-use quorate_dist_state::FencingToken;
+use quorate_kv::FencingToken;
 
 /// How many changes are kept. A driver that falls further behind compares all tickets instead.
 const CHANGES_MAX: usize = 1_024;

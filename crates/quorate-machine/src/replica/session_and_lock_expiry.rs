@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{ClusterTime, Entry, Instant, millis, mutant};
-use quorate_dist_state::{Command, LockOp, Op};
+use quorate_kv::{Command, LockOp, Op};
 
 use crate::replica::outages::Outages;
 use crate::replica::raft::RaftReplica;

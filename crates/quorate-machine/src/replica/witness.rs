@@ -2,7 +2,7 @@
 //! leader.
 
 use quorate_core::{Entry, Payload, Recovered, Snapshot};
-use quorate_dist_state::{ReadLevel, Request};
+use quorate_kv::{ReadLevel, Request};
 
 use crate::setup::NodeError;
 

@@ -1,8 +1,8 @@
 //! Admission: the checks that a request must pass before the node serves or forwards it, and the consistency level that
 //! a write gets.
 
-use quorate_dist_state::internal::ttl_subject;
-use quorate_dist_state::{Command, Failure, Limits, LockOp, Op, Query};
+use quorate_kv::internal::ttl_subject;
+use quorate_kv::{Command, Failure, Limits, LockOp, Op, Query};
 use quorate_replication::ConsistencyLevel;
 
 use crate::cluster::state_machine_activation::StateMachineActivation;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use quorate_core::{Configuration, DiskId, Instant, LogId, LogIndex, LogView as _, NodeId, mutant};
-use quorate_dist_state::{Answer, Failure, Reply, UnknownOutcome};
+use quorate_kv::{Answer, Failure, Reply, UnknownOutcome};
 use quorate_replication::{ConsistencyLevel, Holder, WriteState, WriteStatus};
 
 use crate::replica::raft::RaftReplica;

@@ -1,7 +1,7 @@
 //! [`RequestContext`]: what requests need from the rest of the node, and how they send their responses.
 
 use quorate_core::{Instant, Lane, Outbox};
-use quorate_dist_state::{Answer, Found};
+use quorate_kv::{Answer, Found};
 
 use crate::cluster::leadership_transfer::LeadershipTransfer;
 use crate::cluster::members::Members;

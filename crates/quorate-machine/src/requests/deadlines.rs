@@ -1,7 +1,7 @@
 //! Request deadlines: whether a request that has timed out ends as failed or as unknown.
 
 use quorate_core::mutant;
-use quorate_dist_state::{Answer, Failure, UnknownOutcome};
+use quorate_kv::{Answer, Failure, UnknownOutcome};
 use quorate_replication::ConsistencyLevel;
 
 use crate::cluster::format_activation::why_held;

@@ -2,7 +2,7 @@
 //! acknowledged the entry before.
 
 use quorate_core::{DiskId, LogId, LogIndex, NodeId, mutant};
-use quorate_dist_state::{Answer, Reply};
+use quorate_kv::{Answer, Reply};
 use quorate_replication::{ConsistencyLevel, Holder, WriteStatus};
 
 use crate::replica::raft::RaftReplica;

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{Instant, mutant};
-use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request, Revision};
+use quorate_kv::{Answer, Failure, Query, ReadLevel, Request, Revision};
 
 use crate::replica::raft::RaftReplica;
 use crate::request_id::RequestId;

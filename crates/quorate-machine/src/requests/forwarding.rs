@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use quorate_core::{Change, Instant, NodeId, Outbox, Term, buggify, mutant};
-use quorate_dist_state::{Answer, Failure, Found, ReadLevel, Request, UnknownOutcome};
+use quorate_kv::{Answer, Failure, Found, ReadLevel, Request, UnknownOutcome};
 
 use crate::cluster::ttl_activation::is_ttl_active;
 use crate::cluster::vote_transfer::VOTE_MOVES_MAX;

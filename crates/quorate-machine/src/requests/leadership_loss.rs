@@ -1,7 +1,7 @@
 //! What becomes of the open requests when this node loses its leadership.
 
 use quorate_core::{Instant, mutant};
-use quorate_dist_state::{Answer, Failure, Request, UnknownOutcome};
+use quorate_kv::{Answer, Failure, Request, UnknownOutcome};
 
 use crate::requests::context::RequestContext;
 use crate::requests::forwarding::Waiting;

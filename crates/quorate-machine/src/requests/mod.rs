@@ -25,7 +25,7 @@ mod writes;
 use std::time::Duration;
 
 use quorate_core::{ChangeRefused, Instant, LogIndex, RolledBackEntries};
-use quorate_dist_state::{Answer, Failure, Limits, ReadLevel, Request, Revision};
+use quorate_kv::{Answer, Failure, Limits, ReadLevel, Request, Revision};
 use quorate_replication::{self as replication, ConsistencyLevel, ProposalId, ReadId};
 
 use crate::cluster::format_activation::activate_next_format;

@@ -28,18 +28,18 @@ pub(crate) enum Stage {
     /// level.
     Proposed { at: LogId, wants: Option<ConsistencyLevel> },
     /// A committed and applied write that waits for the rest of its copies.
-    Applied { at: LogId, reply: quorate_dist_state::Reply },
+    Applied { at: LogId, reply: quorate_kv::Reply },
     /// A committed and applied write that waits for its second copy.
-    Confirmed { at: LogId, reply: quorate_dist_state::Reply },
+    Confirmed { at: LogId, reply: quorate_kv::Reply },
     /// A client that waits for a write to reach a level.
     Awaiting { at: LogId, level: ConsistencyLevel },
     /// A write that waits for the end of a leadership transfer, for a format, for the check after a stall, for key expiry,
     /// or for room in the command window. It is not in the log.
-    Held { command: quorate_dist_state::Command, level: ConsistencyLevel, bytes: usize },
+    Held { command: quorate_kv::Command, level: ConsistencyLevel, bytes: usize },
     /// A request to transfer leadership.
     Transferring,
     /// A read that waits for a majority, for the state to catch up, or for overdue keys to be deleted.
-    Reading { query: quorate_dist_state::Query, arrived: Instant },
+    Reading { query: quorate_kv::Query, arrived: Instant },
 }
 
 /// An open request.

@@ -1,6 +1,6 @@
 //! The commands that wait at a leader for room in its [`CommandWindow`](crate::replica::command_window::CommandWindow).
 
-use quorate_dist_state::{Answer, Failure};
+use quorate_kv::{Answer, Failure};
 use quorate_replication::ProposalId;
 
 use crate::replica::apply_lag::BEHIND;

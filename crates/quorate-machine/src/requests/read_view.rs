@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{Instant, LogView as _, mutant};
-use quorate_dist_state::internal::{KeysView, keys_view, ttl_subject};
-use quorate_dist_state::{Found, Limits, Query, ReadLevel, Revision};
+use quorate_kv::internal::{KeysView, keys_view, ttl_subject};
+use quorate_kv::{Found, Limits, Query, ReadLevel, Revision};
 
 use crate::replica::raft::RaftReplica;
 

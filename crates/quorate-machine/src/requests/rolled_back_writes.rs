@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{Entry, LogId, Outbox, Payload, Record, RolledBackEntries};
-use quorate_dist_state::{Command, CommandOutcome};
+use quorate_kv::{Command, CommandOutcome};
 use quorate_replication::ConsistencyLevel::Eventual;
 
 use crate::effect::Effect;

@@ -1,7 +1,7 @@
 //! The check with which a leader refuses writes that would exceed the cap on the size of the shared state. Entries that
 //! aren't applied yet don't count.
 
-use quorate_dist_state::{Failure, Op};
+use quorate_kv::{Failure, Op};
 use quorate_replication::ConsistencyLevel;
 
 use crate::cluster::state_cap::state_cap;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorate_core::{Entry, Instant, LogId, Payload, mutant};
-use quorate_dist_state::{Answer, Command, Failure, Rejection, Reply, Request, UnknownOutcome};
+use quorate_kv::{Answer, Command, Failure, Rejection, Reply, Request, UnknownOutcome};
 use quorate_replication::{ConsistencyLevel, ProposalId, ProposeRefused};
 
 use crate::cluster::format_activation::can_be_read;

@@ -4,7 +4,7 @@ use quorate_core::{
     BootEpoch, Change, Configuration, DiskId, Instant, LogId, MemberKind, NodeId, Record,
     Recovered, Term,
 };
-use quorate_dist_state::{Answer, Reply, Revision};
+use quorate_kv::{Answer, Reply, Revision};
 use quorate_machine::{Effect, NodeInput, PeerMessage};
 use quorate_membership::{self as gossip, Channel, Incarnation, Packet, State, Update};
 use quorate_replication::ConsistencyLevel;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{ClusterTime, Entry, LogId, LogIndex, LogView as _, Payload, StateDigest, Term};
-use quorate_dist_state::{Query, ReadLevel, Request};
 use quorate_election::{Message as Vote, Role};
+use quorate_kv::{Query, ReadLevel, Request};
 use quorate_machine::{Effect, NodeEvent, PeerMessage};
 use quorate_replication::Message as Log;
 
@@ -51,7 +51,7 @@ fn x20_a_diverged_node_answers_no_read() {
     for (number, level) in (1..).zip([
         ReadLevel::Local,
         ReadLevel::Bounded { max_age_ms: 60_000, max_entries: 0 },
-        ReadLevel::Session { seen: quorate_dist_state::Revision(0) },
+        ReadLevel::Session { seen: quorate_kv::Revision(0) },
     ]) {
         let query = Query::Get { key: Bytes::from_static(b"k") };
         node.ask(number, LATE, Request::Read { query, level });

@@ -10,12 +10,12 @@ use quorate_core::{
     Configuration, DiskId, Entry, LogId, LogIndex, Member, MemberKind, Payload, RolledBackEntries,
     StateDigest, Term,
 };
-use quorate_dist_state::{
+use quorate_election::{BootstrapMessage, Message as Vote, PeerMemory, RollbackCheckMessage};
+use quorate_kv::{
     Answer, ClientCall, ClientMessage, ClientRequest, Command, Expected, Failure, FencingToken,
     Found, Item, KeyChange, LimitKind, LockError, NodeMessage, Op, Query, ReadLevel, Rejection,
     Reply, Request, Revision, Seen, SessionId, Tag, UnknownOutcome, WaitCall, Watched,
 };
-use quorate_election::{BootstrapMessage, Message as Vote, PeerMemory, RollbackCheckMessage};
 use quorate_machine::PeerMessage;
 use quorate_membership::{
     Accusation, Body, Broadcast, Coordinate, HealthDigest, Incarnation, Info, Packet, Protocol,

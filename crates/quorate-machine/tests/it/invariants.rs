@@ -4,8 +4,8 @@ use quorate_core::{
     Change, ChangeRefused, Configuration, DiskId, Instant, LogId, LogIndex, LogView as _, Member,
     MemberKind, Recovered, Term,
 };
-use quorate_dist_state::{Answer, Failure, Reply, Request, UnknownOutcome};
 use quorate_election::{Message, Role};
+use quorate_kv::{Answer, Failure, Reply, Request, UnknownOutcome};
 use quorate_machine::{AutopilotConfig, Effect, NodeInput, PeerMessage};
 use quorate_replication::Message as Log;
 

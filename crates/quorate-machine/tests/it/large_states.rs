@@ -7,7 +7,7 @@ use quorate_core::{
     ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Recovered,
     Snapshot, Term,
 };
-use quorate_dist_state::{Answer, Command, Op, Request};
+use quorate_kv::{Answer, Command, Op, Request};
 use quorate_machine::internal::copy_state;
 use quorate_machine::{BackgroundWork, Effect, NodeEvent, NodeInput, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, SnapshotHead};

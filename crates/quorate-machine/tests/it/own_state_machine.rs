@@ -6,7 +6,7 @@ use quorate_core::{
     Change, ChangeRefused, Configuration, DiskId, LogView as _, Member, MemberKind, Outbox,
     Recovered,
 };
-use quorate_dist_state::{Answer, Failure, Reply, Request};
+use quorate_kv::{Answer, Failure, Reply, Request};
 use quorate_machine::{
     AutopilotConfig, Effect, NamedStateMachine, NodeError, NodeEvent, NodeInput, NodeMachine,
 };

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{DiskId, Instant, LogId, LogIndex, LogView as _, Term};
-use quorate_dist_state::{Answer, Failure, Request, UnknownOutcome};
 use quorate_election::{Message as Vote, Role};
+use quorate_kv::{Answer, Failure, Request, UnknownOutcome};
 use quorate_machine::{Effect, NodeInput, PeerMessage};
 use quorate_replication::{Config, Message as Log};
 

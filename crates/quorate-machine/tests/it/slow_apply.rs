@@ -5,7 +5,7 @@ mod cluster;
 use std::time::Duration;
 
 use quorate_core::LogView as _;
-use quorate_dist_state::{Answer, Failure, Op, Request};
+use quorate_kv::{Answer, Failure, Op, Request};
 use quorate_machine::internal::apply_needs_restart;
 use quorate_machine::{NodeInput, RequestId};
 use quorate_membership::HealthDigest;

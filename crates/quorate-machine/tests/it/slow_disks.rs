@@ -7,8 +7,8 @@ use quorate_core::{
     BootstrapProposal, ClusterId, Configuration, DiskId, Instant, Machine as _, MemberKind, Outbox,
     Recovered, Token,
 };
-use quorate_dist_state::Answer;
 use quorate_election::Role;
+use quorate_kv::Answer;
 use quorate_machine::{Effect, NodeEvent, NodeInput, NodeMachine, PeerMessage, RequestId};
 use quorate_replication::Config;
 

@@ -1,7 +1,7 @@
 //! A state machine for tests: the stock of a shop. The tests of `quorate` use this file, too.
 
 use quorate_core::Applied;
-use quorate_dist_state::{Command, Op, StateMachineOp};
+use quorate_kv::{Command, Op, StateMachineOp};
 use quorate_machine::NamedStateMachine;
 use quorate_raft::StateMachine;
 use serde::{Deserialize, Serialize};

@@ -9,8 +9,8 @@ use quorate_core::{
     ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Record,
     Snapshot, Term,
 };
-use quorate_dist_state::{Answer, Command, Found, Limits, Op, Query, ReadLevel, Request, Revision};
 use quorate_election::Role;
+use quorate_kv::{Answer, Command, Found, Limits, Op, Query, ReadLevel, Request, Revision};
 use quorate_machine::internal::{
     Applier, DiskTask, StateToLoad, copy_state, encode_lazily, into_disk_task, is_large, read_view,
     stream_large_states,

@@ -3,7 +3,7 @@
 use quorate_core::{
     ClusterTime, Configuration, Entry, Instant, LogId, MemberKind, Payload, Record, Term,
 };
-use quorate_dist_state::Answer;
+use quorate_kv::Answer;
 use quorate_machine::{Effect, PeerMessage};
 use quorate_replication::Message as Log;
 

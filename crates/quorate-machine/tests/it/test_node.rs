@@ -7,7 +7,7 @@ use quorate_core::{
     BootEpoch, BootstrapProposal, ClusterId, Configuration, DiskId, Instant, LogIndex,
     Machine as _, NodeId, Outbox, Recovered, Term, Token,
 };
-use quorate_dist_state::{Answer, Command, Op, Query, ReadLevel, Request};
+use quorate_kv::{Answer, Command, Op, Query, ReadLevel, Request};
 use quorate_machine::{
     Effect, NamedStateMachine, NodeInput, NodeMachine, NodeSetup, PeerMessage, RequestId,
 };
@@ -103,7 +103,7 @@ impl TestNode {
             me: id("a"),
             election: quorate_election::Config::lan(),
             replication: quorate_replication::Config::default(),
-            limits: quorate_dist_state::Limits::default(),
+            limits: quorate_kv::Limits::default(),
             membership: quorate_membership::Config { seeds, ..membership("10.0.0.1:7946") },
             tags: quorate_membership::Tags::default(),
             bootstrap: quorate_election::BootstrapConfig { settle, ..bootstrap },

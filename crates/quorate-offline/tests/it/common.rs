@@ -7,7 +7,7 @@ use quorate_core::{
     Ballot, BootEpoch, ClusterId, ClusterTime, Configuration, Disk, DiskId, Entry, Identity,
     LeaseTiming, LogId, LogIndex, Member, MemberKind, Payload, Record, Recovered, Term,
 };
-use quorate_dist_state::{Command, Op};
+use quorate_kv::{Command, Op};
 use quorate_storage::{Journal, Options, SimDisk};
 
 use crate::test_node::{TestNode, id};

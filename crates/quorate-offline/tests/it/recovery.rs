@@ -6,7 +6,7 @@ use quorate_core::{
     Change, ClusterId, Configuration, DiskId, LogId, LogIndex, LogView as _, Member, MemberKind,
     Payload, Record, Rng, Term,
 };
-use quorate_dist_state::{Answer, Command, Op, Reply, Request, SessionId};
+use quorate_kv::{Answer, Command, Op, Reply, Request, SessionId};
 use quorate_machine::{Effect, NodeInput};
 use quorate_offline::internal::prepare_ephemeral_recovery;
 use quorate_offline::{OfflineError, Recovery};

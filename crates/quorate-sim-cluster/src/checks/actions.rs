@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{LogId, LogView as _, NodeId, Term};
-use quorate_dist_state::Revision;
+use quorate_kv::Revision;
 use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::{Seat, SeatSet, Violation};
 

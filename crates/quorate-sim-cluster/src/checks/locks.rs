@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use quorate_dist_state::{
-    Condition, FencingToken, LockOp, LockReply, Op, Reply, Store, TicketState,
-};
+use quorate_kv::{Condition, FencingToken, LockOp, LockReply, Op, Reply, Store, TicketState};
 use quorate_sim_engine::Violation;
 
 use super::reference_store::{Breach, is_as_expected};

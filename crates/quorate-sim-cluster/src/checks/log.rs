@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::{Entry, LogId, LogIndex, LogView as _, Payload, Term};
-use quorate_dist_state::{Limits, Store};
+use quorate_kv::{Limits, Store};
 use quorate_sim_engine::internal::digest;
 use quorate_sim_engine::{Seat, Violation};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, Entry, LogId, LogIndex, Payload, Term};
-use quorate_dist_state::{
+use quorate_kv::{
     Command, CommandOutcome, Expected, Item, Limits, Op, Reply, SessionId, StateMachineOp, Store,
     Tag,
 };

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quorate_core::LogId;
-use quorate_dist_state::{Answer, Command, Found, Op, Query, ReadLevel, Request};
+use quorate_kv::{Answer, Command, Found, Op, Query, ReadLevel, Request};
 use quorate_lin::{Access, Answer as LinAnswer, Pending};
 use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::{Context, Seat, SeatSet, TraceKind};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{LogId, Payload, RolledBackEntries};
-use quorate_dist_state::{
+use quorate_kv::{
     Answer, Command, Expected, Op, Query, ReadLevel, Reply, Request, Revision, SessionId, Tag,
     UnknownOutcome,
 };

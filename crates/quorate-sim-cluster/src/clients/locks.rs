@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::LogIndex;
-use quorate_dist_state::{
+use quorate_kv::{
     Answer, Command, Condition, Expected, Failure, FencingToken, Found, LockOp, LockReply, Op,
     Query, ReadLevel, Rejection, Reply, Request, TicketState,
 };

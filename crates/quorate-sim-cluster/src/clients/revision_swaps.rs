@@ -1,6 +1,6 @@
 //! Compare-and-swap by revision: clients compare the revision in their last answer.
 
-use quorate_dist_state::{Answer, Expected, Found, Op, Reply, Request, Revision};
+use quorate_kv::{Answer, Expected, Found, Op, Reply, Request, Revision};
 use quorate_sim_engine::Violation;
 
 /// The revision that `answer` shows for the key of its operation.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::{Command, Op, Request, Tag};
+use quorate_kv::{Command, Op, Request, Tag};
 use quorate_lin::{Access, Answer as LinAnswer, Pending};
 use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::Context;

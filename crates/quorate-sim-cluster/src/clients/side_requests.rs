@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::NodeId;
-use quorate_dist_state::{Answer, Command, Found, Op, Query, ReadLevel, Request, SessionId};
+use quorate_kv::{Answer, Command, Found, Op, Query, ReadLevel, Request, SessionId};
 use quorate_lin::{Answer as LinAnswer, Pending};
 use quorate_replication::{ConsistencyLevel, WriteState};
 use quorate_sim_engine::{Context, Seat, Violation};

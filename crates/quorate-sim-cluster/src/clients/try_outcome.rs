@@ -1,6 +1,6 @@
 //! Maps the answer of a node to the outcome of a client's try.
 
-use quorate_dist_state::{Answer, Failure, Found, Rejection, Reply, SessionId, UnknownOutcome};
+use quorate_kv::{Answer, Failure, Found, Rejection, Reply, SessionId, UnknownOutcome};
 use quorate_lin::Answer as LinAnswer;
 use quorate_sim_engine::Context;
 

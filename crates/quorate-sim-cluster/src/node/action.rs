@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{Ballot, ClusterId, LogId, LogIndex, NodeId, RolledBackEntries, Term};
-use quorate_dist_state::Revision;
+use quorate_kv::Revision;
 use quorate_machine::TransferReason;
 use quorate_replication::WriteStatus;
 use quorate_sim_engine::{Seat, SeatSet};

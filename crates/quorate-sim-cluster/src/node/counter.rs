@@ -1,7 +1,7 @@
 //! The state machine of the simulated program.
 
 use quorate_core::Applied;
-use quorate_dist_state::{Command, Op, StateMachineOp};
+use quorate_kv::{Command, Op, StateMachineOp};
 use quorate_machine::NamedStateMachine;
 use quorate_raft::StateMachine;
 use serde::{Deserialize, Serialize};

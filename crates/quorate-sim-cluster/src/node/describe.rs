@@ -1,8 +1,8 @@
 //! Describes nodes, messages and requests in words, for traces and timelines.
 
 use quorate_core::{ClusterId, DiskId, LogView as _};
-use quorate_dist_state::{LockOp, Op, Query, Request};
 use quorate_election::{BootstrapMessage, Message as Vote, Role, RollbackCheckMessage};
+use quorate_kv::{LockOp, Op, Query, Request};
 use quorate_machine::PeerMessage;
 use quorate_membership::{Body, Packet};
 use quorate_replication::Message as Log;

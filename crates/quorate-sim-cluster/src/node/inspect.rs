@@ -1,7 +1,7 @@
 //! Extracts from messages, answers and records the parts that the checks need.
 
 use quorate_core::{ClusterId, DiskId, Payload, Record};
-use quorate_dist_state::{Answer, ReadLevel, Request, UnknownOutcome};
+use quorate_kv::{Answer, ReadLevel, Request, UnknownOutcome};
 use quorate_machine::PeerMessage;
 use quorate_replication::{ConsistencyLevel, WriteState, WriteStatus};
 use quorate_sim_engine::Copies;

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quorate_core::Instant;
-use quorate_dist_state::{Answer, Query, ReadLevel, Request, Revision};
+use quorate_kv::{Answer, Query, ReadLevel, Request, Revision};
 use quorate_machine::internal::is_state_whole;
 use quorate_machine::{NodeInput, NodeMachine, RequestId};
 

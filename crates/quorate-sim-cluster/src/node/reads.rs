@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{Configuration, Instant, NodeId, Term};
-use quorate_dist_state::Answer;
+use quorate_kv::Answer;
 use quorate_machine::PeerMessage;
 use quorate_replication::Message as Log;
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootstrapProposal, ClusterId, Configuration, Member, MemberKind, NodeId, Rng};
-use quorate_dist_state::Limits;
+use quorate_kv::Limits;
 use quorate_machine::AutopilotConfig;
 use quorate_sim_engine::{Seat, SeatSet};
 use quorate_storage::Options;

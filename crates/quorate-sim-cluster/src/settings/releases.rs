@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::fmt;
 
 use quorate_core::{Rng, newest_format, simulate_newest_format};
-use quorate_dist_state::Request;
+use quorate_kv::Request;
 use quorate_machine::PeerMessage;
 use quorate_replication::Message;
 use quorate_sim_engine::{BootRefused, Fault, PlannedFault, Seat, Target};

@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quorate_core::{LogView as _, Rng};
-use quorate_dist_state::{Answer, Failure, Request};
+use quorate_kv::{Answer, Failure, Request};
 use quorate_lin::{Budget, Register, Undecided, Verdict};
 use quorate_membership::{Info, Packet};
 use quorate_sim_engine::{

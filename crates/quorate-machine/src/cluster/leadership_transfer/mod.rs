@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use quorate_core::internal::is_detached;
 use quorate_core::{Change, Instant, LogIndex, LogView as _, MemberKind, NodeId, mutant};
-use quorate_dist_state::{Answer, Failure};
 use quorate_election::{self as election, LeaderHealth, Role, TransferPolicy};
+use quorate_kv::{Answer, Failure};
 use quorate_membership::HealthDigest;
 use quorate_replication::{self as replication, PeerState, Progress};
 

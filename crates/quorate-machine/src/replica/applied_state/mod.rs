@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_core::{
     ClusterTime, Entry, Instant, LogIndex, LogView as _, Outbox, Payload, RunningClock, mutant,
 };
-use quorate_dist_state::{Answer, Failure, KeyChange, Query, Reply};
+use quorate_kv::{Answer, Failure, KeyChange, Query, Reply};
 use quorate_replication::Log;
 
 use crate::applier::background_work::BackgroundWork;

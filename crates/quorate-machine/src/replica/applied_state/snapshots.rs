@@ -2,7 +2,7 @@
 
 use quorate_core::internal::{is_detached, state_bytes_of};
 use quorate_core::{LogIndex, LogView as _, Outbox, Snapshot, buggify, mutant};
-use quorate_dist_state::Store;
+use quorate_kv::Store;
 use quorate_replication::Replicator;
 use quorate_replication::internal::awaits_state;
 

@@ -12,10 +12,10 @@ use quorate_core::{
     LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng,
     StateDigest, Token, mutant,
 };
-use quorate_dist_state::{Answer, Command, KeyChange, Query, Reply};
 use quorate_election::{
     self as election, PeerMemory, RollbackCheck, RollbackCheckInput, RollbackCheckOutput, Voter,
 };
+use quorate_kv::{Answer, Command, KeyChange, Query, Reply};
 use quorate_raft::Elected;
 use quorate_replication::{
     self as replication, Consensus, ConsensusEffect, ConsensusTurn, ProposalId, Replicator,

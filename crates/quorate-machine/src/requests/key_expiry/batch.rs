@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use quorate_dist_state::EXPIRE_MAX;
+use quorate_kv::EXPIRE_MAX;
 
 /// The size of all keys in a batch.
 const BYTES_MAX: usize = 1 << 20;

@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{ClusterTime, Instant, LogIndex, LogView as _, millis, mutant};
-use quorate_dist_state::internal::ttl_subject;
-use quorate_dist_state::{Answer, Command, Failure, Found, Op, Query};
+use quorate_kv::internal::ttl_subject;
+use quorate_kv::{Answer, Command, Failure, Found, Op, Query};
 
 use self::batch::Batch;
 use self::downtime::DowntimeMeter;

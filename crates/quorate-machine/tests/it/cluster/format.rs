@@ -7,7 +7,7 @@ use quorate_core::{
     BootEpoch, ClusterId, ClusterTime, Configuration, Entry, Identity, Instant, LeaseTiming, LogId,
     LogIndex, LogView as _, MemberKind, Outbox, Payload, Recovered, Snapshot,
 };
-use quorate_dist_state::{Answer, Command, Failure, LockOp, Op, Request};
+use quorate_kv::{Answer, Command, Failure, LockOp, Op, Request};
 use quorate_machine::{AutopilotConfig, NodeError, NodeMachine};
 use quorate_replication::{Config, ConsistencyLevel};
 

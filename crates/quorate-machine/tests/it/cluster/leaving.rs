@@ -6,7 +6,7 @@ use quorate_core::{
     ClusterTime, Configuration, Entry, LogId, LogIndex, LogView as _, MemberKind, Payload,
     Recovered, Term,
 };
-use quorate_dist_state::Answer;
+use quorate_kv::Answer;
 use quorate_machine::{NodeInput, PeerMessage, make_ephemeral};
 
 use crate::test_node::{TestNode, id};

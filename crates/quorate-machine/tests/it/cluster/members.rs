@@ -8,8 +8,8 @@ use quorate_core::{
     BootEpoch, Change, ChangeRefused, ClusterId, Configuration, DiskId, Instant, LogView as _,
     Machine as _, MemberKind, Outbox, Recovered, Rng,
 };
-use quorate_dist_state::{Answer, Failure, Op, Request};
 use quorate_election::{Message as Vote, Role};
+use quorate_kv::{Answer, Failure, Op, Request};
 use quorate_machine::{
     AutopilotConfig, Effect, NamedStateMachine, NodeEvent, NodeInput, PeerMessage,
 };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{LogView as _, MemberKind, Term};
-use quorate_dist_state::{Answer, Failure};
+use quorate_kv::{Answer, Failure};
 use quorate_machine::AutopilotConfig;
 
 use crate::cluster::members::{FIRST, Scene};

@@ -6,8 +6,8 @@ use quorate_core::{
     Change, ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, MemberKind,
     Payload, Recovered, Term,
 };
-use quorate_dist_state::{Answer, Failure, Request};
 use quorate_election::{Message as Vote, Role};
+use quorate_kv::{Answer, Failure, Request};
 use quorate_machine::{AutopilotConfig, Effect, NodeInput, PeerMessage};
 use quorate_replication::{ConsistencyLevel as Level, Message as Log};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{Applied, Configuration, LogView as _, MemberKind, Outbox, Record, Recovered};
-use quorate_dist_state::{Command, Op, Request, StateMachineOp};
+use quorate_kv::{Command, Op, Request, StateMachineOp};
 use quorate_machine::{AutopilotConfig, Effect, NamedStateMachine, NodeMachine};
 use quorate_raft::StateMachine;
 use quorate_raft::internal::finalization;

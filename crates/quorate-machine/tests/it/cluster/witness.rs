@@ -7,8 +7,8 @@ use quorate_core::{
     ClusterTime, Configuration, Entry, Instant, LogId, LogIndex, LogView as _, MemberKind, Outbox,
     Payload, Recovered, Snapshot, Term,
 };
-use quorate_dist_state::{Answer, Command, Found, Op, Query, ReadLevel, Request, Revision};
 use quorate_election::Message as Vote;
+use quorate_kv::{Answer, Command, Found, Op, Query, ReadLevel, Request, Revision};
 use quorate_machine::{Effect, NodeError, NodeMachine, PeerMessage};
 use quorate_replication::Message as Log;
 

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{ClusterTime, Entry, LogId, LogIndex, LogView as _, Payload, Term};
-use quorate_dist_state::{
-    Answer, Command, Failure, Found, Op, Query, ReadLevel, Request, Revision,
-};
+use quorate_kv::{Answer, Command, Failure, Found, Op, Query, ReadLevel, Request, Revision};
 use quorate_machine::PeerMessage;
 use quorate_replication::Message as Log;
 

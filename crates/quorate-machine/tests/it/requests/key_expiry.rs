@@ -7,8 +7,8 @@ use bytes::Bytes;
 use quorate_core::{
     BootEpoch, ClusterId, Identity, Instant, LeaseTiming, LogIndex, LogView as _, Recovered,
 };
-use quorate_dist_state::internal::{ttl_in, ttl_query};
-use quorate_dist_state::{Answer, Failure, Found, Op, ReadLevel, Reply, Request};
+use quorate_kv::internal::{ttl_in, ttl_query};
+use quorate_kv::{Answer, Failure, Found, Op, ReadLevel, Reply, Request};
 use quorate_machine::internal::command;
 use quorate_machine::{Effect, NodeEvent};
 use quorate_replication::ConsistencyLevel::Quorum;

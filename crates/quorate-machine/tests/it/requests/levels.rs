@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{Change, Configuration, DiskId, LogId, LogIndex, LogView as _, Term};
-use quorate_dist_state::{
-    Answer, Command, Failure, Op, Reply, Request, SessionId, Tag, UnknownOutcome,
-};
 use quorate_election::Message as Vote;
+use quorate_kv::{Answer, Command, Failure, Op, Reply, Request, SessionId, Tag, UnknownOutcome};
 use quorate_machine::{NodeInput, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log, WriteState};
 

@@ -5,8 +5,8 @@ use quorate_core::{
     ClusterTime, Entry, Instant, LogId, LogIndex, LogView as _, Payload, Record, Recovered,
     RolledBackEntries, Term,
 };
-use quorate_dist_state::{Answer, Command, Failure, Op, Rejection, Reply, Request, SessionId, Tag};
 use quorate_election::Message as Vote;
+use quorate_kv::{Answer, Command, Failure, Op, Rejection, Reply, Request, SessionId, Tag};
 use quorate_machine::{Effect, NodeEvent, PeerMessage};
 use quorate_replication::{Config, ConsistencyLevel as Level, Message as Log};
 

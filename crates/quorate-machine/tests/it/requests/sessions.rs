@@ -6,7 +6,7 @@ use quorate_core::{
     Ballot, BootEpoch, ClusterId, ClusterTime, Configuration, Entry, Identity, LeaseTiming, LogId,
     LogIndex, LogView as _, Payload, Recovered, Term,
 };
-use quorate_dist_state::{Answer, Command, Op, Reply, SessionId, UnknownOutcome};
+use quorate_kv::{Answer, Command, Op, Reply, SessionId, UnknownOutcome};
 use quorate_replication::ConsistencyLevel;
 
 use crate::test_node::{DISK, TestNode, id, write};

@@ -9,7 +9,7 @@ use quorate_core::{
     Applied, BootstrapProposal, ClusterId, Configuration, DiskId, Instant, Machine as _,
     MemberKind, NodeId, Outbox, Recovered,
 };
-use quorate_dist_state::{Answer, Op, Request, StateMachineOp};
+use quorate_kv::{Answer, Op, Request, StateMachineOp};
 use quorate_machine::internal::{CallTimer, Supervision, run_commands_in_batches, supervised};
 use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine, RequestId, WorkResult};
 use quorate_membership::Channel;

@@ -7,8 +7,8 @@ use quorate_core::internal::large_state_bytes;
 use quorate_core::{
     BootEpoch, ClusterId, DiskId, Identity, Outbox, Record, Recovered, Rng, Term, Token,
 };
-use quorate_dist_state::Answer;
 use quorate_election::{BootstrapConfig, PeerMemory};
+use quorate_kv::Answer;
 use quorate_machine::internal::{
     LoadedState, run_commands_in_batches, start_with_format, stream_large_states,
 };

@@ -11,7 +11,7 @@ use quorate_core::{
     Ballot, ClusterId, DiskId, Entry, Instant, LogIndex, LogView as _, Machine as _, NodeId,
     Outbox, Record, Rng, Term, Token, inject_divergence,
 };
-use quorate_dist_state::{Answer, Query, ReadLevel, Request};
+use quorate_kv::{Answer, Query, ReadLevel, Request};
 use quorate_machine::internal::{DiskTask, into_disk_task, read_view};
 use quorate_machine::{
     Effect as NodeEffect, NodeEvent, NodeInput, NodeMachine, PeerMessage, RequestId,
