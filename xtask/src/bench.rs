@@ -20,10 +20,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
   failover                       real processes: how long clients wait for the next primary
   embedded                       real processes, compared with hiqlite and openraft
   large                          memory, disk and restarts with a large state, compared with etcd
-  sizes                          one node with many callers that wait for a lock or watch keys
-  typed                          collections, compared with the raw calls
   postgres                       the shared state in PostgreSQL, compared with plain upserts
-  merged                         memory, disk and idle traffic of two equal masters
   membership                     simulated gossip with thousands of nodes, compared with foca
 
 `cargo xtask bench <BENCH> --help` shows the options of a benchmark.";

@@ -1,13 +1,13 @@
 //! `cargo xtask python`: checks the Python package.
 
 use std::env::consts::{DLL_EXTENSION, DLL_PREFIX};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::{fs, io};
 
 use xtask::{root, say};
 
-use crate::cargo::{cargo, command, succeeds, target};
+use crate::cargo::{command, succeeds, target};
 use crate::skips::skip;
 use crate::{dist, external};
 
@@ -17,7 +17,7 @@ Tests the Python package. It needs neither pip nor a network.
 Usage: cargo xtask python [--wheel]
 
   --wheel   Build a wheel and install it into a new environment, with tools from PyPI. Run the tests at their full
-            size, stubtest and the benchmark there. Free-threaded Python is checked, too, if it is installed";
+            size and stubtest there. Free-threaded Python is checked, too, if it is installed";
 
 const PACKAGE: &str = "crates/quorate-python";
 
@@ -28,7 +28,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     let words: Vec<&str> = options.iter().map(String::as_str).collect();
     let good = match words[..] {
         [] | ["--built"] => in_place(),
-        ["--wheel"] => skip_without_python() || (wheels() && benchmark()),
+        ["--wheel"] => wheels(),
         _ => return crate::print_help(options, HELP),
     };
     ExitCode::from(u8::from(!good))
@@ -49,8 +49,8 @@ pub(crate) fn in_place() -> bool {
     if skip_without_python() {
         return true;
     }
-    // With an example, the dependencies have the same features as in the other tests of this build.
-    if !succeeds(&mut external::cargo(&["build", "--lib", "--example=rust_load"])) {
+    // With a test, the dependencies have the same features as in the other tests of this build.
+    if !succeeds(&mut external::cargo(&["build", "--lib", "--test=it"])) {
         return false;
     }
     let folder = target().join("python/path");
@@ -92,22 +92,9 @@ pub(crate) fn wheels() -> bool {
     wheel("python3") && free_threaded.is_none_or(wheel)
 }
 
-/// Runs the benchmark with the wheel that [`wheels`] has installed.
-fn benchmark() -> bool {
-    let mut compare = command(environment("python3").join("bin/python"));
-    compare.arg(root().join("xtask/bench/python/compare.py")).current_dir(target());
-    cargo(&["build", "--profile=dist", "--package=quorate-python", "--example=rust_load"])
-        && succeeds(compare.arg("dist/examples/rust_load"))
-}
-
-/// The directory of the virtual environment for `interpreter`.
-fn environment(interpreter: &str) -> PathBuf {
-    target().join("python").join(interpreter)
-}
-
 /// Builds, installs and tests the wheel for `interpreter`.
 fn wheel(interpreter: &str) -> bool {
-    let folder = environment(interpreter);
+    let folder = target().join("python").join(interpreter);
     // The directory is missing at the first call.
     let _ = fs::remove_dir_all(&folder);
     let python = folder.join("bin/python");
@@ -115,8 +102,7 @@ fn wheel(interpreter: &str) -> bool {
         succeeds(command(&python).arg("-m").args(arguments).current_dir(&folder))
     };
     succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))
-        && module(&["pip", "install", "--quiet", "mypy", "pysyncobj"])
-        && module(&[&["pip", "install", "--quiet"], EXAMPLE_PACKAGES].concat())
+        && module(&[&["pip", "install", "--quiet", "mypy"], EXAMPLE_PACKAGES].concat())
         && dist::wheel(interpreter, &folder.join("wheels")).is_ok()
         && module(&["pip", "install", "--no-index", "--find-links=wheels", "quorate"])
         && module(&["mypy.stubtest", "quorate._native"])

@@ -13,7 +13,6 @@ mod large;
 mod load;
 mod locks;
 mod machine_limits;
-mod merged;
 mod native;
 mod paused_process;
 mod postgres;
@@ -23,13 +22,11 @@ mod redis;
 mod replicated_system;
 mod replication;
 mod report;
-mod sizes;
 mod stalls;
 mod state;
 mod system;
 mod transfers;
 mod ttl;
-mod typed;
 
 // The services that `bench failover` measures.
 #[path = "../../../examples/examples/rolling_update.rs"]
@@ -65,10 +62,7 @@ enum Bench {
     Election(election::Bench),
     Stalls(stalls::Bench),
     Failover(failover::Bench),
-    Merged(merged::Bench),
     Replication(replication::Bench),
-    Sizes(sizes::Bench),
-    Typed(typed::Bench),
     Postgres(postgres_state::Bench),
 }
 
@@ -83,11 +77,8 @@ impl Bench {
             Self::Election(bench) => bench.run().await,
             Self::Stalls(bench) => bench.run().await,
             Self::Failover(bench) => bench.run(),
-            Self::Merged(bench) => bench.run().await,
             Self::Replication(bench) => bench.run().await,
-            Self::Sizes(bench) => bench.run().await,
             Self::Postgres(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
-            Self::Typed(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
         }
     }
 }
