@@ -56,15 +56,6 @@ impl Kind {
         }
     }
 
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Mixed => "mixed",
-            Self::Short => "short",
-            Self::Long => "long",
-            Self::Bootstrap => "birth",
-        }
-    }
-
     /// The command-line option for this kind.
     pub(super) const fn option(self) -> &'static str {
         match self {

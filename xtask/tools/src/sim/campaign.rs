@@ -16,8 +16,6 @@ pub(super) struct Campaign {
     pub(super) summary: Summary,
     pub(super) failure: Option<Failure>,
     pub(super) took: Duration,
-    /// The highest seed that was run, plus one.
-    pub(super) next_seed: u64,
 }
 
 impl Campaign {
@@ -34,7 +32,6 @@ impl Sim {
         let begun = now();
         let end = self.seeds.as_ref().map_or(u64::MAX, |seeds| seeds.end);
         let next = AtomicU64::new(start);
-        let last = AtomicU64::new(start);
         let failure: Mutex<Option<Failure>> = Mutex::new(None);
         let progress = Progress::new(self, start, visible);
         let summary = run_parallel(
@@ -47,7 +44,6 @@ impl Sim {
                 goes_on.then_some(seed)
             },
             |outcome: &Outcome| {
-                last.fetch_max(outcome.seed + 1, Ordering::Relaxed);
                 progress.add(outcome);
                 if self.hashes {
                     say(&format!("{} {:032x}", outcome.seed, outcome.hash));
@@ -63,7 +59,6 @@ impl Sim {
             summary,
             failure: failure.into_inner().unwrap_or_else(PoisonError::into_inner),
             took: now() - begun,
-            next_seed: last.into_inner(),
         }
     }
 }

@@ -9,7 +9,6 @@ mod mutants;
 mod product;
 mod scenario;
 mod single_run;
-mod state;
 mod table;
 
 use std::ops::Range;
@@ -25,7 +24,6 @@ use args::Kind;
 use campaign::Campaign;
 use scenario::Chosen;
 use single_run::SingleRun;
-use state::State;
 use xtask::{USAGE, say};
 
 /// Tests the node in simulated clusters with faults.
@@ -72,13 +70,13 @@ pub(crate) struct Sim {
     /// scenario for each of --seeds [default: 0..1].
     #[arg(long, value_name = "N", value_parser = args::members(),
         conflicts_with_all = ["short", "long", "birth", "scenario", "nodes", "plan", "mutant",
-            "mutants", "hashes", "state"])]
+            "mutants", "hashes"])]
     members: Option<u32>,
     /// With --members: run only scenarios with this text in their names, such as "crash".
     #[arg(long, value_name = "TEXT", requires = "members")]
     only: Option<String>,
     /// Same as `sim replay FILE`.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "mutants", "hashes", "state"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "mutants", "hashes"])]
     plan: Option<PathBuf>,
     /// Activate this seeded bug; the run succeeds if the bug is found. An unknown name lists all
     /// bugs.
@@ -96,10 +94,6 @@ pub(crate) struct Sim {
     /// Print a hash of each run. Equal seeds have equal hashes in every build and process.
     #[arg(long)]
     hashes: bool,
-    /// Add the results to the totals in this file and continue after its last seed. An interrupted
-    /// campaign is not counted.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "mutant", "mutants", "scenario"])]
-    state: Option<PathBuf>,
     /// Directory for the plan, report, trace and timeline of a failure or replay [default:
     /// target/sim of the workspace].
     #[arg(long, value_name = "FOLDER", global = true)]
@@ -121,7 +115,6 @@ Try it:
   cargo xtask sim replay 7                   run seed 7 and write its timeline
   cargo xtask sim --mutant vote-twice        find a seeded bug
   cargo xtask sim replay target/sim/plan.toml --mutant vote-twice   replay its minimised plan
-  cargo xtask sim --short --state total.toml --budget 10m           add up several campaigns
   cargo xtask sim --scenario product         simulate a whole service with its operator
   cargo xtask sim exhaust --small            visit all states of small clusters
   cargo xtask sim --members 1000             simulate gossip with 1,000 nodes
@@ -175,7 +168,6 @@ impl Sim {
             ("--plan", self.plan.is_some()),
             ("--mutants", self.mutants),
             ("--hashes", self.hashes),
-            ("--state", self.state.is_some()),
             ("--members", self.members.is_some()),
             ("--only", self.only.is_some()),
         ];
@@ -197,33 +189,17 @@ impl Sim {
     fn run_campaign(&self) -> ExitCode {
         let mutant = self.mutant.as_deref();
         // Checked first, so that the campaign does not run in vain.
-        let state = self.state.as_ref().map(|file| State::open(file, self.kind(mutant)));
-        let state = state.transpose().and_then(|state| self.create_folder().map(|()| state));
-        let mut state = match state {
-            Ok(state) => state,
-            Err(error) => {
-                say(&error);
-                return ExitCode::from(USAGE);
-            }
-        };
+        if let Err(error) = self.create_folder() {
+            say(&error);
+            return ExitCode::from(USAGE);
+        }
         let start = self.seeds.as_ref().map_or(0, |seeds| seeds.start);
-        let start = state.as_ref().map_or(start, |state| state.next_seed);
         let campaign = self.campaign(mutant, start, true);
         if campaign.summary.seeds == 0 {
             say("no seed was run: increase --budget");
             return ExitCode::from(USAGE);
         }
         table::print_results(&campaign);
-        if let Some(file) = &self.state
-            && let Some(state) = &mut state
-        {
-            state.add(&campaign);
-            say(&state.summary());
-            if let Err(error) = state.write(file) {
-                say(&error);
-                return ExitCode::FAILURE;
-            }
-        }
         self.judge(&campaign)
     }
 
@@ -291,7 +267,7 @@ mod tests {
         for line in [
             &["--seeds", "0..5", "replay", "5"] as &[&str],
             &["--hashes", "minimise", "5"],
-            &["--state", "FILE", "exhaust"],
+            &["--plan", "FILE", "exhaust"],
             &["exhaust", "--short"],
         ] {
             let error = unused_option(line).unwrap();
