@@ -28,3 +28,6 @@ mod stable_leader;
 mod tls;
 mod transactions;
 mod ttl;
+
+#[path = "../../../crates/quorate-core/tests/support/faulty_store.rs"]
+mod faulty_store;

@@ -4,8 +4,6 @@
 
 mod mutants;
 #[cfg(feature = "tokio")]
-mod panicking_store;
-#[cfg(feature = "tokio")]
 mod partial_outages;
 mod rules;
 #[cfg(feature = "tokio")]
@@ -21,3 +19,6 @@ mod world;
 #[cfg(feature = "tokio")]
 #[path = "../../../quorate-core/tests/support/clocks.rs"]
 mod clocks;
+#[cfg(feature = "tokio")]
+#[path = "../../../quorate-core/tests/support/faulty_store.rs"]
+mod faulty_store;

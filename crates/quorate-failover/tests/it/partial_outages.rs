@@ -1,87 +1,27 @@
 //! Failover over a lock service that fails some calls and serves the others.
 
-use std::future::{pending, ready};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService, NodeId, Unanswered};
+use quorate_core::{LockService, NodeId, Unanswered};
 use quorate_failover::internal::record_key;
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use quorate_lock::MemoryLocks;
 use tokio::time::{sleep, timeout};
 
 use crate::clocks::in_simulated_time;
+use crate::faulty_store::{Call, Fault, FaultyStore};
 
-#[derive(Clone)]
-struct FaultyStore {
-    locks: MemoryLocks,
-    /// How each wait fails. Without an error, it hangs.
-    error: Option<Unanswered>,
-    waits: Arc<AtomicU32>,
-    write_error: Option<Unanswered>,
-    /// How long a read of the record takes. An acquisition takes three times as long.
-    latency: Duration,
-}
-
-fn delayed<'a, T: Send + 'a>(call: Asked<'a, T>, delay: Duration) -> Asked<'a, T> {
-    Box::pin(async move {
-        sleep(delay).await;
-        call.await
-    })
-}
-
-impl LockService for FaultyStore {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        delayed(self.locks.try_lock(name, owner, ttl), self.latency * 3)
-    }
-
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        self.locks.extend(name, ticket)
-    }
-
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        self.locks.release(name, ticket)
-    }
-
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        self.locks.holder(name)
-    }
-
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        delayed(self.locks.get(key), self.latency)
-    }
-
-    fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
-        let Some(error) = self.write_error.clone() else {
-            return self.locks.compare_and_swap(key, at, value);
-        };
-        Box::pin(async {
-            sleep(Duration::from_millis(1)).await;
-            Err(error)
-        })
-    }
-
-    fn changed<'a>(&'a self, _: &'a str, _: u64, _: Duration) -> Asked<'a, u64> {
-        self.waits.fetch_add(1, Relaxed);
-        match self.error.clone() {
-            Some(error) => Box::pin(ready(Err(error))),
-            None => Box::pin(pending()),
-        }
-    }
+fn throttled() -> Fault {
+    Fault::Fails(Unanswered::Unknown("throttled".to_owned()))
 }
 
 #[test]
 fn a_secondary_takes_over_although_every_wait_fails_or_hangs() {
     const PATIENCE: Duration = Duration::from_secs(5);
-    let unknown = Unanswered::Unknown("throttled".to_owned());
-    let refused = Unanswered::Refused("forbidden".to_owned());
-    for error in [Some(unknown), Some(refused), None] {
+    let refused = Fault::Fails(Unanswered::Refused("forbidden".to_owned()));
+    for fault in [throttled(), refused, Fault::Hangs] {
         in_simulated_time(async {
             let locks = MemoryLocks::new();
             let id = |name: &str| NodeId::new(name).unwrap();
@@ -89,21 +29,19 @@ fn a_secondary_takes_over_although_every_wait_fails_or_hangs() {
             let a =
                 Failover::start(locks.clone(), id("a"), options(FailoverRole::Primary)).unwrap();
             let primary = a.primary().await.unwrap();
-            let store = FaultyStore {
-                locks,
-                error,
-                waits: Arc::default(),
-                write_error: None,
-                latency: Duration::ZERO,
-            };
-            let b =
-                Failover::start(store.clone(), id("b"), options(FailoverRole::Secondary)).unwrap();
+            let waits = Arc::new(AtomicU32::new(0));
+            let counted = Arc::clone(&waits);
+            let store = FaultyStore::new(locks, move |call| {
+                counted.fetch_add(u32::from(call == Call::Changed), Relaxed);
+                (call == Call::Changed).then(|| fault.clone())
+            });
+            let b = Failover::start(store, id("b"), options(FailoverRole::Secondary)).unwrap();
             assert!(timeout(PATIENCE, b.primary()).await.is_err());
 
             drop(primary);
             a.stop().await;
             let _primary = timeout(PATIENCE, b.primary()).await.unwrap().unwrap();
-            assert!(store.waits.load(Relaxed) < 30, "failed waits are paced");
+            assert!(waits.load(Relaxed) < 30, "failed waits are paced");
         });
     }
 }
@@ -112,13 +50,13 @@ fn a_secondary_takes_over_although_every_wait_fails_or_hangs() {
 fn a_command_reports_why_it_could_not_be_written() {
     for error in [Unanswered::Refused, Unanswered::Unknown] {
         in_simulated_time(async {
-            let store = FaultyStore {
-                locks: MemoryLocks::new(),
-                error: Some(Unanswered::Unknown("throttled".to_owned())),
-                waits: Arc::default(),
-                write_error: Some(error("read-only".to_owned())),
-                latency: Duration::ZERO,
-            };
+            let read_only =
+                Fault::FailsAfter(Duration::from_millis(1), error("read-only".to_owned()));
+            let store = FaultyStore::new(MemoryLocks::new(), move |call| match call {
+                Call::CompareAndSwap { .. } => Some(read_only.clone()),
+                Call::Changed => Some(throttled()),
+                _ => None,
+            });
             let node = NodeId::new("a").unwrap();
             let failover = Failover::start(store, node, FailoverOptions::default()).unwrap();
             let error = failover.pause().await.unwrap_err().to_string();
@@ -130,13 +68,12 @@ fn a_command_reports_why_it_could_not_be_written() {
 #[test]
 fn a_node_becomes_primary_although_an_acquisition_takes_more_than_half_a_lease() {
     in_simulated_time(async {
-        let store = FaultyStore {
-            locks: MemoryLocks::new(),
-            error: Some(Unanswered::Unknown("throttled".to_owned())),
-            waits: Arc::default(),
-            write_error: None,
-            latency: Duration::from_millis(300),
-        };
+        let store = FaultyStore::new(MemoryLocks::new(), |call| match call {
+            Call::Get { .. } => Some(Fault::LateRequest(Duration::from_millis(300))),
+            Call::TryLock => Some(Fault::LateRequest(Duration::from_millis(900))),
+            Call::Changed => Some(throttled()),
+            _ => None,
+        });
         let failover =
             Failover::start(store, NodeId::new("a").unwrap(), FailoverOptions::default()).unwrap();
         let _primary = timeout(Duration::from_secs(10), failover.primary()).await.unwrap().unwrap();
@@ -161,5 +98,18 @@ fn a_node_that_stops_is_no_longer_a_candidate() {
         assert_eq!(candidates().await, "abc");
         tokio::join!(b.stop(), c.stop());
         assert_eq!(candidates().await, "a");
+    });
+}
+
+/// A bug in the lock service must not look like a requested stop.
+#[test]
+fn the_primarys_program_ends_with_the_panic_of_its_store() {
+    in_simulated_time(async {
+        let store = FaultyStore::new(MemoryLocks::new(), |_| Some(Fault::Panics));
+        let node = NodeId::new("a").unwrap();
+        let failover = Failover::start(store, node, FailoverOptions::default()).unwrap();
+        let error = failover.try_run(async |_| Ok(())).await.unwrap_err();
+        assert!(error.to_string().contains("a bug in the store"), "{error}");
+        assert_eq!(failover.problem().await, Some(error));
     });
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
-use quorate_core::{Asked, BoxFuture, FencingToken, LockService, NodeId, Unanswered};
+use quorate_core::{BoxFuture, FencingToken, LockService, NodeId, Unanswered};
 use quorate_failover::internal::{Assessment, Fitness, Host, start_on};
 use quorate_failover::{
     ChangeKind, Failover, FailoverOptions, FailoverRole, FailoverState, FailoverStatus, MoveError,
@@ -17,6 +17,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::clocks::in_simulated_time;
+use crate::faulty_store::{Fault, FaultyStore};
 
 fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
@@ -251,56 +252,6 @@ fn a_pause_keeps_the_role_free_until_an_order() {
     });
 }
 
-/// A lock service that can be cut off, and that needs some time to elect a leader.
-#[derive(Clone)]
-struct Cut(MemoryLocks, Arc<AtomicBool>, Duration);
-
-impl Cut {
-    fn ask<'a, T: 'a>(&self, asked: Asked<'a, T>) -> Asked<'a, T> {
-        if self.1.load(SeqCst) {
-            return Box::pin(async { Err(Unanswered::Unknown("no route".to_owned())) });
-        }
-        asked
-    }
-}
-
-impl LockService for Cut {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        self.ask(self.0.try_lock(name, owner, ttl))
-    }
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        self.ask(self.0.extend(name, ticket))
-    }
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        self.ask(self.0.release(name, ticket))
-    }
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        self.ask(self.0.holder(name))
-    }
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        self.ask(self.0.get(key))
-    }
-    fn compare_and_swap<'a>(
-        &'a self,
-        key: &'a str,
-        version: u64,
-        value: Vec<u8>,
-    ) -> Asked<'a, bool> {
-        self.ask(self.0.compare_and_swap(key, version, value))
-    }
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
-        self.ask(self.0.changed(prefix, seen, wait))
-    }
-    fn election_max(&self) -> Duration {
-        self.2
-    }
-}
-
 /// Reports its end.
 struct Dropped(mpsc::Sender<()>);
 
@@ -315,7 +266,10 @@ fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
     in_simulated_time(async {
         let locks = MemoryLocks::new();
         let is_cut = Arc::new(AtomicBool::new(false));
-        let cut = Cut(locks.clone(), is_cut.clone(), Duration::ZERO);
+        let seen_by_store = Arc::clone(&is_cut);
+        let no_route = || Fault::Fails(Unanswered::Unknown("no route".to_owned()));
+        let cut =
+            FaultyStore::new(locks.clone(), move |_| seen_by_store.load(SeqCst).then(no_route));
         let a = start(&cut, "a", FailoverRole::Primary);
         let b = start(&locks, "b", FailoverRole::Secondary);
         let (drops, mut dropped) = mpsc::channel(1);
@@ -353,7 +307,8 @@ fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
 fn the_role_lasts_through_an_election_of_the_lock_service() {
     in_simulated_time(async {
         let election = Duration::from_secs(60);
-        let locks = Cut(MemoryLocks::new(), Arc::default(), election);
+        let mut locks = FaultyStore::new(MemoryLocks::new(), |_| None);
+        locks.election_max = election;
         let primary = start(&locks, "a", FailoverRole::Primary).primary().await.unwrap();
         assert!(primary.until() > Instant::now() + election);
     });

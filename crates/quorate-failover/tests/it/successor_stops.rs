@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService};
 use quorate_failover::internal::stop_for_restart;
 use quorate_failover::{FailoverOptions, FailoverRole};
 use quorate_lock::MemoryLocks;
 use tokio::time::{sleep, timeout};
 
 use crate::clocks::in_simulated_time;
+use crate::faulty_store::{Fault, FaultyStore};
 use crate::running::start;
 
 const LATENCY: Duration = Duration::from_millis(10);
@@ -23,7 +23,7 @@ fn a_third_node_takes_over_promptly_whenever_the_successor_stops() {
 /// Stops the primary `a`, and its successor `b` after `delay`. Returns whether `c` is primary within half a lease.
 fn is_taken_over_promptly(delay: Duration) -> bool {
     in_simulated_time(async {
-        let store = SlowResponses(MemoryLocks::new());
+        let store = FaultyStore::new(MemoryLocks::new(), |_| Some(Fault::LateResponse(LATENCY)));
         let lease = FailoverOptions::default().policy.lease();
         let a = start(&store, "a", FailoverRole::Primary);
         let primary = a.primary().await.unwrap();
@@ -70,51 +70,4 @@ fn a_primary_that_stops_for_a_restart_keeps_its_reservation() {
         assert!(timeout(lease / 2, b.primary()).await.is_err());
         timeout(lease, b.primary()).await.unwrap().unwrap().release().await.unwrap();
     });
-}
-
-/// A store whose calls take effect at once, and return after [`LATENCY`].
-#[derive(Clone)]
-struct SlowResponses(MemoryLocks);
-
-fn slow<'a, T: Send + 'a>(call: Asked<'a, T>) -> Asked<'a, T> {
-    Box::pin(async move {
-        let response = call.await;
-        sleep(LATENCY).await;
-        response
-    })
-}
-
-impl LockService for SlowResponses {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        slow(self.0.try_lock(name, owner, ttl))
-    }
-
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        slow(self.0.extend(name, ticket))
-    }
-
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        slow(self.0.release(name, ticket))
-    }
-
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        slow(self.0.holder(name))
-    }
-
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        slow(self.0.get(key))
-    }
-
-    fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
-        slow(self.0.compare_and_swap(key, at, value))
-    }
-
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
-        slow(self.0.changed(prefix, seen, wait))
-    }
 }

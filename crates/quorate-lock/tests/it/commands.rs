@@ -10,19 +10,21 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::clocks::in_simulated_time;
-use crate::faulty_store::FaultyStore;
+use crate::faulty_store::{Call, Fault, FaultyStore};
 
 const SECOND: Duration = Duration::from_secs(1);
 const YEARLY: &str = "0 0 1 7 *";
 
 #[test]
 fn a_command_is_obeyed_even_if_no_wait_reports_it() {
-    for result in [Ok(7), Err(Unanswered::Unknown("too many waits".to_owned()))] {
+    let error = Unanswered::Unknown("too many waits".to_owned());
+    for fault in [None, Some(Fault::FailsAfter(SECOND, error))] {
         in_simulated_time(async {
-            let store = FaultyStore {
-                result_of_waits: Some(result),
-                ..FaultyStore::new(MemoryLocks::new())
-            };
+            let mut store = FaultyStore::new(MemoryLocks::new(), move |call| match call {
+                Call::Changed => fault.clone(),
+                _ => None,
+            });
+            store.waits_return = Some(7);
             tokio::spawn(
                 Job::new(store.clone(), "import").every(3_600 * SECOND).run(|_| pending()),
             );

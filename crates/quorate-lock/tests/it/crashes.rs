@@ -2,7 +2,7 @@
 
 use std::future::{pending, poll_fn};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use quorate_lock::{Job, Jobs, Lock, MemoryLocks, Outcome};
 use tokio::time::sleep;
 
 use crate::clocks::in_simulated_time;
-use crate::faulty_store::FaultyStore;
+use crate::faulty_store::{Call, Fault, FaultyStore};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -19,8 +19,13 @@ const SECOND: Duration = Duration::from_secs(1);
 async fn history_after_a_crash(writes: u32, is_cancelled: bool) -> Vec<Outcome> {
     let store = MemoryLocks::new();
     let jobs = Jobs::new(store.clone());
-    let dying =
-        FaultyStore { writes_left: Arc::new(writes.into()), ..FaultyStore::new(store.clone()) };
+    let written = AtomicU32::new(0);
+    let dying = FaultyStore::new(store.clone(), move |call| match call {
+        Call::CompareAndSwap { .. } if written.fetch_add(1, Relaxed) >= writes => {
+            Some(Fault::Hangs)
+        }
+        _ => None,
+    });
     let first = Job::new(dying, "sweep").every(3_600 * SECOND).attempts(1);
     let first = tokio::spawn(first.try_run(|_| async {
         sleep(3 * SECOND).await;

@@ -4,7 +4,7 @@ use quorate_core::{BootClock, Clock as _, LockService as _, Unanswered};
 use quorate_lock::{Lock, MemoryLocks, check_lock_service, hold};
 
 use crate::clocks::in_simulated_time;
-use crate::faulty_store::FaultyStore;
+use crate::faulty_store::{Call, Fault, FaultyStore};
 
 const TTL: Duration = Duration::from_millis(600);
 
@@ -99,8 +99,9 @@ fn work_that_loses_its_lock_after_its_last_await_has_no_result() {
 #[test]
 fn a_release_without_a_response_ends_after_five_seconds() {
     in_simulated_time(async {
-        let service =
-            FaultyStore { hangs_on_release: true, ..FaultyStore::new(MemoryLocks::new()) };
+        let service = FaultyStore::new(MemoryLocks::new(), |call| {
+            (call == Call::Release).then_some(Fault::Hangs)
+        });
         let ticket = service.try_lock("x", "a", TTL).await.unwrap().unwrap();
         let (lock, keeping) = hold(service, ("x".to_owned(), ticket), BootClock.now(), TTL);
         tokio::spawn(keeping);

@@ -5,7 +5,6 @@ mod commands;
 mod conformance;
 mod crashes;
 mod failures;
-mod faulty_store;
 mod jobs;
 mod locks;
 mod partial_outages;
@@ -16,3 +15,5 @@ mod sources;
 
 #[path = "../../../quorate-core/tests/support/clocks.rs"]
 mod clocks;
+#[path = "../../../quorate-core/tests/support/faulty_store.rs"]
+mod faulty_store;

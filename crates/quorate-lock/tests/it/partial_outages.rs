@@ -3,7 +3,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::future::{pending, ready};
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::internal::reserved_names;
@@ -12,7 +11,7 @@ use quorate_lock::{Job, Jobs, MemoryLocks, renew};
 use tokio::time::{sleep, timeout};
 
 use crate::clocks::in_simulated_time;
-use crate::faulty_store::FaultyStore;
+use crate::faulty_store::{Call, Fault, FaultyStore};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -23,8 +22,9 @@ fn a_standby_takes_over_although_every_wait_fails() {
             let locks = MemoryLocks::new();
             let lock = reserved_names::job_lock("import");
             locks.try_lock(&lock, "dead", 10 * SECOND).await.unwrap().unwrap();
-            let result_of_waits = Some(Err(error("no watches".to_owned())));
-            let store = FaultyStore { result_of_waits, ..FaultyStore::new(locks) };
+            let fault = Fault::FailsAfter(SECOND, error("no watches".to_owned()));
+            let store =
+                FaultyStore::new(locks, move |call| (call == Call::Changed).then(|| fault.clone()));
             let (report, mut runs) = tokio::sync::mpsc::channel(1);
             tokio::spawn(Job::new(store, "import").run(move |_| {
                 report.try_send(()).unwrap();
@@ -33,6 +33,14 @@ fn a_standby_takes_over_although_every_wait_fails() {
             assert_eq!(timeout(14 * SECOND, runs.recv()).await, Ok(Some(())));
         });
     }
+}
+
+/// A store that refuses to read keys of more than `key_max` bytes.
+fn with_short_keys(locks: MemoryLocks, key_max: usize) -> FaultyStore {
+    let refusal = || Fault::Fails(Unanswered::Refused("the key is too long".to_owned()));
+    FaultyStore::new(locks, move |call| {
+        matches!(call, Call::Get { key } if key.len() > key_max).then(refusal)
+    })
 }
 
 #[test]
@@ -45,7 +53,7 @@ fn a_job_whose_keys_are_too_long_does_not_hide_the_others() {
             tokio::spawn(Job::new(locks.clone(), name).run(|_| pending()));
         }
         sleep(SECOND).await;
-        let jobs = Jobs::new(FaultyStore { key_max, ..FaultyStore::new(locks) });
+        let jobs = Jobs::new(with_short_keys(locks, key_max));
         assert_eq!(jobs.list().await.unwrap().len(), 2);
         assert!(jobs.get(&long).await.unwrap_err().to_string().contains("too long"));
     });
@@ -55,7 +63,7 @@ fn a_job_whose_keys_are_too_long_does_not_hide_the_others() {
 fn a_job_is_refused_if_its_name_fits_the_lock_but_not_all_keys() {
     in_simulated_time(async {
         let key_max = reserved_names::job_record("import").len();
-        let store = FaultyStore { key_max, ..FaultyStore::new(MemoryLocks::new()) };
+        let store = with_short_keys(MemoryLocks::new(), key_max);
         let ended = timeout(60 * SECOND, Job::new(store, "import").run(|_| pending())).await;
         assert!(ended.unwrap().unwrap_err().to_string().contains("too long"));
     });
@@ -65,7 +73,9 @@ fn a_job_is_refused_if_its_name_fits_the_lock_but_not_all_keys() {
 fn a_job_that_has_lost_its_lock_stops_at_once_although_it_is_not_registered_yet() {
     in_simulated_time(async {
         let locks = MemoryLocks::new();
-        let store = FaultyStore { writes_left: Arc::default(), ..FaultyStore::new(locks.clone()) };
+        let store = FaultyStore::new(locks.clone(), |call| {
+            matches!(call, Call::CompareAndSwap { .. }).then_some(Fault::Hangs)
+        });
         let job = Job::new(store, "import").finish_within(600 * SECOND).until(sleep(2 * SECOND));
         let running = tokio::spawn(job.run(|_| pending()));
         sleep(SECOND).await;

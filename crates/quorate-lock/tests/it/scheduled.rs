@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 use std::future::ready;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use quorate_lock::{Job, MemoryLocks, Missed, Run, RunError};
 use tokio::sync::mpsc;
 
 use crate::clocks::in_simulated_time;
-use crate::faulty_store::FaultyStore;
+use crate::faulty_store::{Call, Fault, FaultyStore};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -200,7 +200,9 @@ fn a_job_can_be_awaited_in_a_spawned_task() {
 #[test]
 fn a_step_that_is_not_polled_does_not_block_the_others() {
     in_simulated_time(async {
-        let store = FaultyStore { write_time: SECOND, ..FaultyStore::new(MemoryLocks::new()) };
+        let store = FaultyStore::new(MemoryLocks::new(), |call| {
+            matches!(call, Call::CompareAndSwap { .. }).then_some(Fault::LateRequest(SECOND))
+        });
         let (report, mut stored) = mpsc::unbounded_channel();
         tokio::spawn(Job::new(store, "copy").cron("*/2 * * * *", "UTC").try_run(move |run| {
             let report = report.clone();
@@ -253,12 +255,19 @@ fn a_recorded_result_keeps_the_order_of_its_fields() {
 #[test]
 fn a_result_is_recorded_although_the_store_refuses_writes_for_a_moment() {
     in_simulated_time(async {
-        let store = FaultyStore::new(MemoryLocks::new());
+        let refusals = Arc::new(AtomicI32::new(0));
+        let left = Arc::clone(&refusals);
+        let store = FaultyStore::new(MemoryLocks::new(), move |call| match call {
+            Call::CompareAndSwap { .. } if left.fetch_sub(1, Ordering::Relaxed) > 0 => {
+                Some(Fault::Fails(Unanswered::Refused("forbidden".to_owned())))
+            }
+            _ => None,
+        });
         let (report, mut results) = mpsc::channel(2);
-        let job = Job::new(store.clone(), "pay").cron("* * * * * *", "UTC");
+        let job = Job::new(store, "pay").cron("* * * * * *", "UTC");
         tokio::spawn(job.try_run(move |run| {
             let report = report.clone();
-            store.refusals.store(3, Ordering::Relaxed);
+            refusals.store(3, Ordering::Relaxed);
             async move {
                 let result = run.step("plan", || ready(Ok::<_, RunError>(run.attempt()))).await;
                 report.send(result.ok()).await?;

@@ -32,6 +32,9 @@ mod test_kit;
 mod verdict;
 mod wrapped_links;
 
+#[path = "../../../../crates/quorate-core/tests/support/faulty_store.rs"]
+mod faulty_store;
+
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 

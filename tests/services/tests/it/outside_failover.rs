@@ -2,14 +2,16 @@
 #![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use quorate::parts::{Asked, MemoryLocks};
-use quorate::{Config, ErrorKind, FencingToken, LockService, Node};
+use quorate::parts::MemoryLocks;
+use quorate::{Config, ErrorKind, LockService, Node};
 use quorate_dist_state::internal::with_locks_in;
 use quorate_sim::Direction;
 
-use crate::support::scene::{Actor, at, crash, note, partition, play};
+use crate::faulty_store::{Call, Fault, FaultyStore};
+use crate::support::scene::{Actor, at, crash, note, now, partition, play};
 
 const PRIMARY: &str = "\0quorate/failover-quorate:/primary";
 
@@ -115,54 +117,6 @@ fn the_first_read_of_a_new_primary_fences_off_the_old_one() {
     );
 }
 
-/// A store whose calls of `holder` return late, as if the caller were paused.
-struct Slow(MemoryLocks, Arc<std::sync::Mutex<Vec<u64>>>);
-
-impl LockService for Slow {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        self.0.try_lock(name, owner, ttl)
-    }
-
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        self.0.extend(name, ticket)
-    }
-
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        self.0.release(name, ticket)
-    }
-
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        Box::pin(async move {
-            let holder = self.0.holder(name).await;
-            let until = self.1.lock().expect("no panic").pop();
-            at(until.unwrap_or(0)).await;
-            holder
-        })
-    }
-
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        self.0.get(key)
-    }
-
-    fn compare_and_swap<'a>(
-        &'a self,
-        key: &'a str,
-        version: u64,
-        value: Vec<u8>,
-    ) -> Asked<'a, bool> {
-        self.0.compare_and_swap(key, version, value)
-    }
-
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
-        self.0.changed(prefix, seen, wait)
-    }
-}
-
 #[test]
 fn a_holder_that_pauses_while_it_fences_never_displaces_a_later_one() {
     use quorate_core::Fenced as _;
@@ -173,8 +127,12 @@ fn a_holder_that_pauses_while_it_fences_never_displaces_a_later_one() {
             let store = store.clone();
             async move {
                 let node = crate::support::scene::node(&me).await?;
-                let pauses = if me.index() == 0 { vec![8_000] } else { Vec::new() };
-                let slow = Arc::new(Slow(store.clone(), Arc::new(pauses.into())));
+                // The first call of `holder` on `n0` returns at 8 s, as if the caller were paused.
+                let is_paused = AtomicBool::new(me.index() == 0);
+                let slow = Arc::new(FaultyStore::new(store.clone(), move |call| {
+                    let is_late = call == Call::Holder && is_paused.swap(false, Relaxed);
+                    is_late.then(|| Fault::LateResponse(Duration::from_millis(8_000 - now())))
+                }));
                 let outside = with_locks_in(
                     node.state().within(Duration::from_secs(9)),
                     slow,

@@ -1,86 +1,23 @@
 //! Failures of the store and of the work, and how they are reported.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicI32;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicI32, AtomicU32};
-use std::time::Duration;
 
-use quorate::{FencingToken, LockService, Unanswered};
-use quorate_core::Asked;
+use quorate::Unanswered;
 
-use super::{EACH_SECOND, FAR_AWAY, Scene, Scenes, Store, hang, scenes, succeed};
+use super::{EACH_SECOND, FAR_AWAY, Scene, Scenes, hang, scenes, succeed};
+use crate::faulty_store::{Call, Fault, FaultyStore};
 
-/// A store that fails so many of its next calls.
-struct Flaky {
-    store: Store,
-    error: Unanswered,
-    failures: AtomicI32,
-    /// Records above this size are refused.
-    bytes_max: AtomicU32,
-}
-
-impl Flaky {
-    fn install(scene: &mut Scene, error: Unanswered, failures: i32) -> Arc<Self> {
-        let store = scene.store.clone();
-        let flaky =
-            Arc::new(Self { store, error, failures: failures.into(), bytes_max: u32::MAX.into() });
-        scene.store = flaky.clone();
-        flaky
-    }
-
-    /// An unknown outcome means that the call has taken effect.
-    fn ask<'a, T: Send + 'a>(&'a self, call: Asked<'a, T>) -> Asked<'a, T> {
-        Box::pin(async move {
-            match (self.failures.fetch_sub(1, Relaxed) > 0, &self.error) {
-                (false, _) => call.await,
-                (true, Unanswered::Unknown(_)) => call.await.and_then(|_| Err(self.error.clone())),
-                (true, error) => Err(error.clone()),
-            }
-        })
-    }
-}
-
-impl LockService for Flaky {
-    fn try_lock<'a>(
-        &'a self,
-        name: &'a str,
-        owner: &'a str,
-        ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
-        self.ask(self.store.try_lock(name, owner, ttl))
-    }
-
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
-        self.store.extend(name, ticket)
-    }
-
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
-        self.store.release(name, ticket)
-    }
-
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
-        self.store.holder(name)
-    }
-
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
-        self.store.get(key)
-    }
-
-    fn compare_and_swap<'a>(
-        &'a self,
-        key: &'a str,
-        version: u64,
-        value: Vec<u8>,
-    ) -> Asked<'a, bool> {
-        if value.len() > self.bytes_max.load(Relaxed) as usize {
-            return Box::pin(async { Err(refused()) });
-        }
-        self.ask(self.store.compare_and_swap(key, version, value))
-    }
-
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
-        self.store.changed(prefix, seen, wait)
-    }
+/// Gives `fault` to so many of the next acquisitions and writes. Returns the number that are left.
+fn fail_next(scene: &mut Scene, fault: Fault, failures: i32) -> Arc<AtomicI32> {
+    let failures = Arc::new(AtomicI32::new(failures));
+    let left = Arc::clone(&failures);
+    scene.store = Arc::new(FaultyStore::new(scene.store.clone(), move |call| {
+        let may_fail = matches!(call, Call::TryLock | Call::CompareAndSwap { .. });
+        (may_fail && left.fetch_sub(1, Relaxed) > 0).then(|| fault.clone())
+    }));
+    failures
 }
 
 fn refused() -> Unanswered {
@@ -99,23 +36,26 @@ async fn runs_on(attempts: &mut super::Attempts) {
 pub(super) fn scenes() -> Scenes {
     scenes! { scene:
         "a refusal at the start" => {
-            Flaky::install(&mut scene, refused(), 1);
+            fail_next(&mut scene, Fault::Fails(refused()), 1);
             assert_eq!(scene.cron(EACH_SECOND).try_run(succeed).await, Err(refused()));
         },
         "refusals later" => {
-            let flaky = Flaky::install(&mut scene, refused(), 0);
+            let failures = fail_next(&mut scene, Fault::Fails(refused()), 0);
             let mut attempts = scene.offer(scene.cron(EACH_SECOND), succeed);
             attempts.next().await;
-            flaky.failures.store(4, Relaxed);
+            failures.store(4, Relaxed);
             runs_on(&mut attempts).await;
         },
         "lost responses" => {
-            let flaky = Flaky::install(&mut scene, Unanswered::Unknown("no response".to_owned()), 5);
+            let lost = Fault::LosesResponse(Unanswered::Unknown("no response".to_owned()));
+            let failures = fail_next(&mut scene, lost, 5);
             runs_on(&mut scene.offer(scene.cron(EACH_SECOND), succeed)).await;
-            assert!(flaky.failures.load(Relaxed) < 0);
+            assert!(failures.load(Relaxed) < 0);
         },
         "a store that refuses the result of a step" => {
-            Flaky::install(&mut scene, refused(), 0).bytes_max.store(10_000, Relaxed);
+            scene.store = Arc::new(FaultyStore::new(scene.store.clone(), |call| {
+                matches!(call, Call::CompareAndSwap { bytes: 10_001.. }).then(|| Fault::Fails(refused()))
+            }));
             let work = async |run: quorate_lock::Run<_>| {
                 let result = run.step("export", async || Ok::<_, String>("x".repeat(20_000))).await?;
                 if result.len() == 20_000 { Ok(()) } else { Err("the result is lost".into()) }
