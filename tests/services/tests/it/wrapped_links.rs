@@ -27,7 +27,7 @@ impl Wrapper {
             Self::ForwardsPools => {
                 adopt(parts::State::over(Tricky::new(link, Trick::LoseResponse)))
             }
-            Self::ForwardsDeprecatedMethods => adopt(parts::State::over(Legacy(link))),
+            Self::ForwardsDeprecatedMethods => adopt(parts::State::over(Legacy { link })),
         }
     }
 }

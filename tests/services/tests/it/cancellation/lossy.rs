@@ -12,6 +12,8 @@ use quorate_dist_state::{
     UnknownOutcome,
 };
 
+use crate::support::forward::forward;
+
 #[derive(Debug, Clone)]
 pub(super) struct Lossy<L> {
     link: L,
@@ -44,6 +46,9 @@ impl<L: LockQueue> Link for Lossy<L> {
     type Released = Result<bool, L::WriteError>;
     type Watch = L::Watch;
 
+    forward!(watch, seen, spawn, pools);
+    forward!(fn changes(prefix: Bytes, since: Seen) -> running::Changes);
+
     async fn write(
         &self,
         command: Command,
@@ -75,33 +80,13 @@ impl<L: LockQueue> Link for Lossy<L> {
         }
     }
 
-    fn watch(&self, prefix: Bytes, seen: Seen) -> L::Watch {
-        self.link.watch(prefix, seen)
-    }
-
     async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
         let response = self.link.changed(prefix, seen, wait).await;
         if self.loses() { Err(Unanswered::Unknown("lost".to_owned())) } else { response }
     }
 
-    fn changes(&self, prefix: Bytes, since: Seen) -> running::Changes {
-        self.link.changes(prefix, since)
-    }
-
-    fn pools(&self) -> Option<&running::Pools> {
-        self.link.pools()
-    }
-
-    fn seen(&self) -> Revision {
-        self.link.seen()
-    }
-
     fn released(result: Result<bool, L::WriteError>) -> Self::Released {
         result
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.link.spawn(task);
     }
 }
 

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
-use quorate_core::{ConsistencyLevel, Unanswered};
-use quorate_dist_state::running::{Link, TakeLock, TakenLock};
-use quorate_dist_state::{Command, Found, LockError, Op, Query, Ran, ReadLevel, Revision, Seen};
+use quorate_core::ConsistencyLevel;
+use quorate_dist_state::running::Link;
+use quorate_dist_state::{Command, Op, Ran};
+
+use crate::support::forward::forward;
 
 /// It counts the sessions that are opened through it.
 #[derive(Debug, Clone)]
@@ -29,10 +30,7 @@ impl<L> Bare<L> {
 }
 
 impl<L: Link> Link for Bare<L> {
-    type WriteError = L::WriteError;
-    type ReadError = L::ReadError;
-    type Released = L::Released;
-    type Watch = L::Watch;
+    forward!(types, read, take_lock, watch, changed, seen, spawn);
 
     async fn write(
         &self,
@@ -46,38 +44,5 @@ impl<L: Link> Link for Bare<L> {
         let ran = self.link.write(command, level, wait).await;
         tokio::time::sleep(self.write_delay).await;
         ran
-    }
-
-    async fn read(
-        &self,
-        query: Query,
-        level: ReadLevel,
-        wait: Duration,
-    ) -> Result<(Found, Revision), L::ReadError> {
-        self.link.read(query, level, wait).await
-    }
-
-    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        self.link.take_lock(call).await
-    }
-
-    fn watch(&self, prefix: Bytes, seen: Seen) -> L::Watch {
-        self.link.watch(prefix, seen)
-    }
-
-    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
-        self.link.changed(prefix, seen, wait).await
-    }
-
-    fn seen(&self) -> Revision {
-        self.link.seen()
-    }
-
-    fn released(result: Result<bool, L::WriteError>) -> L::Released {
-        L::released(result)
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.link.spawn(task);
     }
 }

@@ -1,6 +1,7 @@
 //! Helpers that several tests share.
 
 pub(crate) mod bare_link;
+pub(crate) mod forward;
 pub(crate) mod legacy_link;
 pub(crate) mod scene;
 pub(crate) mod tricky_link;

@@ -5,13 +5,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ConsistencyLevel, Unanswered};
-use quorate_dist_state::running::{Link, LockQueue, Pools, QueuePlace, TakeLock, TakenLock, Turn};
+use quorate_core::ConsistencyLevel;
+use quorate_dist_state::running::{Link, LockQueue, QueuePlace, Turn};
 use quorate_dist_state::{
     Command, Condition, Failure, Found, LockError, LockOp, NotDone, Op, Query, Ran, ReadLevel,
-    Rejection, Revision, Seen, UnknownOutcome,
+    Rejection, Revision, UnknownOutcome,
 };
 use tokio::time::sleep;
+
+use crate::support::forward::forward;
 
 const DELAY: Duration = Duration::from_millis(500);
 
@@ -81,10 +83,7 @@ impl<L: LockQueue> LockQueue for Tricky<L> {
 }
 
 impl<L: Link> Link for Tricky<L> {
-    type WriteError = L::WriteError;
-    type ReadError = L::ReadError;
-    type Released = L::Released;
-    type Watch = L::Watch;
+    forward!(types, take_lock, watch, changed, seen, spawn, node_here, pools);
 
     async fn write(
         &self,
@@ -180,41 +179,9 @@ impl<L: Link> Link for Tricky<L> {
         found
     }
 
-    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        self.link.take_lock(call).await
-    }
-
-    fn watch(&self, prefix: Bytes, seen: Seen) -> L::Watch {
-        self.link.watch(prefix, seen)
-    }
-
-    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
-        self.link.changed(prefix, seen, wait).await
-    }
-
-    fn seen(&self) -> Revision {
-        self.link.seen()
-    }
-
-    fn released(result: Result<bool, L::WriteError>) -> L::Released {
-        L::released(result)
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.link.spawn(task);
-    }
-
-    fn node_here(&self) -> Option<&quorate::NodeId> {
-        self.link.node_here()
-    }
-
     /// A signal arrives every two seconds.
     fn stop_signal(&self) -> std::io::Result<quorate_core::BoxFuture<'static, ()>> {
         Ok(Box::pin(sleep(Duration::from_secs(2))))
-    }
-
-    fn pools(&self) -> Option<&Pools> {
-        self.link.pools()
     }
 }
 

@@ -16,6 +16,8 @@ use quorate_dist_state::{
     Seen, Tag, UnknownOutcome,
 };
 
+use crate::support::forward::forward;
+
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Defect {
     StaleReads,
@@ -139,6 +141,8 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
     type Released = L::Released;
     type Watch = L::Watch;
 
+    forward!(watch);
+
     async fn write(
         &self,
         mut command: Command,
@@ -261,10 +265,6 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
             _ => {}
         }
         self.link.take_lock(call).await
-    }
-
-    fn watch(&self, prefix: Bytes, seen: Seen) -> L::Watch {
-        self.link.watch(prefix, seen)
     }
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {

@@ -20,7 +20,7 @@ fn the_node_the_client_and_a_wrapper_of_an_earlier_release_pass() {
             ),
             1 => assert_eq!(check_link(&node.state(), &node.state(), "node").await, Ok(())),
             _ => {
-                let legacy = State::over(Legacy(node.state().link().clone()));
+                let legacy = State::over(Legacy { link: node.state().link().clone() });
                 assert_eq!(check_link(&legacy, &legacy, "legacy").await, Ok(()));
             }
         }
