@@ -20,6 +20,7 @@ mod ports;
 mod process;
 mod programs;
 mod raw_http;
+mod relay;
 mod say;
 mod skip;
 mod small_disk;
@@ -37,8 +38,8 @@ pub use external::postgres::{
     pgbouncer, pgbouncer_with, postgres, postgres_program, promote_standby, start_postgres,
     start_postgres_with, start_standby, wait_for_postgres,
 };
+pub use external::proxy::{Proxy, ProxyTraffic};
 pub use external::server::Server;
-pub use external::slow_proxy::SlowProxy;
 pub use external::stores::{apply_rbac, etcd, etcd_with_tls, kubernetes, kubernetes_call};
 pub use load::{Load, LoadReport};
 pub use namespace::Namespace;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_core::LockService as _;
 use quorate_etcd::{EtcdLocks, EtcdTls};
 use quorate_lock::repeat;
-use quorate_tests::{Authority, PATIENCE, Server, SlowProxy, etcd, etcd_with_tls, free_port};
+use quorate_tests::{Authority, PATIENCE, Proxy, Server, etcd, etcd_with_tls, free_port};
 
 const TTL: Duration = Duration::from_secs(600);
 
@@ -29,10 +29,10 @@ async fn an_address_of_another_cluster_never_gives_a_lock_a_second_holder() {
     let foreign = address(&foreign);
     assert!(acquires(&connect(&[&foreign]), "other", "a").await);
     assert!(acquires(&connect(&[&address(&ours)]), "job", "a").await);
-    let one = SlowProxy::start(address(&ours)).await;
-    let two = SlowProxy::start(address(&ours)).await;
-    one.delay(Duration::from_millis(300));
-    two.delay(Duration::from_millis(300));
+    let one = Proxy::start(address(&ours)).await;
+    let two = Proxy::start(address(&ours)).await;
+    one.traffic().response_delay = Duration::from_millis(300);
+    two.traffic().response_delay = Duration::from_millis(300);
 
     let all = [&foreign, &one.address, &two.address];
     let running = connect(&all);
@@ -92,13 +92,13 @@ async fn both_sides_check_certificates_and_a_rotated_one_is_picked_up() {
 async fn thousands_of_late_responses_do_not_cost_the_connection() {
     let Some(server) = etcd() else { return };
     assert!(acquires(&connect(&[&address(&server)]), "other", "a").await);
-    let proxy = SlowProxy::start(address(&server)).await;
+    let proxy = Proxy::start(address(&server)).await;
     let locks = connect(&[&proxy.address]);
     let token = repeat(PATIENCE, || locks.try_lock("job", "a", TTL)).await.unwrap().unwrap();
-    proxy.delay(Duration::from_millis(1_200));
+    proxy.traffic().response_delay = Duration::from_millis(1_200);
     for _ in 0..6 {
         let renewals = (0..400).map(|_| locks.extend_within("job", token, PATIENCE));
         assert!(futures_util::future::join_all(renewals).await.iter().all(|it| *it == Ok(true)));
     }
-    assert_eq!(proxy.connections(), 1);
+    assert_eq!(proxy.traffic().connections, 1);
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use quorate_core::{FencingToken, LockService as _, Unanswered};
 use quorate_kubernetes::{KubernetesLocks, RBAC};
 use quorate_lock::{check_lock_service_pair, repeat};
-use quorate_tests::{PATIENCE, Server, SlowProxy, apply_rbac, kubernetes, kubernetes_call};
+use quorate_tests::{PATIENCE, Proxy, Server, apply_rbac, kubernetes, kubernetes_call};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Barrier;
 use tokio::time::{Instant, sleep, timeout};
@@ -134,8 +134,8 @@ fn requests_are_bounded_and_a_renewal_waits_behind_none_of_them() {
 #[test]
 fn a_slow_server_keeps_its_connections() {
     without_stalls(async {
-        let proxy = SlowProxy::start(server_with_keep_alive().await).await;
-        proxy.delay(Duration::from_millis(800));
+        let proxy = Proxy::start(server_with_keep_alive().await).await;
+        proxy.traffic().response_delay = Duration::from_millis(800);
         let config = kube::Config::new(format!("http://{}", proxy.address).parse().unwrap());
         let locks = KubernetesLocks::with_config(config).unwrap();
         join_all((0..8).map(|_| locks.get("key"))).await;
@@ -143,7 +143,7 @@ fn a_slow_server_keeps_its_connections() {
             assert!(timeout(Duration::from_millis(400), locks.get("key")).await.is_err());
             assert_eq!(locks.get("key").await, Ok(None));
         }
-        assert_eq!(proxy.connections(), 8);
+        assert_eq!(proxy.traffic().connections, 8);
     });
 }
 

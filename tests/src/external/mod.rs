@@ -2,6 +2,6 @@
 
 pub(crate) mod browser;
 pub(crate) mod postgres;
+pub(crate) mod proxy;
 pub(crate) mod server;
-pub(crate) mod slow_proxy;
 pub(crate) mod stores;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use quorate_core::ClusterId;
 use quorate_membership::Packet;
 use quorate_wire::{Frame, FrameDecoder, FrameKind, Hello};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::links::{Links, is_cut};
+use crate::relay::{Direction, Faults, relay};
 
 /// Accepts streams to `node`, which is bound to `bound`.
 pub(super) async fn listen(
@@ -46,7 +46,6 @@ async fn forward(
     bound: SocketAddr,
     mut dialler: TcpStream,
 ) -> io::Result<()> {
-    dialler.set_nodelay(true)?;
     let mut received = Vec::new();
     let from = identify_sender(&mut dialler, &mut received).await?;
     // The kernel has accepted the connection already. On a real partitioned network the SYN would
@@ -58,16 +57,7 @@ async fn forward(
             return Err(io::ErrorKind::TimedOut.into());
         }
     }
-    let mut dialled = TcpStream::connect(bound).await?;
-    dialled.set_nodelay(true)?;
-    dialled.write_all(&received).await?;
-    let ours = dialler.into_split();
-    let theirs = dialled.into_split();
-    tokio::try_join!(
-        copy_direction(links, &from, node, ours.0, theirs.1),
-        copy_direction(links, &from, node, theirs.0, ours.1),
-    )?;
-    Ok(())
+    relay(dialler, &received, bound, Partitions { links, one: &from, other: node }).await
 }
 
 /// The name of the connecting node, from its `Hello` or its first gossip packet, and the bytes read
@@ -102,26 +92,21 @@ fn sender(frame: &Frame) -> Option<String> {
     }
 }
 
-/// Copies one direction of a stream. During a partition no data moves. If data waits for longer
-/// than [`UNACKNOWLEDGED_MAX`], the stream ends, as with a kernel that gets no acknowledgement.
-async fn copy_direction(
-    links: &Links,
-    one: &str,
-    other: &str,
-    mut read: OwnedReadHalf,
-    mut write: OwnedWriteHalf,
-) -> io::Result<()> {
-    let mut cuts = links.cuts();
-    let mut buffer = vec![0; 64 << 10];
-    loop {
-        let length = read.read(&mut buffer).await?;
-        let healed = cuts.wait_for(|groups| !is_cut(groups, one, other));
+/// During a partition no data moves. If data waits for longer than [`UNACKNOWLEDGED_MAX`], the
+/// stream ends, as with a kernel that gets no acknowledgement.
+struct Partitions<'a> {
+    links: &'a Links,
+    one: &'a str,
+    other: &'a str,
+}
+
+impl Faults for Partitions<'_> {
+    async fn pass(&self, _: Direction, bytes: &mut Vec<u8>) -> io::Result<Duration> {
+        let mut cuts = self.links.cuts();
+        let healed = cuts.wait_for(|groups| !is_cut(groups, self.one, self.other));
         timeout(UNACKNOWLEDGED_MAX, healed).await?.map_err(io::Error::other)?;
-        if length == 0 {
-            return write.shutdown().await;
-        }
-        write.write_all(&buffer[..length]).await?;
-        links.streamed(length);
+        self.links.streamed(bytes.len());
+        Ok(Duration::ZERO)
     }
 }
 

@@ -10,7 +10,6 @@ use tokio::time::{sleep, timeout};
 
 use crate::clocks::without_stalls;
 use crate::database::{Database, block, until};
-use crate::proxy::Proxy;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -19,10 +18,10 @@ fn callers_that_give_up_neither_replace_the_connection_nor_fill_it() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
         database.state().await.set("a", "1").await.unwrap();
-        let proxy = Proxy::start(database.0.port).await;
-        let state = connect(&proxy.address).await.unwrap();
+        let proxy = database.proxy().await;
+        let state = connect(&proxy.postgres_url()).await.unwrap();
         until("the sweeper connects", async || proxy.calls("quorate_sweep_sessions") > 0).await;
-        proxy.traffic().delay = Duration::from_millis(400);
+        proxy.traffic().request_delay = Duration::from_millis(400);
 
         let impatient = state.clone().within(Duration::from_millis(300));
         for _ in 0..3 {
@@ -43,9 +42,9 @@ fn connections_that_died_while_idle_cost_no_failed_call() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
         database.connect().await;
-        let proxy = Proxy::start(database.0.port).await;
-        let state = connect(&proxy.address).await.unwrap();
-        let locks = PostgresLocks::from_url(&proxy.address).unwrap();
+        let proxy = database.proxy().await;
+        let state = connect(&proxy.postgres_url()).await.unwrap();
+        let locks = PostgresLocks::from_url(&proxy.postgres_url()).unwrap();
         let calls = async |round: u64| {
             let (written, read, lock, swapped) = tokio::join!(
                 state.set("written", ""),
@@ -75,8 +74,8 @@ fn a_holder_replaces_a_dead_connection_before_its_lock_expires() {
         const TTL: Duration = Duration::from_secs(4);
         let Some(database) = Database::start() else { return };
         database.connect().await;
-        let proxy = Proxy::start(database.0.port).await;
-        let locks = PostgresLocks::from_url(&proxy.address).unwrap();
+        let proxy = database.proxy().await;
+        let locks = PostgresLocks::from_url(&proxy.postgres_url()).unwrap();
         let token = locks.try_lock("x", "owner", TTL).await.unwrap().unwrap();
         assert_eq!(locks.extend("x", token).await, Ok(true));
         proxy.forget_connections();
@@ -137,8 +136,9 @@ fn writes_to_a_silent_database_name_it_as_the_cause() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
         database.connect().await;
-        let proxy = Proxy::start(database.0.port).await;
-        let state = connect(&proxy.address).await.unwrap().within(Duration::from_millis(500));
+        let proxy = database.proxy().await;
+        let state =
+            connect(&proxy.postgres_url()).await.unwrap().within(Duration::from_millis(500));
         proxy.traffic().forgotten = u32::MAX;
         // The second write waits behind the first.
         for key in ["a", "b"] {
@@ -154,18 +154,18 @@ fn a_slow_connection_is_kept_and_a_dead_one_is_replaced() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
         database.connect().await;
-        let proxy = Proxy::start(database.0.port).await;
-        let locks = PostgresLocks::from_url(&proxy.address).unwrap();
+        let proxy = database.proxy().await;
+        let locks = PostgresLocks::from_url(&proxy.postgres_url()).unwrap();
         locks.get("record").await.unwrap();
         for delay_ms in [2_500, 1_050] {
-            proxy.traffic().delay = Duration::from_millis(delay_ms);
+            proxy.traffic().request_delay = Duration::from_millis(delay_ms);
             assert_eq!(timeout(PATIENCE, locks.get("record")).await, Ok(Ok(None)));
         }
         assert_eq!(proxy.calls("FROM quorate_read_records"), 3, "no read had to be repeated");
         assert_eq!(proxy.traffic().connections, 2, "the second one has lost the race");
 
         // After an idle time, a dead connection is noticed as quickly as ever.
-        proxy.traffic().delay = Duration::ZERO;
+        proxy.traffic().request_delay = Duration::ZERO;
         sleep(Duration::from_secs(2)).await;
         proxy.forget_connections();
         assert_eq!(timeout(Duration::from_secs(4), locks.get("record")).await, Ok(Ok(None)));
@@ -200,11 +200,11 @@ fn a_large_write_may_take_long_on_a_slow_network() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
         database.connect().await;
-        let proxy = Proxy::start(database.0.port).await;
-        let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
+        let proxy = database.proxy().await;
+        let state = connect(&proxy.postgres_url()).await.unwrap().within(PATIENCE);
         state.set("connected", "").await.unwrap();
         // The proxy forwards 64 KiB at a time, so this takes 6 s.
-        proxy.traffic().delay = Duration::from_millis(380);
+        proxy.traffic().request_delay = Duration::from_millis(380);
         state.set("large", vec![0; 1 << 20]).await.unwrap();
     });
 }
@@ -247,8 +247,8 @@ fn a_failed_statement_has_ended_before_the_next_one_is_sent() {
     without_stalls(async {
         let Some(database) = Database::start() else { return };
         database.connect().await;
-        let proxy = Proxy::start(database.0.port).await;
-        let locks = PostgresLocks::from_url(&proxy.address).unwrap();
+        let proxy = database.proxy().await;
+        let locks = PostgresLocks::from_url(&proxy.postgres_url()).unwrap();
         locks.get("record").await.unwrap();
         database.run("ALTER TABLE quorate_records RENAME TO gone").await;
         let before = proxy.calls(&SYNC.repeat(2));

@@ -13,7 +13,6 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::database::{Database, next_change, until};
-use crate::proxy::Proxy;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -24,8 +23,8 @@ async fn concurrent_gets_share_statements() {
     for key in 0..10 {
         direct.set(key.to_string(), key.to_string()).await.unwrap();
     }
-    let proxy = Proxy::start(database.0.port).await;
-    let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
+    let proxy = database.proxy().await;
+    let state = connect(&proxy.postgres_url()).await.unwrap().within(PATIENCE);
     let mut gets = JoinSet::new();
     for key in (0..20).cycle().take(640) {
         let state = state.clone();
@@ -47,8 +46,8 @@ async fn jobs_share_their_reads_and_send_one_swap_of_the_index_at_a_time() {
         LockService::try_lock(&direct, &job_lock(&job), &job, HOUR).await.unwrap();
         LockService::compare_and_swap(&direct, &job_record(&job), 0, job.into()).await.unwrap();
     }
-    let proxy = Proxy::start(database.0.port).await;
-    let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
+    let proxy = database.proxy().await;
+    let state = connect(&proxy.postgres_url()).await.unwrap().within(PATIENCE);
     let locks: &dyn LockService = &state;
     let reads = (0..100).map(async |number| {
         let job = number.to_string();
@@ -75,8 +74,8 @@ async fn a_process_reads_each_change_once_and_only_if_it_watches_it() {
     const VALUE_BYTES: usize = 100_000;
     let Some(database) = Database::start() else { return };
     let direct = database.state().await;
-    let proxy = Proxy::start(database.0.port).await;
-    let state = connect(&proxy.address).await.unwrap();
+    let proxy = database.proxy().await;
+    let state = connect(&proxy.postgres_url()).await.unwrap();
     let mut watches = Vec::new();
     for prefix in ["w", "watched/", "watched/key"].into_iter().cycle().take(300) {
         let mut changes = state.changes(prefix, Revision::ZERO);
@@ -99,8 +98,8 @@ async fn a_process_reads_each_change_once_and_only_if_it_watches_it() {
 async fn a_stalled_watch_delays_no_other_and_catches_up_later() {
     let Some(database) = Database::start() else { return };
     let direct = database.state().await;
-    let proxy = Proxy::start(database.0.port).await;
-    let state = connect(&proxy.address).await.unwrap();
+    let proxy = database.proxy().await;
+    let state = connect(&proxy.postgres_url()).await.unwrap();
     let mut stalled = state.changes("large", Revision::ZERO);
     let mut quick = state.changes("small", Revision::ZERO);
     assert!(timeout(Duration::ZERO, stalled.next()).await.is_err());

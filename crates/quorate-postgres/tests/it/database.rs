@@ -12,6 +12,10 @@ use tokio_postgres::{Client, NoTls};
 pub(crate) struct Database(pub(crate) Server);
 
 impl Database {
+    pub(crate) async fn proxy(&self) -> quorate_tests::Proxy {
+        quorate_tests::Proxy::start(format!("127.0.0.1:{}", self.0.port)).await
+    }
+
     /// `None` if PostgreSQL is not installed.
     pub(crate) fn start() -> Option<Self> {
         let mut server = postgres()?;

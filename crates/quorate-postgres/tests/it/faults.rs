@@ -13,14 +13,13 @@ use tokio::task::JoinSet;
 
 use crate::clocks::without_stalls;
 use crate::database::{Database, until};
-use crate::proxy::Proxy;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unanswered_commit_is_unknown_and_an_update_still_counts_once() {
     let Some(database) = Database::start() else { return };
     let direct = database.state().await;
-    let proxy = Proxy::start(database.0.port).await;
-    let state = connect(&proxy.address).await.unwrap().within(PATIENCE);
+    let proxy = database.proxy().await;
+    let state = connect(&proxy.postgres_url()).await.unwrap().within(PATIENCE);
     proxy.traffic().commits_to_lose = 1;
     let lost = state.set("a", "").await;
     assert!(matches!(lost, Err(NotDone::Unknown(_))), "{lost:?}");
@@ -65,8 +64,8 @@ async fn b4_a_write_that_misses_its_deadline_is_failed_only_if_it_has_no_effect(
 async fn a_client_that_stalls_in_a_commit_blocks_nobody() {
     let Some(database) = Database::start() else { return };
     let other = database.state().await;
-    let proxy = Proxy::start(database.0.port).await;
-    let stalled = connect(&proxy.address).await.unwrap();
+    let proxy = database.proxy().await;
+    let stalled = connect(&proxy.postgres_url()).await.unwrap();
     proxy.traffic().commits_to_stall = 1;
     tokio::spawn(async move { stalled.within(PATIENCE).set("stalled", "").await });
     until("the commit", async || other.get("stalled").await.unwrap().is_some()).await;
@@ -77,13 +76,13 @@ async fn a_client_that_stalls_in_a_commit_blocks_nobody() {
 async fn a_distant_process_gets_its_turn_on_a_hot_key() {
     let Some(database) = Database::start() else { return };
     let mut near = JoinSet::new();
-    let proxy = Proxy::start(database.0.port).await;
-    proxy.traffic().delay = Duration::from_millis(10);
+    let proxy = database.proxy().await;
+    proxy.traffic().request_delay = Duration::from_millis(10);
     for _ in 0..2 {
         let state = database.state().await;
         near.spawn(async move { while state.set("hot", "").await.is_ok() {} });
     }
-    let distant = connect(&proxy.address).await.unwrap();
+    let distant = connect(&proxy.postgres_url()).await.unwrap();
     for _ in 0..10 {
         distant.set("hot", "").await.unwrap();
     }
@@ -95,10 +94,10 @@ async fn a_cancelled_call_stops_renewing_a_lock_whose_ttl_is_too_short_for_the_n
     const TTL: Duration = Duration::from_millis(600);
     let Some(database) = Database::start() else { return };
     let near = database.state().await.within(PATIENCE);
-    let proxy = Proxy::start(database.0.port).await;
-    let distant = connect(&proxy.address).await.unwrap().within(Duration::from_secs(3_600));
+    let proxy = database.proxy().await;
+    let distant = connect(&proxy.postgres_url()).await.unwrap().within(Duration::from_secs(3_600));
     // A lease is fresh only for a third of its TTL.
-    proxy.traffic().delay = Duration::from_millis(210);
+    proxy.traffic().request_delay = Duration::from_millis(210);
     let is_renewed = async || database.count("quorate_locks WHERE beat > 2").await == 1;
     tokio::select! {
         biased;

@@ -13,7 +13,6 @@ mod guards;
 mod key_ttl;
 mod locks;
 mod migration;
-mod proxy;
 mod released;
 mod schemas;
 mod state;

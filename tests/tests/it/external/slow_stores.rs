@@ -11,7 +11,7 @@ use quorate_etcd::EtcdLocks;
 use quorate_failover::{Failover, FailoverOptions, FailoverPolicy, FailoverRole};
 use quorate_kubernetes::{KubernetesLocks, RBAC};
 use quorate_lock::Job;
-use quorate_tests::{PATIENCE, SlowProxy, apply_rbac, etcd, kubernetes, postgres, start_postgres};
+use quorate_tests::{PATIENCE, Proxy, apply_rbac, etcd, kubernetes, postgres, start_postgres};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -70,8 +70,8 @@ async fn check(name: &str, address: String, connect: impl AsyncFn(&str) -> Store
         }
     };
     timeout(PATIENCE, is_serving).await.expect(name);
-    let proxy = SlowProxy::start(address.clone()).await;
-    let standby_proxy = SlowProxy::start(address).await;
+    let proxy = Proxy::start(address.clone()).await;
+    let standby_proxy = Proxy::start(address).await;
     let log = Log::default();
     let events = async |count| {
         let mut events = log.subscribe();
@@ -84,13 +84,13 @@ async fn check(name: &str, address: String, connect: impl AsyncFn(&str) -> Store
     let _standby = offer(connect(&standby_proxy.address).await, "b", FailoverRole::Secondary, &log);
 
     for (delay, lasting) in [(Duration::ZERO, TTL / 3), (TTL / 4, TTL * 2)] {
-        proxy.delay(delay);
+        proxy.traffic().response_delay = delay;
         sleep(lasting).await;
         assert_eq!(log.borrow().len(), 2, "{name}: {:?}", *log.borrow());
     }
 
-    standby_proxy.delay(TTL / 8);
-    proxy.delay(TTL * 2);
+    standby_proxy.traffic().response_delay = TTL / 8;
+    proxy.traffic().response_delay = TTL * 2;
     let mut changes = log.subscribe();
     let has_stopped =
         changes.wait_for(|all| all.iter().filter(|it| it.ends_with("ends")).count() == 2);
