@@ -15,6 +15,9 @@ pub trait World: Sized + 'static {
     /// What a node [writes](Net::write) to its disk.
     type Record;
 
+    /// Whether to check rules 3 and 4 of [`Machine`]: an early wake does nothing, and a wake leaves nothing due.
+    const CHECKS_WAKES: bool = true;
+
     /// The network of this world.
     fn net(&mut self) -> &mut Net<Self>;
 
@@ -51,7 +54,7 @@ pub trait World: Sized + 'static {
         }
         self.step(node, |machine, now, out| {
             let deadline = machine.deadline();
-            if deadline.is_none_or(|due| due > now) {
+            if Self::CHECKS_WAKES && deadline.is_none_or(|due| due > now) {
                 machine.wake(now, out);
                 assert!(out.is_empty() && machine.deadline() == deadline, "rule 3: early wakes");
             }
@@ -92,7 +95,8 @@ pub trait World: Sized + 'static {
         let waiting = net.hosts[node].paused.take().unwrap_or_default();
         self.step(node, |machine, now, out| {
             machine.wake(now, out);
-            assert!(machine.deadline().is_none_or(|due| due > now), "rule 4: deadlines");
+            let is_done = machine.deadline().is_none_or(|due| due > now);
+            assert!(is_done || !Self::CHECKS_WAKES, "rule 4: deadlines");
             for input in waiting {
                 machine.handle(now, input, out);
             }

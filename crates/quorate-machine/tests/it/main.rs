@@ -16,3 +16,4 @@ mod stock;
 mod streamed_states;
 mod sync_policy;
 mod test_node;
+mod three_nodes;

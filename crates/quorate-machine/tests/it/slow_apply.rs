@@ -1,7 +1,5 @@
 //! A state machine that is slow or stuck: backpressure, reports and leadership transfers.
 
-mod cluster;
-
 use std::time::Duration;
 
 use quorate_core::LogView as _;
@@ -10,10 +8,11 @@ use quorate_machine::internal::apply_needs_restart;
 use quorate_machine::{NodeInput, RequestId};
 use quorate_membership::HealthDigest;
 use quorate_replication::ConsistencyLevel;
+use quorate_testnet::World as _;
 
-use self::cluster::{Cluster, name, work};
 use crate::seeded_bugs::assert_found;
 use crate::test_node::{set, write};
+use crate::three_nodes::{Cluster, name, work};
 
 const OVERLOADED: Answer = Answer::Failed(Failure::Overloaded);
 
@@ -58,10 +57,10 @@ fn a_stuck_leader_hands_over_and_is_reported() {
 #[test]
 fn a_command_that_is_slow_on_all_nodes_moves_no_leadership() {
     let (mut cluster, leader) = Cluster::start();
-    let term = cluster.nodes[leader].voter().term();
+    let term = cluster.node(leader).voter().term();
     assert!(is_written(&cluster.call(leader, work(4_000))));
     cluster.run(3_000);
-    assert_eq!(cluster.nodes[leader].voter().term(), term);
+    assert_eq!(cluster.node(leader).voter().term(), term);
 }
 
 #[test]
@@ -70,13 +69,13 @@ fn a_node_needs_a_restart_after_a_minute_without_progress() {
     let [stuck, other] = followers(leader);
     block(&mut cluster, &[stuck]);
     cluster.run(59_000);
-    assert!(!apply_needs_restart(&cluster.nodes[stuck]));
+    assert!(!apply_needs_restart(cluster.node(stuck)));
     cluster.run(2_000);
-    assert!(apply_needs_restart(&cluster.nodes[stuck]));
-    assert!(!apply_needs_restart(&cluster.nodes[other]));
+    assert!(apply_needs_restart(cluster.node(stuck)));
+    assert!(!apply_needs_restart(cluster.node(other)));
     cluster.is_blocked[stuck] = false;
     cluster.run(1);
-    assert!(!apply_needs_restart(&cluster.nodes[stuck]));
+    assert!(!apply_needs_restart(cluster.node(stuck)));
 }
 
 #[test]
@@ -84,7 +83,7 @@ fn a_command_that_blocks_everywhere_restarts_no_node() {
     let (mut cluster, _) = Cluster::start();
     block(&mut cluster, &[0, 1, 2]);
     cluster.run(70_000);
-    assert!(!cluster.nodes.iter().any(apply_needs_restart));
+    assert!(!cluster.net.machines().any(|(_, node)| apply_needs_restart(node)));
 }
 
 #[test]
@@ -92,11 +91,11 @@ fn a_warning_makes_room_while_a_node_reports_that_it_is_stuck() {
     let (mut cluster, leader) = Cluster::start();
     let [stuck, _] = followers(leader);
     let is_warned = |cluster: &Cluster| {
-        let member = cluster.nodes[leader].membership().member(&name(stuck));
+        let member = cluster.node(leader).membership().member(&name(stuck));
         member.is_some_and(|member| member.info.tags.extra.contains_key("warning"))
     };
     // This leaves 2 of the 256 bytes.
-    cluster.handle(stuck, NodeInput::Tag { name: "warning".into(), value: Some("x".repeat(220)) });
+    cluster.input(stuck, NodeInput::Tag { name: "warning".into(), value: Some("x".repeat(220)) });
     cluster.run(2_000);
     assert!(is_warned(&cluster));
     block(&mut cluster, &[stuck]);
@@ -119,7 +118,7 @@ fn a_node_that_is_far_behind_but_makes_progress_needs_no_restart() {
     cluster.is_blocked[behind] = false;
     cluster.run(65_000);
     assert_eq!(cluster.tag(leader, behind).as_deref(), Some("slow"));
-    assert!(!apply_needs_restart(&cluster.nodes[behind]));
+    assert!(!apply_needs_restart(cluster.node(behind)));
 }
 
 #[test]
@@ -161,8 +160,8 @@ fn a_pause_of_the_process_does_not_count_as_lag() {
     let (mut cluster, leader) = Cluster::start();
     block(&mut cluster, &[0, 1, 2]);
     cluster.run(20);
-    cluster.now += Duration::from_secs(10);
-    cluster.run(1);
+    cluster.pause(10_000);
+    cluster.run(10_001);
     assert_eq!([0, 1, 2].map(|place| cluster.tag(place, place)), [None, None, None]);
     let write = cluster.ask(leader, set("k", "v"));
     assert_ne!(cluster.answer(write), Some(&OVERLOADED));
@@ -207,8 +206,8 @@ fn a_planned_transfer_leaves_no_write_unknown() {
             (0..4).map(|n| cluster.ask([leader, follower][n % 2], work(200))).collect();
         cluster.run(10);
         if stops {
-            cluster.handle(leader, NodeInput::Stop);
-            assert!(cluster.nodes[leader].transfer_patience() > Duration::from_secs(1));
+            cluster.input(leader, NodeInput::Stop);
+            assert!(cluster.node(leader).transfer_patience() > Duration::from_secs(1));
         } else {
             cluster.ask(leader, Request::HandOver { to: None });
         }
@@ -230,17 +229,17 @@ fn a_stopping_node_finishes_its_commands_in_batches_and_starts_no_later_ones() {
         cluster.ask(leader, work(250));
     }
     cluster.run(10);
-    let last = cluster.nodes[leader].log().tip();
-    cluster.handle(stopping, NodeInput::Stop);
-    assert!(cluster.nodes[stopping].transfer_patience() > Duration::from_secs(1));
+    let last = cluster.node(leader).log().tip();
+    cluster.input(stopping, NodeInput::Stop);
+    assert!(cluster.node(stopping).transfer_patience() > Duration::from_secs(1));
     cluster.ask(leader, work(5_000));
     for _ in 0..900 {
         cluster.run(1);
-        assert!(cluster.nodes[stopping].is_finishing());
+        assert!(cluster.node(stopping).is_finishing());
     }
     cluster.run(300);
-    assert!(!cluster.nodes[stopping].is_finishing());
-    assert_eq!(cluster.nodes[stopping].applied(), last);
+    assert!(!cluster.node(stopping).is_finishing());
+    assert_eq!(cluster.node(stopping).applied(), last);
 }
 
 #[test]
@@ -263,7 +262,7 @@ fn a_burst_of_slow_commands_neither_blocks_other_writes_nor_ends_unknown() {
     let written = count(&cluster, &slow, is_written);
     assert!(written >= 22, "25 fit into 5 s, but {written} were written");
     assert_eq!(written + count(&cluster, &slow, |answer| *answer == OVERLOADED), 200);
-    assert_eq!(cluster.nodes[leader].applied(), cluster.nodes[leader].log().tip());
+    assert_eq!(cluster.node(leader).applied(), cluster.node(leader).log().tip());
 }
 
 #[test]
@@ -289,7 +288,7 @@ fn queued_commands_reach_the_next_leader() {
         let commands: Vec<_> = (0..60).map(|_| cluster.ask(follower, work(50))).collect();
         cluster.run(10);
         if stops {
-            cluster.handle(leader, NodeInput::Stop);
+            cluster.input(leader, NodeInput::Stop);
         } else {
             cluster.ask(leader, Request::HandOver { to: None });
         }
@@ -304,7 +303,7 @@ fn queued_commands_reach_the_next_leader() {
 fn a_stuck_leader_hands_over_to_a_degraded_node() {
     let (mut cluster, _) = Cluster::start();
     for place in 0..3 {
-        cluster.handle(place, NodeInput::Health(HealthDigest::Degraded));
+        cluster.input(place, NodeInput::Health(HealthDigest::Degraded));
     }
     cluster.run(5_000);
     let stuck = cluster.leader();
@@ -327,20 +326,20 @@ fn the_only_voter_leaves_its_vote_to_a_stuck_node_when_it_stops() {
     let (mut cluster, leader) = Cluster::with_voters(1);
     block(&mut cluster, &followers(leader));
     cluster.run(3_000);
-    cluster.handle(leader, NodeInput::Stop);
+    cluster.input(leader, NodeInput::Stop);
     cluster.run(100);
     assert_ne!(cluster.leader(), leader);
 }
 
 /// Sends 100 writes of 1 MiB within half a second, and returns how many of them the node `observed` has taken.
 fn flood(cluster: &mut Cluster, observed: usize) -> u64 {
-    let before = cluster.nodes[observed].log().tip().index;
+    let before = cluster.node(observed).log().tip().index;
     let op = Op::Set { key: "k".into(), value: vec![7; 1 << 20].into() };
     for _ in 0..100 {
         cluster.ask(cluster.leader(), write(op.clone(), ConsistencyLevel::Quorum));
         cluster.run(5);
     }
-    cluster.nodes[observed].log().tip().index.0 - before.0
+    cluster.node(observed).log().tip().index.0 - before.0
 }
 
 #[test]
@@ -361,7 +360,7 @@ fn the_unapplied_entries_of_a_follower_are_bounded_and_it_catches_up_later() {
     cluster.run(30_000);
     cluster.is_blocked[stuck] = false;
     cluster.run(3_000);
-    assert_eq!(cluster.nodes[stuck].applied(), cluster.nodes[leader].applied());
+    assert_eq!(cluster.node(stuck).applied(), cluster.node(leader).applied());
 }
 
 #[test]

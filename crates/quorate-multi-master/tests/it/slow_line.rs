@@ -1,123 +1,121 @@
 //! Two masters over a line with little bandwidth, in simulated time.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Instant, Machine, NodeId, Outbox};
+use quorate_core::{Instant, Rng};
 use quorate_multi_master::{
-    Actor, ConsistencyLevel, Input, Message, MultiMaster, Output, RequestId, Store, Write,
+    Actor, ConsistencyLevel, Input, MultiMaster, Output, RequestId, Store, Write,
 };
-
-/// A master and the line to it.
-struct End {
-    id: NodeId,
-    master: MultiMaster,
-    /// The sent messages, each with the time of its arrival.
-    line: VecDeque<(Instant, Message)>,
-    sent_bytes: u64,
-    /// The size of the largest change that its journal has got, in bytes.
-    largest_change: usize,
-}
+use quorate_testnet::{Net, World, node_id};
 
 struct Pair {
-    ends: [End; 2],
-    now: Instant,
+    net: Net<Self>,
     bytes_per_second: u64,
+    /// The number of the connection. Messages of earlier ones are lost.
+    connection: u32,
+    /// When the line from each master has delivered its last message.
+    busy_until: [Instant; 2],
+    /// What the first master has sent.
+    sent_bytes: u64,
+    /// The size of the largest change that the second master's journal has got, in bytes.
+    largest_change: usize,
 }
 
 impl Pair {
     /// The first master has `values` that the second one lacks, when they are connected.
     fn new(bytes_per_second: u64, values: &[usize]) -> Self {
-        let now = Instant::ZERO;
-        let end = |name, actor| {
-            let id = NodeId::new(name).unwrap();
-            let master = MultiMaster::new(id.clone(), Actor(actor), Store::default(), now);
-            End { id, master, line: VecDeque::new(), sent_bytes: 0, largest_change: 0 }
-        };
-        let mut pair = Self { ends: [end("a", 1), end("b", 2)], now, bytes_per_second };
-        pair.give(0, Some(Input::Masters([pair.ends[0].id.clone()].into())));
-        for (n, bytes) in values.iter().enumerate() {
-            let name = format!("k{n}").into();
-            let value = Bytes::from(vec![7; *bytes]);
-            pair.give(
-                0,
-                Some(Input::Write {
-                    id: RequestId(n as u64),
-                    write: Write::Set { name, value },
-                    level: ConsistencyLevel::Eventual,
-                    wall: 1,
-                    within: Duration::from_secs(1),
-                }),
-            );
-        }
-        let both = pair.ends.each_ref().map(|end| end.id.clone());
+        let mut net = Net::new(Rng::seeded(1));
         for end in 0..2 {
-            pair.give(end, Some(Input::Masters(both.clone().into())));
+            let actor = Actor(end as u64 + 1);
+            net.start(end, MultiMaster::new(node_id(end), actor, Store::default(), net.now));
+        }
+        let busy_until = [net.now; 2];
+        let mut pair = Self {
+            net,
+            bytes_per_second,
+            connection: 0,
+            busy_until,
+            sent_bytes: 0,
+            largest_change: 0,
+        };
+        pair.input(0, Input::Masters([node_id(0)].into()));
+        for (n, bytes) in (0..).zip(values) {
+            pair.write(RequestId(n), format!("k{n}"), *bytes, 1);
+        }
+        for end in 0..2 {
+            pair.input(end, Input::Masters([node_id(0), node_id(1)].into()));
         }
         pair.connect();
         pair
     }
 
+    /// Sets a register on the first master.
+    fn write(&mut self, id: RequestId, name: String, bytes: usize, wall: u64) {
+        let write = Write::Set { name: name.into(), value: Bytes::from(vec![7; bytes]) };
+        let level = ConsistencyLevel::Eventual;
+        self.input(0, Input::Write { id, write, level, wall, within: Duration::from_secs(1) });
+    }
+
     fn connect(&mut self) {
         for end in 0..2 {
-            self.give(end, Some(Input::Connected(self.ends[1 - end].id.clone())));
+            self.input(end, Input::Connected(node_id(1 - end)));
         }
     }
 
     /// Loses the connection and everything on the line.
     fn disconnect(&mut self) {
+        self.connection += 1;
+        self.busy_until = [self.net.now; 2];
         for end in 0..2 {
-            self.ends[end].line.clear();
-            self.give(end, Some(Input::Lost(self.ends[1 - end].id.clone())));
+            self.input(end, Input::Lost(node_id(1 - end)));
         }
     }
 
-    /// Passes `input` to a master, or wakes it, and puts its messages on the line.
-    fn give(&mut self, end: usize, input: Option<Input>) {
-        let mut out = Outbox::new();
-        match input {
-            Some(input) => self.ends[end].master.handle(self.now, input, &mut out),
-            None => self.ends[end].master.wake(self.now, &mut out),
-        }
-        for output in out.drain() {
-            if let Output::Persist(change) = &output {
-                let bytes = quorate_tokio::encode(change).unwrap().len();
-                self.ends[end].largest_change = bytes.max(self.ends[end].largest_change);
-            }
-            let Output::Send { message, .. } = output else { continue };
-            let bytes = quorate_tokio::encode(&message).unwrap().len() as u64;
-            let to = &mut self.ends[1 - end];
-            let free = to.line.back().map_or(self.now, |(arrival, _)| *arrival);
-            let takes = Duration::from_micros(bytes * 1_000_000 / self.bytes_per_second);
-            to.line.push_back((free + takes, message));
-            to.sent_bytes += bytes;
-        }
+    fn store(&self, end: usize) -> &Store {
+        self.net.machine(end).unwrap().store()
     }
 
-    /// Runs until `end`, or until the second master has as many keys as the first one.
-    fn run(&mut self, end: Instant) -> bool {
-        while self.now < end {
-            let next = self.ends.iter().flat_map(|end| {
-                [end.master.deadline(), end.line.front().map(|(arrival, _)| *arrival)]
-            });
-            self.now = next.flatten().min().unwrap().clamp(self.now, end);
-            for end in 0..2 {
-                while self.ends[end].line.front().is_some_and(|(arrival, _)| *arrival <= self.now)
-                    && let Some((_, message)) = self.ends[end].line.pop_front()
-                {
-                    let from = self.ends[1 - end].id.clone();
-                    self.give(end, Some(Input::Received { from, message }));
-                }
-                self.give(end, None);
-            }
-            let [a, b] = self.ends.each_ref().map(|end| end.master.store());
-            if a.seen() == b.seen() {
-                assert!(a.cells().eq(b.cells()));
+    /// Runs for `time`, or until the second master has all that the first one has.
+    fn is_equal_within(&mut self, time: Duration) -> bool {
+        let end = self.net.now + time;
+        while self.run_next(end) {
+            if self.store(0).seen() == self.store(1).seen() {
+                assert!(self.store(0).cells().eq(self.store(1).cells()));
                 return true;
             }
         }
+        self.net.now = end;
         false
+    }
+}
+
+impl World for Pair {
+    type Machine = MultiMaster;
+    type Record = ();
+
+    fn net(&mut self) -> &mut Net<Self> {
+        &mut self.net
+    }
+
+    fn carry_out(&mut self, end: usize, output: Output) {
+        if let (1, Output::Persist(change)) = (end, &output) {
+            let bytes = quorate_tokio::encode(change).unwrap().len();
+            self.largest_change = bytes.max(self.largest_change);
+        }
+        let Output::Send { message, .. } = output else { return };
+        let bytes = quorate_tokio::encode(&message).unwrap().len() as u64;
+        if end == 0 {
+            self.sent_bytes += bytes;
+        }
+        let takes = Duration::from_micros(bytes * 1_000_000 / self.bytes_per_second);
+        self.busy_until[end] = self.busy_until[end].max(self.net.now) + takes;
+        let connection = self.connection;
+        self.net.at(self.busy_until[end], move |pair| {
+            if pair.connection == connection {
+                pair.input(1 - end, Input::Received { from: node_id(end), message });
+            }
+        });
     }
 }
 
@@ -125,16 +123,16 @@ impl Pair {
 fn masters_become_equal_over_a_slow_line() {
     // 256 kbit/s, and 2 MB of data.
     let mut pair = Pair::new(32_000, &[10_000; 200]);
-    assert!(pair.run(Instant::ZERO + Duration::from_secs(80)), "the masters differ");
-    let sent = pair.ends[1].sent_bytes;
+    assert!(pair.is_equal_within(Duration::from_secs(80)), "the masters differ");
+    let sent = pair.sent_bytes;
     assert!(sent < 2_200_000, "{sent} bytes were sent");
 }
 
 #[test]
 fn an_exchange_has_no_step_that_grows_with_the_data() {
     let mut pair = Pair::new(1 << 30, &[10_000; 2_000]);
-    assert!(pair.run(Instant::ZERO + Duration::from_secs(10)), "the masters differ");
-    let largest = pair.ends[1].largest_change;
+    assert!(pair.is_equal_within(Duration::from_secs(10)), "the masters differ");
+    let largest = pair.largest_change;
     assert!(largest < 300_000, "a change of {largest} bytes blocks the loop");
 }
 
@@ -142,7 +140,7 @@ fn an_exchange_has_no_step_that_grows_with_the_data() {
 fn a_value_of_the_largest_size_passes_a_slow_line() {
     // 512 kbit/s: each value takes 16 s.
     let mut pair = Pair::new(64_000, &[1 << 20; 3]);
-    assert!(pair.run(Instant::ZERO + Duration::from_secs(120)), "the masters differ");
+    assert!(pair.is_equal_within(Duration::from_secs(120)), "the masters differ");
 }
 
 #[test]
@@ -150,7 +148,7 @@ fn an_interrupted_exchange_continues_where_it_ended() {
     // 2 MB need 63 s, and the line breaks every 20 s.
     let mut pair = Pair::new(32_000, &[10_000; 200]);
     let mut breaks = 0;
-    while !pair.run(pair.now + Duration::from_secs(20)) {
+    while !pair.is_equal_within(Duration::from_secs(20)) {
         breaks += 1;
         assert!(breaks < 10, "the masters differ");
         pair.disconnect();
@@ -163,16 +161,10 @@ fn an_interrupted_exchange_continues_where_it_ended() {
 fn a_master_catches_up_while_the_other_one_keeps_writing() {
     let mut pair = Pair::new(1 << 20, &[10_000; 200]);
     for n in 0..400 {
-        let write = Write::Set { name: format!("a{n}").into(), value: Bytes::from(vec![7; 100]) };
-        let level = ConsistencyLevel::Eventual;
-        let within = Duration::from_secs(1);
-        pair.give(
-            0,
-            Some(Input::Write { id: RequestId(1_000 + n), write, level, wall: 2, within }),
-        );
-        if pair.run(pair.now + Duration::from_millis(10)) {
-            let sent = pair.ends[1].sent_bytes;
-            let pushed = pair.ends[1].master.store().cells().count() - 200;
+        pair.write(RequestId(1_000 + n), format!("a{n}"), 100, 2);
+        if pair.is_equal_within(Duration::from_millis(10)) {
+            let sent = pair.sent_bytes;
+            let pushed = pair.store(1).cells().count() - 200;
             // The later writes are small, and each is sent once.
             assert!(
                 sent < 2_020_000 + 170 * pushed as u64,

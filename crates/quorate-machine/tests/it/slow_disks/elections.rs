@@ -1,29 +1,24 @@
 //! The time until the next successful write after a crash of the leader.
 
 use quorate_core::Rng;
-use quorate_replication::Config;
 
-use super::{Cluster, MILLISECOND, Seen};
+use super::three_voters;
+use crate::three_nodes::{MILLISECOND, Seen};
 
 /// The time in milliseconds, at most 10,000. A sync takes `sync` ms, and `loss` messages per
 /// million are lost.
 fn next_write_after_a_crash(sync: u32, loss: u32, seed: u64) -> u64 {
-    let mut rng = Rng::stream(seed, "loss");
-    let mut cluster = Cluster::new([100; 3], [100; 3], &Config::default());
-    cluster.run(2_000 + seed, 50);
-    cluster.sync = MILLISECOND * sync;
-    cluster.run(5_000, 50);
-    let leader = cluster.leader().expect("one leads");
-    cluster.cut(leader, true);
+    let mut cluster = three_voters();
+    cluster.load(2_000 + seed, 50);
+    cluster.sync = [MILLISECOND * sync; 3];
+    cluster.load(5_000, 50);
+    let leader = cluster.leader();
+    cluster.set_down(leader, true);
     cluster.seen = Seen::default();
+    cluster.net.rng = Rng::stream(seed, "loss");
+    cluster.net.links.loss = loss;
     for millisecond in 1..10_000 {
-        cluster.run(1, 1);
-        // Each message in the queue was sent in this millisecond.
-        for message in std::mem::take(&mut cluster.mail) {
-            if !rng.chance(loss) {
-                cluster.mail.push_back(message);
-            }
-        }
+        cluster.load(1, 1);
         if cluster.seen.written > 0 {
             return millisecond;
         }
