@@ -1,10 +1,8 @@
 //! What this release says about itself in `--version` and in the status.
 
-use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
-/// The formats of data directories and backups that this release reads.
-pub const DATA_FORMATS: RangeInclusive<u32> = 2..=5;
+use crate::storage::format_version::DATA_FORMATS;
 
 /// The version and the data formats, as `--version` prints them after the program's name.
 #[must_use]

@@ -1,8 +1,27 @@
 //! The format versions of the log, the journal and snapshots that the current node reads. In tests of rolling upgrades,
 //! a node can behave like an older release.
 
-/// The newest format of this build.
+use std::ops::RangeInclusive;
+
+/// The newest format of the log in this build.
 const NEWEST: u32 = 4;
+
+/// The format of files whose state has outgrown format 4. It exists only on the disk, so the log skips this number.
+pub const LARGE_STATE_FORMAT: u32 = 5;
+
+const _: () = assert!(
+    NEWEST != LARGE_STATE_FORMAT,
+    "released nodes read format 5 as format 4 with a large state: the next format is 6"
+);
+
+/// The formats of data directories and backups that this release reads.
+pub const DATA_FORMATS: RangeInclusive<u32> =
+    2..=if NEWEST > LARGE_STATE_FORMAT { NEWEST } else { LARGE_STATE_FORMAT };
+
+/// The formats of the log after `format` that the current node reads, in order.
+pub fn formats_after(format: u32) -> impl Iterator<Item = u32> {
+    (format + 1..=newest_format()).filter(|format| *format != LARGE_STATE_FORMAT)
+}
 
 /// The newest format that the current node reads: 4.
 ///
@@ -42,5 +61,16 @@ mod simulation {
     /// previous value.
     pub fn simulate_newest_format(format: u32) -> u32 {
         NEWEST.replace(format)
+    }
+}
+
+#[cfg(all(test, feature = "rare"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_goes_from_format_4_to_format_6() {
+        simulate_newest_format(7);
+        assert_eq!(Vec::from_iter(formats_after(2)), [3, 4, 6, 7]);
     }
 }

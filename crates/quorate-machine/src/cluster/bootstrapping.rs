@@ -3,9 +3,10 @@
 
 use std::collections::VecDeque;
 
+use quorate_core::internal::formats_after;
 use quorate_core::{
     BootstrapPromise, BootstrapProposal, ClusterId, Instant, Lane, Machine as _, NodeId, Outbox,
-    PersistBarrier, Record, Recovered, Rng, Token, newest_format,
+    PersistBarrier, Record, Recovered, Rng, Token,
 };
 use quorate_election::{
     Bootstrap, BootstrapInput, BootstrapMessage, BootstrapOutput, BootstrapStatus, Discovery,
@@ -198,7 +199,7 @@ impl Bootstrapping {
             *format <= self.initial_format
                 || proposal.configuration.ids().all(|id| reads(id, *format))
         };
-        (3..=newest_format()).take_while(all_read).last().unwrap_or(2)
+        formats_after(2).take_while(all_read).last().unwrap_or(2)
     }
 
     /// Records that this node belongs to `cluster`.

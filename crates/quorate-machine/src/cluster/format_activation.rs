@@ -1,7 +1,8 @@
 //! Format activation: a leader activates the next format of the log once all members can read it. Until then, it holds
 //! back the writes that need that format. See `docs/operations/deploy.md`.
 
-use quorate_core::{Instant, NodeId, mutant, newest_format};
+use quorate_core::internal::formats_after;
+use quorate_core::{Instant, NodeId, mutant};
 use quorate_kv::{Failure, Op};
 use quorate_replication as replication;
 
@@ -14,13 +15,13 @@ use crate::replica::raft::RaftReplica;
 pub(crate) fn activate_next_format(now: Instant, raft: &mut RaftReplica, peers: &Peers) -> bool {
     let before = raft.log().format();
     // An old leader that leaves the cluster is not in the configuration itself.
-    let is_due = raft.is_leading() && before < newest_format();
+    let Some(next) = formats_after(before).next() else { return false };
     let may_activate = || {
         Members::new(raft, peers).lacking_next_format().next().is_none()
             || mutant!("format-for-some")
     };
-    if is_due && may_activate() {
-        raft.replicate(now, replication::Input::BeginFormat(before + 1));
+    if raft.is_leading() && may_activate() {
+        raft.replicate(now, replication::Input::BeginFormat(next));
     }
     raft.log().format() > before
 }

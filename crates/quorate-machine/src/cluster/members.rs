@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_core::internal::formats_after;
 use quorate_core::{
     Change, ChangeRefused, ClusterId, Configuration, DiskId, Member, MemberKind, NodeId,
-    newest_format,
 };
 use quorate_membership::{Info, MemberView, Membership, Protocol, State};
 
@@ -96,11 +96,9 @@ impl<'a> Members<'a> {
     /// The members that this node does not reach, or that do not report by gossip that they read the format after
     /// the one in force. Empty if this node knows no later format.
     pub(crate) fn lacking_next_format(self) -> impl Iterator<Item = &'a NodeId> {
-        let next = self.raft.log().format() + 1;
+        let next = formats_after(self.raft.log().format()).next();
         self.configuration().ids().filter(move |id| {
-            if next > newest_format() {
-                return false;
-            }
+            let Some(next) = next else { return false };
             let member = self.gossiped(id).filter(|member| member.state.is_live());
             let reads = member.is_some_and(|member| member.info.protocol.reads_format(next));
             !reads || !self.reaches(id)
@@ -148,7 +146,7 @@ impl<'a> Members<'a> {
     /// Whether a member definitely blocks the activation of the next format. Only the leader can tell that of a member
     /// that is away, because a follower may merely be behind.
     pub(crate) fn blocks_next_format(self) -> bool {
-        let next = self.raft.log().format() + 1;
+        let Some(next) = formats_after(self.raft.log().format()).next() else { return false };
         self.lacking_next_format().any(|id| self.raft.is_leading() || self.cannot_read(id, next))
     }
 

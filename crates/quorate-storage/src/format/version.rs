@@ -8,14 +8,11 @@
 //! Format 5 exists only on the disk. It has the bytes of format 4, and tells older releases that the state is too large
 //! for them.
 
-use quorate_core::internal::{DATA_FORMATS, FORMAT_4_STATE_BYTES_MAX};
+use quorate_core::internal::{DATA_FORMATS, FORMAT_4_STATE_BYTES_MAX, LARGE_STATE_FORMAT};
 use quorate_core::newest_format;
 
 /// The format of a new journal.
 pub(crate) const FIRST: u32 = 2;
-
-/// The format of a state that has outgrown format 4.
-pub(crate) const LARGE: u32 = 5;
 
 /// Whether this release reads files of the format `version`.
 pub(crate) fn reads(version: u32) -> bool {
@@ -25,7 +22,8 @@ pub(crate) fn reads(version: u32) -> bool {
 
 /// The format of the files for a state of `bytes` that is encoded in `format`.
 pub(crate) const fn of_state(bytes: u64, format: u32) -> u32 {
-    if bytes > FORMAT_4_STATE_BYTES_MAX { LARGE } else { format }
+    let has_outgrown = bytes > FORMAT_4_STATE_BYTES_MAX && format < LARGE_STATE_FORMAT;
+    if has_outgrown { LARGE_STATE_FORMAT } else { format }
 }
 
 #[cfg(test)]
@@ -40,5 +38,6 @@ mod tests {
     #[test]
     fn a_snapshot_keeps_its_format_up_to_1_gib() {
         assert_eq!([of_state(0, 3), of_state(1 << 30, 4), of_state((1 << 30) + 1, 4)], [3, 4, 5]);
+        assert_eq!(of_state(2 << 30, 6), 6, "a later format must not pass as format 5");
     }
 }

@@ -1,5 +1,6 @@
 //! Appends records to the journal, and makes them durable with fsync. An error of the disk poisons the journal.
 
+use quorate_core::internal::LARGE_STATE_FORMAT;
 use quorate_core::internal::is_detached;
 use quorate_core::{LogId, Record, Snapshot, buggify, mutant, newest_format};
 use serde::Serialize;
@@ -8,7 +9,7 @@ use crate::error::WriteError;
 use crate::format::checkpoint::{SnapshotMark, first_of_consecutive};
 use crate::format::file_names::Name;
 use crate::format::frame::{self, Kind, Position};
-use crate::format::{codec, rolled_back, snapshot, version};
+use crate::format::{codec, rolled_back, snapshot};
 use crate::journal::background_snapshot::cancel_snapshots;
 use crate::journal::{BATCH_MAX, Journal, put_aside};
 
@@ -259,5 +260,5 @@ impl Journal {
 /// Makes older releases refuse this journal, because its state has become too large for them. Fails as
 /// [`Journal::write`] does.
 pub fn begin_large_format(journal: &mut Journal) -> Result<(), WriteError> {
-    journal.guarded(|journal| journal.raise_format(version::LARGE))
+    journal.guarded(|journal| journal.raise_format(LARGE_STATE_FORMAT))
 }
