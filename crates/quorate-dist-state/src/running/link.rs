@@ -131,8 +131,8 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     }
 
     /// As [`watch`](Self::watch), for [`State::changes`], collections and mirrors. The stream yields each change
-    /// below `prefix` once and in order, even if `since` lies within a transaction. By default it only yields errors,
-    /// and collections poll instead.
+    /// below `prefix` once and in order, even if `since` lies within a transaction. If it can't, or `since` is beyond
+    /// the newest revision, it yields a gap. By default it only yields errors, and collections poll instead.
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
         Changes::unsupported("this link cannot stream changes", &prefix, since)
     }

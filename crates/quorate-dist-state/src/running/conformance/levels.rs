@@ -1,7 +1,11 @@
 //! The rules for the levels and the deadlines of writes and reads.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use quorate_core::ConsistencyLevel;
 use quorate_kv::{Found, Query, ReadLevel, Revision};
+use tokio::time::timeout;
 
 use super::{ROUNDS, ends_by_deadline, expect, ok};
 use crate::running::State;
@@ -25,10 +29,29 @@ pub(super) async fn check<L: Link>(
 async fn deadlines<L: Link>(state: &State<L>, key: &String) -> Result<(), String> {
     let write = |state: State<L>| async move { state.set(key, "").await };
     ends_by_deadline(state, key, "a write", write).await?;
+    gives_up_at_once(state, "a write", write).await?;
+    gives_up_at_once(state, "a read", |state| async move { state.get(key).await }).await?;
     // A link that waits for this revision never gets it.
     let future = Revision(state.seen().0 + u64::from(u32::MAX));
     let read = |state: State<L>| async move { state.get_since(key, future).await };
     ends_by_deadline(state, key, "a read", read).await
+}
+
+/// A store that responds promptly hides a missing timeout, so `call` gets no time at all. A link may still succeed
+/// before a timer can fire. It ignores its deadline only if it succeeds later than that in every round.
+async fn gives_up_at_once<L: Link, T, E, F: Future<Output = Result<T, E>>>(
+    state: &State<L>,
+    what: &str,
+    call: impl Fn(State<L>) -> F,
+) -> Result<(), String> {
+    for _ in 0..ROUNDS {
+        let mut call = pin!(call(state.clone().within(Duration::ZERO)));
+        let is_in_time = timeout(Duration::from_millis(1), &mut call).await.is_ok();
+        if is_in_time || call.await.is_err() {
+            return Ok(());
+        }
+    }
+    Err(format!("{what} must end by its deadline: pass `wait` on, or wrap the call in a timeout"))
 }
 
 async fn write_levels<L: Link>(state: &State<L>, key: &String) -> Result<(), String> {

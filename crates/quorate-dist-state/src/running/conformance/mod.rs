@@ -24,8 +24,8 @@ use super::link::Link;
 ///
 /// A link may refuse keys with a TTL. If it accepts them, the suite writes some, which a cluster of 0.1.1 can't read.
 ///
-/// The suite injects no faults, so it can't tell what a link does when its store hangs or a response is lost. Test that
-/// in the simulator.
+/// The suite injects no faults, so it can't tell what a link does when a response is lost, and it sees an ignored
+/// deadline only if the store needs more than 2 ms to respond. Test those cases in the simulator.
 ///
 /// # Errors
 ///

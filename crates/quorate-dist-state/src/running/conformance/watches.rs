@@ -1,7 +1,7 @@
 //! The rules for [`Link::changes`], and a real mirror on top of it.
 
 use bytes::Bytes;
-use quorate_kv::{ErrorKind, Watched};
+use quorate_kv::{ErrorKind, Revision, Watched};
 use tokio::time::timeout;
 
 use super::{SOON, expect, ok};
@@ -44,7 +44,17 @@ pub(super) async fn changes<L: Link>(
         other.link().sees_changes(),
         "`sees_changes` must be true for a link that streams changes",
     )?;
+    reports_gap(other, prefix).await?;
     Ok(Watches::Supported)
+}
+
+/// A position beyond the newest revision is from before a restore. That is the one gap which the suite can cause
+/// without making other readers of the state fall behind.
+async fn reports_gap<L: Link>(state: &State<L>, prefix: &String) -> Result<(), String> {
+    let future = Revision(state.seen().0 + u64::from(u32::MAX));
+    let next = timeout(SOON, state.changes(prefix, future).next()).await;
+    let is_reported = matches!(next, Ok(Some(Ok(Watched::Gap { .. }))));
+    expect(is_reported, "a watch must report a gap if it begins beyond the newest revision")
 }
 
 /// A mirror follows the writes of another link, with or without a watch.

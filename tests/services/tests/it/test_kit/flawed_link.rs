@@ -10,10 +10,10 @@ use bytes::Bytes;
 use quorate::parts::{Link, NotDone, Pools, TicketState, Unanswered, WriteFailure};
 use quorate::{Error, ErrorKind};
 use quorate_core::ConsistencyLevel;
-use quorate_dist_state::running::{Changes, State, TakeLock, TakenLock};
+use quorate_dist_state::running::{ChangeSource, Changes, State, TakeLock, TakenLock};
 use quorate_dist_state::{
     Command, Condition, Expected, Failure, Found, LockError, Op, Query, Ran, ReadLevel, Revision,
-    Seen, Tag, UnknownOutcome,
+    Seen, Tag, UnknownOutcome, Watched,
 };
 
 use crate::support::forward::forward;
@@ -66,6 +66,11 @@ pub(super) enum Defect {
     TtlsAreIgnored,
     KeysExpireLate,
     UpdatesRestartTheTtl,
+    GapsAreSwallowed,
+    /// The store responds within milliseconds, but nothing would end a write if it didn't.
+    WritesHaveNoTimeout,
+    /// The same for reads, which never wait for a revision either, as in a database.
+    ReadsHaveNoTimeout,
     /// The trait allows this.
     TtlsAreRefused,
     /// The trait allows this.
@@ -131,6 +136,31 @@ impl<L: Link, C: Conversion> Flawed<L, C> {
             conversion: PhantomData,
         })
     }
+
+    async fn drop_timeout_if(&self, defect: Defect, wait: Duration) -> Duration {
+        if self.defect != defect {
+            return wait;
+        }
+        tokio::time::sleep(Duration::from_millis(3)).await;
+        MINUTE
+    }
+}
+
+struct WithoutGaps(Changes);
+
+impl ChangeSource for WithoutGaps {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        loop {
+            match self.0.next().await {
+                Some(Ok(Watched::Gap { .. })) => {}
+                next => return next,
+            }
+        }
+    }
+
+    fn position(&self) -> Seen {
+        self.0.seen()
+    }
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -149,6 +179,7 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
         mut level: Option<ConsistencyLevel>,
         wait: Duration,
     ) -> Result<Ran, Self::WriteError> {
+        let wait = self.drop_timeout_if(Defect::WritesHaveNoTimeout, wait).await;
         let is_explained = self.defect != Defect::FailuresAreNotExplained;
         let flawed = |error| FlawedError { error, is_explained };
         match (self.defect, &mut command.op) {
@@ -223,8 +254,10 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
             | (Defect::BoundedReadsAreLocal, ReadLevel::Bounded { .. })
             | (Defect::SessionReadsAreLocal, ReadLevel::Session { .. })
             | (Defect::DirtyReadsAreLocal, ReadLevel::Dirty) => ReadLevel::Local,
+            (Defect::ReadsHaveNoTimeout, _) => ReadLevel::Linearizable,
             _ => level,
         };
+        let wait = self.drop_timeout_if(Defect::ReadsHaveNoTimeout, wait).await;
         let wait = if self.defect == Defect::ReadsIgnoreTheDeadline { MINUTE } else { wait };
         if let (Defect::RangesIgnoreTheirLimit, Query::Range { limit, .. }) =
             (self.defect, &mut query)
@@ -268,6 +301,9 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
     }
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        if self.defect == Defect::GapsAreSwallowed {
+            return Changes::new(WithoutGaps(self.link.changes(prefix, since)), since);
+        }
         let prefix =
             if self.defect == Defect::WatchesIgnoreThePrefix { Bytes::new() } else { prefix };
         let part = if self.defect == Defect::WatchesRepeatTransactions { 0 } else { since.part };

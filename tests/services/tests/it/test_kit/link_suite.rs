@@ -94,6 +94,9 @@ const RULES: &[(Defect, &str)] = &[
     (Defect::TtlsAreIgnored, "`ttl` must return"),
     (Defect::KeysExpireLate, "after its deadline"),
     (Defect::UpdatesRestartTheTtl, "must keep the deadline"),
+    (Defect::GapsAreSwallowed, "must report a gap"),
+    (Defect::WritesHaveNoTimeout, "a write must end by its deadline"),
+    (Defect::ReadsHaveNoTimeout, "a read must end by its deadline"),
 ];
 
 #[test]
