@@ -14,7 +14,8 @@
 //! # Invariants
 //!
 //! - **I1** One writer: once a later attempt has begun, an earlier one neither runs nor writes through its lock.
-//! - **I2** Nothing acknowledged is lost or doubled, except in a disaster. All ready pods belong to one cluster.
+//! - **I2** Nothing acknowledged is lost or doubled, except in a disaster. Only a member that crashes or is cut off can
+//!   cause one. All ready pods belong to one cluster.
 //! - **I3** A read shows a state that existed, and a mirror catches up or fails.
 //! - **I4** A command that returned `Ok` is obeyed.
 //! - **I5** The status and `can-stop` are true, and an outage yields an error and a remedy.

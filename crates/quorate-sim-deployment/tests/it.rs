@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_core::choose_mutant;
+use quorate_sim::{Fault, Latency, Plan, PlannedFault, SeatSet};
 use quorate_sim_deployment::{MUTANTS, product, run};
 
 /// `cargo xtask extended` runs the first 50 seeds, which have every step.
@@ -26,7 +27,7 @@ fn a_failing_plan_replays_identically_from_its_file() {
         (!survey.violations.is_empty()).then_some((plan, survey))
     });
     let (plan, first) = failing.expect("some seed has faults, and meets the bug");
-    let stored = quorate_sim::Plan::from_toml(&plan.to_toml().unwrap()).unwrap();
+    let stored = Plan::from_toml(&plan.to_toml().unwrap()).unwrap();
     let mut second = product::trace(&stored);
     second.report.trace.clear();
     assert_eq!(first, second);
@@ -89,6 +90,28 @@ fn i1_a_second_writer_is_found() {
 #[ignore = "slow"]
 fn i2_a_loss_or_a_second_cluster_is_found() {
     find_the_bugs_of(2);
+}
+
+const LOSS: &str = "a step within the documented limits loses no data";
+
+/// The plan of the first step of `seed`, with only this fault.
+fn plan_with(seed: u64, at: u64, fault: Fault) -> Plan<()> {
+    let faults = vec![PlannedFault { at, fault }];
+    Plan { faults, calm_at: 40 * SECOND, rare: false, ..product::plan(seed, &[]) }
+}
+
+const SECOND: u64 = 1_000_000_000;
+
+#[test]
+fn i2_a_slow_network_excuses_no_rollout_that_loses_the_cluster() {
+    let all = SeatSet::first(product::plan(0, &[]).nodes);
+    let latency = Latency::Exponential { low: SECOND / 1_000, mean: SECOND / 200 };
+    let rollout =
+        plan_with(0, 0, Fault::Delay { from: all, to: all, latency, lasting: 40 * SECOND });
+    assert_eq!(product::survey(&rollout).violations, []);
+    choose_mutant(Some("ephemeral-node-just-exits"));
+    let survey = product::survey(&rollout);
+    assert!(survey.violations.iter().any(|it| it.invariant.contains(LOSS)), "{}", survey.run);
 }
 
 #[test]

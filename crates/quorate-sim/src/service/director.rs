@@ -3,8 +3,8 @@
 use std::any::Any;
 use std::time::Duration;
 
-use quorate_sim_engine::SeatSet;
 use quorate_sim_engine::internal::Order;
+use quorate_sim_engine::{Fault, PartitionShape, Seat, SeatSet};
 
 /// An outside world that decides which processes run. Only the clients start by themselves.
 ///
@@ -28,10 +28,29 @@ pub struct Stage<'a> {
     pub now: Duration,
     /// Whether a fault of the plan is in effect.
     pub has_fault: bool,
+    /// The groups of processes that such a fault cuts off from the others. A process that is paused, or whose disk hangs,
+    /// is a group of its own.
+    pub cut_off: &'a [SeatSet],
     /// Whether the faults of the plan are over.
     pub is_calm: bool,
     /// Whether the run is taking rare branches, which may refuse requests.
     pub has_rare_branches: bool,
+}
+
+/// The groups that `fault` [cuts off](Stage::cut_off) if it hits `target`.
+pub(super) fn groups_cut_off(fault: &Fault, target: Option<Seat>, all: SeatSet) -> Vec<SeatSet> {
+    use PartitionShape::{Bridge, Halves, One, Ring};
+    match *fault {
+        Fault::Partition { shape: Halves { left } | Bridge { left, .. }, .. } => {
+            vec![left, all.minus(left)]
+        }
+        Fault::Partition { shape: Ring, .. } => all.iter().map(SeatSet::only).collect(),
+        Fault::Partition { shape: One { .. }, .. }
+        | Fault::Pause { .. }
+        | Fault::Suspend { .. }
+        | Fault::Stall { .. } => target.into_iter().map(SeatSet::only).collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// What a [`Director`] wants.

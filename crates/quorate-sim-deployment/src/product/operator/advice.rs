@@ -62,7 +62,7 @@ impl Operator {
         self.advice_from = self.world.now();
     }
 
-    /// A new cluster may be needed only after a planned disaster, or if a fault has helped to cost the majority.
+    /// A new cluster may be needed only after a planned disaster, or if a member has crashed or was cut off.
     fn check_cause(&self, advice: Advice) {
         let world = &mut *self.world.lock();
         let is_planned = self.doomed_cluster.is_some_and(|it| world.clusters.current() == Some(it));
@@ -76,7 +76,7 @@ impl Operator {
                 }
                 // The rest of the step would strike at a cluster that has no redundancy yet.
                 world.trap = None;
-                world.has_lost_leader_in_fault
+                world.conditions.has_lost_member_since(world.clusters.led_at())
             }
         };
         if !is_explained {

@@ -34,7 +34,7 @@ pub(super) use requests::VISITS;
 /// Runs the container of the pod that is scheduled on this process's address.
 pub(super) async fn run_container(me: Me<Outside>, world: Shared) -> Result<(), BoxError> {
     let Some((process, commands)) = Process::register(&me, &world) else { return Ok(()) };
-    let _running = ContainerGuard(process.clone());
+    let mut running = ContainerGuard { process: process.clone(), has_returned: false };
     let runner = if process.kind == Kind::App {
         let connected = tokio::select! {
             biased;
@@ -67,6 +67,7 @@ pub(super) async fn run_container(me: Me<Outside>, world: Shared) -> Result<(), 
         stop_began = Some(world.now());
     };
     let result = runner.run_until(stop).await;
+    running.has_returned = true;
     if let Err(error) = &result {
         process.judge_exit(error, stop_began);
     }
@@ -217,16 +218,23 @@ impl Process {
 }
 
 /// Tells the world when the container has ended, even by a crash.
-struct ContainerGuard(Process);
+struct ContainerGuard {
+    process: Process,
+    has_returned: bool,
+}
 
 impl Drop for ContainerGuard {
     fn drop(&mut self) {
-        let mut world = self.0.world.lock();
-        let pod = &mut world.pods[self.0.pod];
-        let was_running =
-            pod.container.take_if(|it| it.number == self.0.number).is_some() && pod.is_running();
-        if was_running {
+        let Process { world, pod, number, .. } = &self.process;
+        let mut world = world.lock();
+        if world.pods[*pod].container.take_if(|it| it.number == *number).is_none() {
+            return;
+        }
+        if world.pods[*pod].is_running() {
             world.conditions.disturb();
+        }
+        if !self.has_returned {
+            world.pods.crashed(*pod);
         }
     }
 }

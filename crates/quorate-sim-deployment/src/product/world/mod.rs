@@ -19,6 +19,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use quorate::health::HealthStatus;
 use quorate::parts::MemoryLocks;
+use quorate_sim::SeatSet;
 use quorate_sim::service::internal::{Cue, Stage};
 
 use bank::Bank;
@@ -84,8 +85,6 @@ pub(super) struct World {
     /// What the critical check finds on each pod that is not healthy.
     pub(super) sick: BTreeMap<PodId, HealthStatus>,
     pub(super) trap: Option<Trap>,
-    /// During an outage: whether a fault of the plan had an effect when it began, or when a stopping node ended.
-    pub(super) has_lost_leader_in_fault: bool,
     pub(super) is_finished: bool,
 }
 
@@ -98,20 +97,25 @@ impl World {
     pub(super) fn tick(&mut self, stage: &Stage<'_>) {
         self.conditions.tick(stage);
         self.findings.set_time(stage.now);
-        // A stopping pod isn't restarted after a crash, so it can't finish its handover.
-        self.has_lost_leader_in_fault |= stage.has_fault && self.pods.has_stopping_node_ended();
+        self.find_lost_members(stage.cut_off);
         self.pods.tick(&mut self.conditions, &mut self.findings);
         self.follow_outage();
         self.clusters.check_pods(&self.pods, &self.conditions, &mut self.findings);
+    }
+
+    fn find_lost_members(&mut self, cut_off: &[SeatSet]) {
+        let lost = self.pods.take_lost_nodes(cut_off);
+        let members = self.clusters.configuration();
+        if lost.iter().any(|pod| members.member(&self.pods[*pod].name).is_some()) {
+            self.conditions.lose_member();
+        }
     }
 
     /// Whatever has cost the majority has an effect until there is a leader again.
     fn follow_outage(&mut self) {
         let now = self.conditions.now();
         let led_at = self.clusters.led_at();
-        if now <= led_at + seconds(1) {
-            self.has_lost_leader_in_fault = self.conditions.has_faulted_since(now);
-        } else if !self.conditions.is_quiet_since(led_at) {
+        if now > led_at + seconds(1) && !self.conditions.is_quiet_since(led_at) {
             self.conditions.disturb();
         }
     }

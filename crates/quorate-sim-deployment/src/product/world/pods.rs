@@ -145,6 +145,7 @@ pub(crate) struct Pods {
     refusing: SeatSet,
     /// When each container has started.
     starts: Vec<Duration>,
+    crashed: Vec<PodId>,
     reuses_addresses: bool,
     now: Duration,
     rng: Rng,
@@ -160,6 +161,7 @@ impl Default for Pods {
             silent: SeatSet::NONE,
             refusing: SeatSet::NONE,
             starts: Vec::new(),
+            crashed: Vec::new(),
             reuses_addresses: false,
             now: Duration::ZERO,
             rng: Rng::seeded(0),
@@ -237,10 +239,26 @@ impl Pods {
         self.present().any(|(_, pod)| pod.is_stopping())
     }
 
-    /// Whether the process of a stopping node has ended since the last tick.
-    pub(super) fn has_stopping_node_ended(&self) -> bool {
-        self.present()
-            .any(|(_, pod)| pod.kind == Kind::Node && pod.is_stopping() && pod.container.is_none())
+    /// The process of `id` has ended without a graceful stop.
+    pub(crate) fn crashed(&mut self, id: PodId) {
+        self.crashed.push(id);
+    }
+
+    /// The nodes that have crashed since the last call, that wait for their restart, or that are cut off from another
+    /// node: by the operator, or as part of one of `groups`.
+    pub(super) fn take_lost_nodes(&mut self, groups: &[SeatSet]) -> Vec<PodId> {
+        let mut lost = std::mem::take(&mut self.crashed);
+        let nodes = || self.present().filter(|(_, pod)| pod.kind == Kind::Node);
+        let seats: SeatSet = nodes().map(|(_, pod)| pod.seat).collect();
+        for (id, pod) in nodes() {
+            let is_cut_off =
+                |group: &SeatSet| group.contains(pod.seat) && !seats.minus(*group).is_empty();
+            let is_down = pod.is_running() && pod.container.is_none();
+            if is_down || pod.is_partitioned || groups.iter().any(is_cut_off) {
+                lost.push(id);
+            }
+        }
+        lost
     }
 
     pub(crate) fn is_any_partitioned(&self) -> bool {
@@ -334,6 +352,7 @@ impl Pods {
             self.silent = self.silent.with(self[id].seat);
         }
         self[id].was_killed = true;
+        self.crashed(id);
         let loss = if vanishes { DiskLoss::Some } else { DiskLoss::Nothing };
         self.end(id, if is_deleted { Phase::Gone } else { Phase::Down }, loss);
     }

@@ -20,7 +20,7 @@ use quorate_sim_engine::{
 };
 use quorate_tokio::SimulatedHost;
 
-use super::director::{Cue, Stage};
+use super::director::{Cue, Stage, groups_cut_off};
 use super::fault_plan::{Variant, datagram_loss_begins};
 use super::host::{Machine, Surroundings};
 use super::me::Setting;
@@ -45,6 +45,8 @@ pub(super) struct ServiceWorld<'a> {
     /// The latency without a fault, and the faults that change it.
     latency: Latency,
     slow: Vec<Slow>,
+    /// The groups that faults have cut off, and until when.
+    cut_off: Vec<(SeatSet, u64)>,
     /// Calls and answers on their way, by the token of their timer.
     travelling: BTreeMap<u64, Travelling>,
     calls: u64,
@@ -111,6 +113,7 @@ impl<'a> ServiceWorld<'a> {
             machine,
             latency: plan.latency,
             slow: Vec::new(),
+            cut_off: Vec::new(),
             travelling: BTreeMap::new(),
             calls: 0,
             arrived: 0,
@@ -155,11 +158,14 @@ impl<'a> ServiceWorld<'a> {
         let Some(director) = self.test.director else { return };
         let was_struck = cx.quiet_for() <= TICK_EVERY && cx.quiet_for() < cx.time();
         let is_quiet = !was_struck && !self.surroundings.loses_datagrams.get();
+        let cut_off: Vec<SeatSet> = self.cut_off.iter().map(|(group, _)| *group).collect();
+        self.cut_off.retain(|(_, until)| *until > cx.time() && !cx.is_calm());
         let stage = Stage {
             seed: self.plan.seed,
             options: &self.options,
             now: Duration::from_nanos(cx.time()),
             has_fault: !is_quiet && !cx.is_calm(),
+            cut_off: &cut_off,
             is_calm: cx.is_calm(),
             has_rare_branches: self.plan.rare && !cx.is_calm(),
         };
@@ -294,11 +300,14 @@ impl World for ServiceWorld<'_> {
         {
             self.stopping.insert(seat, *down);
         }
+        let until = cx.time().saturating_add(fault.lasting().unwrap_or(u64::MAX));
         if let Fault::Delay { from, to, latency, .. } | Fault::SlowLink { from, to, latency } =
             *fault
         {
-            let until = cx.time().saturating_add(fault.lasting().unwrap_or(u64::MAX));
             self.slow.push(Slow { from, to, latency, until });
+        }
+        for group in groups_cut_off(fault, seat, SeatSet::first(self.plan.nodes)) {
+            self.cut_off.push((group, until));
         }
     }
 

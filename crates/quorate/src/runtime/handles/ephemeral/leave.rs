@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_core::{BootClock, Clock as _, Instant, mutant};
 use quorate_machine::NodeInput;
 use tokio::time::{sleep, timeout};
 
@@ -12,6 +12,9 @@ use crate::runtime::inner::Inner;
 pub(crate) async fn begin_leaving(inner: &Inner) -> Option<Instant> {
     inner.stop.steps().stopping().await;
     if !inner.config.ephemeral.enabled || inner.stop.is_recovering() {
+        return None;
+    }
+    if mutant!("ephemeral-node-just-exits") {
         return None;
     }
     let end = BootClock.now() + inner.config.ephemeral.leave_timeout;
