@@ -60,7 +60,12 @@ jobs:
           rustup target add x86_64-pc-windows-gnu
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends gcc-mingw-w64-x86-64-win32 wine wine64
-      - run: cargo xtask release-check --only platforms
+      - if: runner.os == 'Linux'
+        run: cargo xtask release-check --only platforms --allow-skip 'lints for aarch64-apple-darwin'
+      - if: runner.os == 'macOS'
+        run: >
+          cargo xtask release-check --only platforms
+          --allow-skip 'lints for x86_64-pc-windows-gnu' --allow-skip 'the demo under wine'
 
   demo:
     strategy:

@@ -27,6 +27,7 @@ use xtask::{USAGE, say};
 
 use crate::cargo::{exit_code, rules};
 use crate::searches::Tools;
+use crate::skips::Allowed;
 
 const HELP: &str = "\
 Automation of the project. To run the tests, use `cargo test`.
@@ -63,9 +64,9 @@ fn main() -> ExitCode {
 fn dispatch(task: &str, options: &[String]) -> ExitCode {
     match task {
         "demo" => demo::run(options),
-        "lint" => parts::run(task, lint::PARTS, options),
+        "lint" => parts::run(task, lint::PARTS, options, Allowed::All),
         "extended" if options == ["--only", "rest"] => searches::run(&[]),
-        "extended" => parts::run(task, extended::PARTS, options),
+        "extended" => parts::run(task, extended::PARTS, options, Allowed::All),
         "searches" => searches::run(options),
         "fuzz" => fuzz::run(options),
         "release-check" => release_check::run(options),

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use xtask::{USAGE, now, say};
 
-use crate::skips;
+use crate::skips::{self, Allowed};
 
 /// A check with a name, which `--only` selects.
 #[derive(Debug, Clone, Copy)]
@@ -16,16 +16,21 @@ pub(crate) struct Part {
 }
 
 /// Runs the `parts` of `task` that `options` select. A failed part doesn't stop the others.
-pub(crate) fn run(task: &str, parts: &[Part], options: &[String]) -> ExitCode {
+pub(crate) fn run(
+    task: &str,
+    parts: &[Part],
+    options: &[String],
+    allowed: Allowed<'_>,
+) -> ExitCode {
     let selected: Option<Vec<&Part>> = match crate::split_options(options)[..] {
         [] => Some(parts.iter().collect()),
         ["--only", names] => {
             names.split(',').map(|name| parts.iter().find(|part| part.name == name)).collect()
         }
-        _ => return crate::print_help(options, &help(task, parts)),
+        _ => return crate::print_help(options, &help(task, parts, allowed)),
     };
     let Some(selected) = selected else {
-        say(&format!("there is no such part\n\n{}", help(task, parts)));
+        say(&format!("there is no such part\n\n{}", help(task, parts, allowed)));
         return ExitCode::from(USAGE);
     };
 
@@ -47,6 +52,10 @@ pub(crate) fn run(task: &str, parts: &[Part], options: &[String]) -> ExitCode {
         // nextest hides the output of a test that passes.
         for line in skipped {
             summary += &format!("\n    {line}");
+            if let Some(name) = allowed.objects_to(&line) {
+                summary += &format!("\n      FAILED; fix that, or add `--allow-skip '{name}'`");
+                code = ExitCode::FAILURE;
+            }
         }
     }
     say(&summary);
@@ -57,8 +66,14 @@ pub(crate) fn summary_heading(task: &str) -> String {
     format!("\ncargo xtask {task}")
 }
 
-fn help(task: &str, parts: &[Part]) -> String {
-    let mut help = format!("Usage: cargo xtask {task} [--only PART,...]\n");
+fn help(task: &str, parts: &[Part], allowed: Allowed<'_>) -> String {
+    let mut help = format!("Usage: cargo xtask {task} [--only PART,...]");
+    help += match allowed {
+        Allowed::All => "\n",
+        Allowed::Only(_) => {
+            " [--allow-skip CHECK]...\n\nA skipped check is a failure, unless `--allow-skip` names it.\n"
+        }
+    };
     for Part { name, about, .. } in parts {
         help += &format!("\n  {name:<10} {about}");
     }
@@ -81,10 +96,14 @@ mod tests {
 
     #[test]
     fn a_task_passes_only_if_it_runs_a_part_and_none_fails() {
-        let only = |name: &str| run("task", PARTS, &["--only".to_owned(), name.to_owned()]);
-        assert_eq!(run("task", PARTS, &[]), ExitCode::FAILURE);
+        let only =
+            |name: &str| run("task", PARTS, &["--only".to_owned(), name.to_owned()], Allowed::All);
+        assert_eq!(run("task", PARTS, &[], Allowed::All), ExitCode::FAILURE);
         assert_eq!(only("good"), ExitCode::SUCCESS);
-        assert_eq!(run("task", PARTS, &["--only=good".to_owned()]), ExitCode::SUCCESS);
+        assert_eq!(
+            run("task", PARTS, &["--only=good".to_owned()], Allowed::All),
+            ExitCode::SUCCESS
+        );
         assert_eq!(only("good,bad"), ExitCode::FAILURE);
         assert_eq!(only("good,misspelt"), ExitCode::from(64));
     }

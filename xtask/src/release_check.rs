@@ -14,7 +14,7 @@ use crate::cargo::{
 use crate::parts::{self, Part, all_pass};
 use crate::releases::{RELEASED, Release};
 use crate::searches::{self, Tools};
-use crate::skips::skip;
+use crate::skips::{Allowed, skip};
 use crate::{bench, demo, dist, external, outside, platforms, python};
 
 const TASK: &str = "release-check";
@@ -89,13 +89,26 @@ const SIMULATIONS: &[Part] = &[
 ];
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
-    if !options.is_empty() {
-        return parts::run(TASK, &[PARTS, SIMULATIONS].concat(), options);
+    let mut names = Vec::new();
+    let mut selection = Vec::new();
+    let mut words = crate::split_options(options).into_iter();
+    while let Some(word) = words.next() {
+        if word == "--allow-skip"
+            && let Some(name) = words.next()
+        {
+            names.push(name);
+        } else {
+            selection.push(word.to_owned());
+        }
+    }
+    let allowed = Allowed::Only(&names);
+    if !selection.is_empty() {
+        return parts::run(TASK, &[PARTS, SIMULATIONS].concat(), &selection, allowed);
     }
     let log = target().join("simulations.log");
     say(&format!("The simulations run in the background, and write to {}.", log.display()));
-    let simulations = start_simulations(&log);
-    let code = parts::run(TASK, PARTS, &[]);
+    let simulations = start_simulations(&log, options);
+    let code = parts::run(TASK, PARTS, &[], allowed);
 
     say(&format!("Waiting for the simulations; see {}.", log.display()));
     let status = simulations.and_then(|mut simulations| simulations.wait());
@@ -109,11 +122,11 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn start_simulations(log: &Path) -> io::Result<Child> {
+fn start_simulations(log: &Path, options: &[String]) -> io::Result<Child> {
     let names: Vec<&str> = SIMULATIONS.iter().map(|part| part.name).collect();
     let output = File::create(log)?;
     let mut nice = command("nice");
-    nice.arg(env::current_exe()?).args([TASK, "--only", &names.join(",")]);
+    nice.arg(env::current_exe()?).args([TASK, "--only", &names.join(",")]).args(options);
     // With a shared list, their summary would show the skips of the other parts.
     nice.env(SKIPPED, log.with_extension("skipped"));
     nice.stdout(output.try_clone()?).stderr(output).spawn()

@@ -9,6 +9,24 @@ use xtask::say;
 
 use crate::cargo::skipped_list;
 
+/// The skips with which a task still passes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Allowed<'a> {
+    All,
+    /// Those of the checks with these names.
+    Only(&'a [&'a str]),
+}
+
+impl Allowed<'_> {
+    /// The name of the check in this `line` of the list, unless it may be skipped.
+    pub(crate) fn objects_to(self, line: &str) -> Option<&str> {
+        let Self::Only(names) = self else { return None };
+        let line = line.strip_prefix("SKIPPED ").unwrap_or(line);
+        let name = line.split_once(": ").map_or(line, |(name, _)| name);
+        (!names.contains(&name)).then_some(name)
+    }
+}
+
 /// Reports that `what` was skipped, in the output and in the list.
 ///
 /// # Panics

@@ -33,6 +33,18 @@ fn a_part_that_lacks_its_tool_is_summarised_as_incomplete() {
 }
 
 #[test]
+fn the_release_check_fails_after_a_skip_unless_a_flag_allows_that_one() {
+    for (allowed, code) in [("advisories", 1), ("the workflow", 0)] {
+        let (_, mut without_tools) = with_own_target("skips");
+        let arguments = ["release-check", "--allow-skip", allowed, "--only", "workflow"];
+        let output = without_tools.args(arguments).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert_eq!(text.contains("add `--allow-skip 'the workflow'`"), code == 1, "{text}");
+    }
+}
+
+#[test]
 fn the_test_alias_fails_if_it_selects_nothing() {
     let output = xtask(&["test", "--only", "simulation"]).output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr);
