@@ -24,5 +24,7 @@ mod waiters;
 mod clocks;
 #[path = "../../../quorate/tests/it/released_4ef273a5_jobs.rs"]
 mod released_4ef273a5_jobs;
+#[path = "../../../quorate/tests/it/released_6bb20eb6_state.rs"]
+mod released_6bb20eb6_state;
 #[path = "../../../quorate/tests/it/released_job_status.rs"]
 mod released_job_status;

@@ -1,4 +1,4 @@
-//! Work continues on the tables that releases `5b78d025` and `4ef273a5` wrote.
+//! Work continues on the tables that releases `5b78d025`, `4ef273a5` and `6bb20eb6` wrote.
 //! `crates/quorate/tests/released` describes what they hold.
 #![allow(deprecated, reason = "superseded calls must keep working")]
 
@@ -14,10 +14,12 @@ use quorate_tests::PATIENCE;
 
 use crate::database::Database;
 use crate::released_4ef273a5_jobs::{DueTimes, check_jobs};
+use crate::released_6bb20eb6_state::{check_retry, check_ttls};
 use crate::released_job_status::{HOUR, after_third_run, history};
 
 const DUMP_5B78D025: &str = include_str!("released/5b78d025.sql");
 const DUMP_4EF273A5: &str = include_str!("released/4ef273a5.sql");
+const DUMP_6BB20EB6: &str = include_str!("released/6bb20eb6.sql");
 
 /// Sessions, locks and old changes expire by the server's clock, so the dump has to look new.
 const MAKE_RECENT: &str = "\
@@ -70,6 +72,7 @@ async fn check_keys(dump: &str) {
 async fn a_session_answers_a_retry_and_takes_its_key_with_it() {
     check_session(DUMP_5B78D025, SessionId(1_524_029_913_102_912)).await;
     check_session(DUMP_4EF273A5, SessionId(3_941_935_589_157_877)).await;
+    check_session(DUMP_6BB20EB6, SessionId(2_791_235_621_859_583)).await;
 }
 
 async fn check_session(dump: &str, session: SessionId) {
@@ -95,6 +98,8 @@ async fn a_lock_stays_held_and_each_holder_fences_off_the_one_before() {
     check_lock(DUMP_5B78D025, FencingToken(1_798_371_626_593), FencingToken(1_798_371_626_595))
         .await;
     check_lock(DUMP_4EF273A5, FencingToken(1_798_755_576_239), FencingToken(1_798_755_576_241))
+        .await;
+    check_lock(DUMP_6BB20EB6, FencingToken(1_799_038_529_167), FencingToken(1_799_038_529_169))
         .await;
 }
 
@@ -175,6 +180,14 @@ async fn the_jobs_of_4ef273a5_continue_where_they_stopped() {
         sweep: [1_798_755_570_000, 1_798_755_569_000],
     };
     check_jobs(&restore(&database, DUMP_4EF273A5).await, due).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_deadlines_and_the_given_up_run_of_6bb20eb6_are_kept() {
+    let Some(database) = Database::start() else { return };
+    let state = restore(&database, DUMP_6BB20EB6).await;
+    check_ttls(&state, 2_114_398_529).await;
+    check_retry(&state).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

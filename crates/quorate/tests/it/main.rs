@@ -19,6 +19,10 @@ mod released;
 mod released_4ef273a5;
 #[cfg(feature = "cron")]
 mod released_4ef273a5_jobs;
+#[cfg(all(feature = "cron", feature = "multi-master"))]
+mod released_6bb20eb6;
+#[cfg(all(feature = "cron", feature = "multi-master"))]
+mod released_6bb20eb6_state;
 mod released_ephemeral;
 mod released_job_status;
 mod running;

@@ -15,7 +15,7 @@ use serde_json::json;
 use super::backends::connected;
 use super::store_options::{failover, settled};
 use crate::common::{ctl, exit_of, finish, prepared, sigterm, transfer};
-use crate::ttl::{HOUR_MS, hours_left};
+use crate::ttl::{HOUR_MS, hours_left, put_for_hours};
 
 /// The files of a stopped node, with their contents.
 fn journal(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -26,6 +26,14 @@ fn journal(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 fn format(cluster: &Cluster, node: usize) -> Option<u64> {
     cluster.client(node).call("GET", "/v1/status", None)?.1["format"].as_u64()
+}
+
+fn older() -> Option<PathBuf> {
+    let path = std::env::var_os("QUORATE_OLDER").map(PathBuf::from);
+    if path.is_none() {
+        skip("older", "QUORATE_OLDER names no quorated of an earlier release");
+    }
+    path
 }
 
 fn older_format() -> u32 {
@@ -42,9 +50,7 @@ fn stop(cluster: &mut Cluster, node: usize) {
 
 #[test]
 fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_its_data() {
-    let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
-        return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
-    };
+    let Some(older) = older() else { return };
     let reads_format_4 = older_format() >= 4;
     let mut cluster = prepared(ClusterOptions::default());
     cluster.install(Some(older.clone()));
@@ -98,9 +104,7 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_only_to_a_release_that_reads_i
 
 #[test]
 fn a_ttl_waits_for_the_last_upgrade_and_ends_the_way_back() {
-    let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
-        return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
-    };
+    let Some(older) = older() else { return };
     let start = |cluster: &mut Cluster, node, is_older: bool| {
         cluster.install(is_older.then(|| older.clone()));
         cluster.start_node(node).expect("the process starts");
@@ -147,6 +151,26 @@ fn a_ttl_waits_for_the_last_upgrade_and_ends_the_way_back() {
     cluster.until(|| ctl(&add).1.contains("runs an older release").then_some(()));
 }
 
+#[test]
+fn deadlines_survive_an_upgrade_and_a_rollback() {
+    let Some(older) = older() else { return };
+    let options = ClusterOptions { binary: Some(older.clone()), ..ClusterOptions::default() };
+    let mut cluster = Cluster::start(options).expect("the nodes start");
+    cluster.ready();
+    put_for_hours(&cluster.client(0), "before", 5);
+    for (release, key) in [(None, "upgraded"), (Some(older), "rolled-back")] {
+        cluster.install(release);
+        for node in 0..3 {
+            stop(&mut cluster, node);
+            cluster.start_node(node).expect("the node restarts");
+            cluster.ready();
+            put_for_hours(&cluster.client(node), key, 7);
+        }
+    }
+    let left = ["before", "upgraded", "rolled-back"].map(|key| hours_left(&cluster.client(0), key));
+    assert_eq!(left, [Some(5), Some(7), Some(7)]);
+}
+
 /// The error of a remote client that knows only the node at `address`.
 #[tokio::main(flavor = "current_thread")]
 async fn refusal_of_ttl(address: &str) -> String {
@@ -157,9 +181,7 @@ async fn refusal_of_ttl(address: &str) -> String {
 
 #[test]
 fn a_state_above_1_gib_opens_only_in_a_release_that_reads_format_5() {
-    let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
-        return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
-    };
+    let Some(older) = older() else { return };
     let mut cluster = prepared(ClusterOptions::of(1));
     let cap = ["--max-state-size=2GiB".to_owned()];
     cluster.start_node_with(0, &cap).expect("the process starts");
@@ -217,9 +239,7 @@ fn two_releases_share_the_role_in_kubernetes() {
 
 /// Replaces the primary again and again, so that each release takes over from the other after a stop and after a crash.
 fn roll_out_and_back(options: ClusterOptions, store: &str) {
-    let Some(older) = std::env::var_os("QUORATE_OLDER").map(PathBuf::from) else {
-        return skip("older", "QUORATE_OLDER names no quorated of an earlier release");
-    };
+    let Some(older) = older() else { return };
     let flags = ["--store-url", store, "--store-for", "peers,failover"];
     let mut cluster = prepared(options.with_preset("lan").with_flags(&flags)).without_seeds();
     cluster.install(Some(older.clone()));
