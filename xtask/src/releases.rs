@@ -14,7 +14,7 @@ use crate::workspaces::{build_as_shipped, with_our_profiles};
 /// A commit whose programs, data and messages must keep working.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Release {
-    commit: &'static str,
+    pub(crate) commit: &'static str,
     /// The newest data format that it reads.
     format: u32,
     /// The example with its shop on PostgreSQL.
@@ -24,12 +24,13 @@ pub(crate) struct Release {
 }
 
 /// All releases, the newest last.
-pub(crate) const RELEASED: [Release; 5] = [
+pub(crate) const RELEASED: [Release; 6] = [
     Release { commit: "5ac82e6", format: 2, shop: None, stores: false },
     Release { commit: "29345a6", format: 3, shop: None, stores: false },
     Release { commit: "fda78c76", format: 4, shop: None, stores: false },
     Release { commit: "5b78d025", format: 4, shop: Some("shop_postgres"), stores: false },
     Release { commit: "4ef273a5", format: 5, shop: Some("shop"), stores: true },
+    Release { commit: "6bb20eb6", format: 5, shop: Some("shop"), stores: true },
 ];
 
 pub(crate) const PREVIOUS: Release = RELEASED[RELEASED.len() - 1];
@@ -57,9 +58,12 @@ impl Release {
             filter.push_str(" - test(two_releases_share_the_role)");
         }
         // What transactions and TTLs do beside older nodes is promised only for 0.1.1 and later.
-        if self.format < 5 {
-            filter.push_str(" - binary(bank) - test(a_ttl_waits)");
-        }
+        filter.push_str(match (self.format, self.commit) {
+            (..5, _) => " - binary(bank) - test(a_ttl_waits) - test(deadlines_survive)",
+            // The last release without TTLs.
+            (_, "4ef273a5") => " - test(deadlines_survive)",
+            _ => " - test(a_ttl_waits)",
+        });
         tests.arg(filter);
         succeeds(&mut tests)
     }
