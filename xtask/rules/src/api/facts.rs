@@ -11,7 +11,6 @@ use serde_json::Value;
 pub(super) struct Crates {
     /// The JSON of each crate, by its name.
     json: BTreeMap<String, Value>,
-    plumbing: Vec<&'static str>,
 }
 
 /// An item, and the JSON of its crate.
@@ -37,18 +36,7 @@ impl Crates {
         if crates.is_empty() {
             return Err(failed(&"no JSON files"));
         }
-        Ok(Self { json: crates, plumbing: Vec::new() })
-    }
-
-    /// Leaves out the hidden items whose paths end with one of `plumbing`.
-    pub(super) fn without(self, plumbing: Vec<&'static str>) -> Self {
-        Self { plumbing, ..self }
-    }
-
-    /// Whether `path` is listed as plumbing, and `item` hides it. That is its definition, its `impl` or its `use`.
-    fn is_plumbing(&self, path: &str, item: Item<'_>) -> bool {
-        let is_listed = |end: &&str| path == *end || path.ends_with(&format!("::{end}"));
-        item.has_attribute("doc(hidden)") && self.plumbing.iter().any(is_listed)
+        Ok(Self { json: crates })
     }
 
     pub(super) fn facts(&self) -> BTreeSet<String> {
@@ -66,7 +54,7 @@ impl Crates {
     /// Adds the facts about `item`, which programs reach as `path`, and about all that it contains.
     fn describe(&self, path: &str, item: Item<'_>, facts: &mut BTreeSet<String>) {
         let (kind, inner) = item.kind();
-        if (kind == "module" && is_exempt(path)) || self.is_plumbing(path, item) {
+        if kind == "module" && is_exempt(path) {
             return;
         }
         let details = match kind {
@@ -118,11 +106,8 @@ impl Crates {
                 let header = item.render(&serde_json::json!([block["generics"], block["for"]]));
                 for method in item.all(&block["items"]) {
                     let path = format!("{path}::{}", method.name());
-                    if !self.is_plumbing(&path, implementation) && !self.is_plumbing(&path, method)
-                    {
-                        facts.insert(format!("{path} exists for {header}"));
-                        self.describe(&path, method, facts);
-                    }
+                    facts.insert(format!("{path} exists for {header}"));
+                    self.describe(&path, method, facts);
                 }
             } else if block["blanket_impl"].is_null() && block["is_negative"] == false {
                 let fact = format!(
@@ -147,9 +132,6 @@ impl Crates {
                 continue;
             };
             let named = format!("{path}::{}", import["name"].as_str().unwrap_or_default());
-            if self.is_plumbing(&named, item) {
-                continue;
-            }
             match self.resolve(item, &import["id"]) {
                 Some(target) if import["is_glob"] == true => {
                     self.describe_contents(path, target, facts);

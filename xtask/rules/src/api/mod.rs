@@ -1,8 +1,8 @@
 //! Compares the public API with that of an earlier release, from rustdoc's JSON of both.
 //!
 //! `cargo-semver-checks` looks at one crate at a time, so it takes an item that has moved to another crate for removed.
-//! This comparison follows re-exports through the workspace. It leaves out the `internal` modules,
-//! `quorate_tokio::driver`, and the hidden items that no release has documented.
+//! This comparison follows re-exports through the workspace. It leaves out the `internal` modules and
+//! `quorate_tokio::driver`.
 
 mod facts;
 
@@ -16,13 +16,10 @@ use xtask::say;
 /// The differences that were reviewed and break no program, each with its reason.
 const COMPATIBLE: &str = include_str!("compatible.txt");
 
-/// The hidden items that were never offered to users. Any other hidden item counts, because a release has documented it.
-const PLUMBING: &str = include_str!("plumbing.txt");
-
 /// Compares the JSON files in two directories.
 pub(crate) fn run(earlier: &Path, current: &Path) -> ExitCode {
     let (earlier, current) = match (Crates::read(earlier), Crates::read(current)) {
-        (Ok(earlier), Ok(current)) => (earlier.without(entries(PLUMBING)).facts(), current.facts()),
+        (Ok(earlier), Ok(current)) => (earlier.facts(), current.facts()),
         (Err(error), _) | (_, Err(error)) => {
             say(&error);
             return ExitCode::FAILURE;
@@ -101,10 +98,6 @@ mod tests {
 
     /// The facts about the crate `front`, which may use the crate `back`.
     fn facts(back: &str, front: &str) -> BTreeSet<String> {
-        crates(back, front).facts()
-    }
-
-    fn crates(back: &str, front: &str) -> Crates {
         let directory = tempfile::tempdir().unwrap();
         let run = |program: &str, arguments: &str| {
             let mut command = Command::new(program);
@@ -124,7 +117,7 @@ mod tests {
         let json = "-Zunstable-options --output-format=json --document-hidden-items -o .";
         run("rustdoc", &format!("back.rs {json}"));
         run("rustdoc", &format!("front.rs --extern back=libback.rmeta {json}"));
-        Crates::read(directory.path()).unwrap()
+        Crates::read(directory.path()).unwrap().facts()
     }
 
     const RELEASED: &str = "
@@ -139,6 +132,7 @@ mod tests {
         let moved = format!("mod private {{ {RELEASED} }} pub use private::*;");
         let moved = facts(&moved, "#[doc(hidden)] pub use back::*; pub fn new() {}");
         assert_eq!(broken(&facts("", RELEASED), &moved, ""), [""; 0]);
+        assert_ne!(broken(&moved, &facts("", "pub fn new() {}"), ""), [""; 0], "they must stay");
     }
 
     #[test]
@@ -178,26 +172,6 @@ mod tests {
         for exports in ["pub use internal::Node;", "pub use internal::*;"] {
             let facts = facts_with_module("front", "internal", exports);
             assert!(facts.iter().any(|fact| fact.starts_with("front::Node::start")), "{facts:?}");
-        }
-    }
-
-    #[test]
-    fn an_item_may_go_only_if_it_was_hidden_and_is_listed_as_plumbing() {
-        let node = "pub struct Node;";
-        let current = facts("", node);
-        for (item, name) in [
-            ("HIDE pub fn wire() {}", "front::wire"),
-            ("mod private { pub struct Wire; } HIDE pub use private::Wire;", "front::Wire"),
-            ("impl Node { HIDE pub fn wire() {} }", "Node::wire"),
-            ("HIDE impl Node { pub fn wire() {} }", "Node::wire"),
-        ] {
-            let may_go = |attribute, listed| {
-                let released = crates("", &format!("{node} {}", item.replace("HIDE", attribute)));
-                broken(&released.without(vec![listed]).facts(), &current, "").is_empty()
-            };
-            assert!(may_go("#[doc(hidden)]", name), "{item}");
-            assert!(!may_go("#[doc(hidden)]", &name[1..]), "{item}");
-            assert!(!may_go("", name), "{item}");
         }
     }
 
