@@ -7,6 +7,7 @@
 mod facts;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -16,20 +17,32 @@ use xtask::say;
 /// The differences that were reviewed and break no program, each with its reason.
 const COMPATIBLE: &str = include_str!("compatible.txt");
 
-/// Compares the JSON files in two directories.
-pub(crate) fn run(earlier: &Path, current: &Path) -> ExitCode {
-    let (earlier, current) = match (Crates::read(earlier), Crates::read(current)) {
-        (Ok(earlier), Ok(current)) => (earlier.facts(), current.facts()),
-        (Err(error), _) | (_, Err(error)) => {
-            say(&error);
-            return ExitCode::FAILURE;
-        }
+/// Prints the facts about the JSON files in `directory`.
+pub(crate) fn print_facts(directory: &Path) -> ExitCode {
+    let Ok(crates) = Crates::read(directory).inspect_err(|error| say(error)) else {
+        return ExitCode::FAILURE;
     };
-    let broken = broken(&earlier, &current, COMPATIBLE);
+    say(&Vec::from_iter(crates.facts()).join("\n"));
+    ExitCode::SUCCESS
+}
+
+/// Compares the facts in the file `earlier` with the JSON files in the directory `current`.
+pub(crate) fn run(earlier: &Path, current: &Path) -> ExitCode {
+    let text = fs::read_to_string(earlier).unwrap_or_default();
+    let earlier_facts: BTreeSet<String> = text.lines().map(str::to_owned).collect();
+    if earlier_facts.is_empty() {
+        say(&format!("{} has no facts", earlier.display()));
+        return ExitCode::FAILURE;
+    }
+    let Ok(current) = Crates::read(current).inspect_err(|error| say(error)) else {
+        return ExitCode::FAILURE;
+    };
+    let current = current.facts();
+    let broken = broken(&earlier_facts, &current, COMPATIBLE);
     for fact in &broken {
         say(&format!("no longer true: {fact}"));
     }
-    say(&format!("{} facts about the earlier API, {} broken", earlier.len(), broken.len()));
+    say(&format!("{} facts about the earlier API, {} broken", earlier_facts.len(), broken.len()));
     if broken.is_empty() {
         return ExitCode::SUCCESS;
     }
@@ -91,7 +104,6 @@ const IS_STRUCT: &str = " is a struct ";
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
     use std::process::Command;
 
     use super::*;
