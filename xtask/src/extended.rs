@@ -1,11 +1,11 @@
 //! `cargo xtask extended`: the checks that `cargo test` leaves out, because they need more than Rust or take long.
 
-use xtask::root;
+use std::process::ExitCode;
 
-use crate::cargo::{has_nextest, succeeds, target};
-use crate::parts::{Part, all_pass};
+use crate::cargo::{has_nextest, succeeds};
+use crate::parts::{self, Part, all_pass};
 use crate::releases::PREVIOUS;
-use crate::workspaces::build_as_shipped;
+use crate::skips::Allowed;
 use crate::{api, external, python, searches};
 
 pub(crate) const PARTS: &[Part] = &[
@@ -16,14 +16,9 @@ pub(crate) const PARTS: &[Part] = &[
     },
     Part { name: "python", about: "Tests the Python package", run: python::in_place },
     Part {
-        name: "shipped",
-        about: "Runs end-to-end tests against a `quorated` without the simulator's features",
-        run: shipped,
-    },
-    Part {
         name: "upgrade",
-        about: "Upgrades a cluster, and a service on PostgreSQL, from the previous release under load",
-        run: || PREVIOUS.test_upgrade(),
+        about: "Upgrades a cluster from the previous release under load",
+        run: || PREVIOUS.without_stores().test_upgrade("not test(a_state_above_1_gib)"),
     },
     Part {
         name: "api",
@@ -36,11 +31,24 @@ pub(crate) const PARTS: &[Part] = &[
         run: searches::other_slow_tests,
     },
     Part {
-        name: "searches",
-        about: "Tests the protocols and the simulators with all seeds, and finds the seeded bugs",
-        run: searches::all,
+        name: "simulate",
+        about: "Simulates 1,000 clusters, 50 runs of the product, the services and the regression plans",
+        run: searches::simulations,
     },
 ];
+
+pub(crate) fn run(options: &[String]) -> ExitCode {
+    match crate::split_options(options)[..] {
+        // `.ci/run` makes these builds in the background. They have build directories of their own.
+        ["--prebuild"] => {
+            let has_built =
+                [PREVIOUS.without_stores().programs().is_some(), searches::build_simulations()];
+            ExitCode::from(u8::from(!all_pass(has_built)))
+        }
+        ["--only", "searches" | "rest"] => searches::run(&[]),
+        _ => parts::run("extended", PARTS, options, Allowed::All),
+    }
+}
 
 fn with_servers() -> bool {
     has_nextest()
@@ -48,13 +56,4 @@ fn with_servers() -> bool {
             succeeds(external::nextest("external").arg("--run-ignored=all")),
             succeeds(&mut external::cargo(&["test", "--doc", "--no-fail-fast"])),
         ])
-}
-
-/// Cargo enables the features of dev-dependencies in the programs that it builds for tests, and the simulator's
-/// features change the code for clocks and storage. This part tests that code as it ships.
-fn shipped() -> bool {
-    let output = target().join("shipped");
-    has_nextest()
-        && build_as_shipped(root(), &["--package=quorate-node"], &output)
-        && succeeds(external::nextest("shipped").env("QUORATED", output.join("debug/quorated")))
 }

@@ -12,6 +12,7 @@ const PACKAGES: &[&str] = &[
     "--package=quorate-node",
     "--package=quorate-postgres",
     "--package=quorate-python",
+    "--package=quorate-sim-engine",
     "--package=quorate-tests",
     "--package=quorate-tokio",
     "--package=xtask-demo",

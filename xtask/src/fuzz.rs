@@ -117,7 +117,7 @@ impl Batch {
 }
 
 fn optimised_properties() -> Command {
-    let mut nextest = searches::optimised_tests();
+    let mut nextest = searches::protocol_tests();
     nextest.args(["--filterset", &crates_with_properties()]);
     nextest
 }

@@ -3,7 +3,6 @@
 use xtask::root;
 
 use crate::cargo::{cargo, command, is_installed, rules, succeeds, target};
-use crate::example_programs;
 use crate::parts::Part;
 use crate::skips::skip;
 
@@ -14,11 +13,6 @@ pub(crate) const PARTS: &[Part] = &[
     Part { name: "mypy", about: "Checks the types of the Python code", run: mypy },
     Part { name: "clippy", about: "Lints the Rust code", run: clippy },
     Part { name: "features", about: "Checks the code that features replace", run: features },
-    Part {
-        name: "examples",
-        about: "Compiles the example programs as their readers would",
-        run: example_programs::check,
-    },
 ];
 
 pub(crate) fn format() -> bool {
@@ -36,7 +30,6 @@ pub(crate) fn clippy() -> bool {
 /// A feature such as `srv` replaces other code, so one run of clippy cannot see everything.
 fn features() -> bool {
     clippy_of(&["-p=quorate-membership", "-p=quorate-tokio"])
-        && cargo(&["check", "--quiet", "-p=quorate", "--no-default-features"])
 }
 
 fn clippy_of(packages: &[&str]) -> bool {

@@ -35,8 +35,8 @@ Automation of the project. To run the tests, use `cargo test`.
 Usage: cargo xtask <TASK> [OPTIONS]
 
   demo            Starts a real cluster of three nodes and kills its leader under load
-  lint            Checks the format and the architecture rules, runs the linters, and compiles the examples
-  extended        Runs the rest of CI: other servers, Python, the previous release, and the searches
+  lint            Checks the format and the architecture rules, and runs the linters
+  extended        Runs the rest of CI: other servers, Python, the previous release, and simulations
   searches        Tests the protocols and the simulators with all seeds, in an optimised build
   fuzz            Searches for bugs with new seeds, for a given time
   release-check   Runs the checks that a release needs in addition to CI
@@ -65,8 +65,7 @@ fn dispatch(task: &str, options: &[String]) -> ExitCode {
     match task {
         "demo" => demo::run(options),
         "lint" => parts::run(task, lint::PARTS, options, Allowed::All),
-        "extended" if options == ["--only", "rest"] => searches::run(&[]),
-        "extended" => parts::run(task, extended::PARTS, options, Allowed::All),
+        "extended" => extended::run(options),
         "searches" => searches::run(options),
         "fuzz" => fuzz::run(options),
         "release-check" => release_check::run(options),

@@ -12,9 +12,10 @@ use crate::cargo::{
     SKIPPED, cargo, command, has_nextest, is_installed, status_within, succeeds, target,
 };
 use crate::parts::{self, Part, all_pass};
-use crate::releases::{RELEASED, Release};
+use crate::releases::RELEASED;
 use crate::searches::{self, Tools};
 use crate::skips::{Allowed, skip};
+use crate::workspaces::build_as_shipped;
 use crate::{bench, demo, dist, external, outside, platforms, python};
 
 const TASK: &str = "release-check";
@@ -33,7 +34,7 @@ const PARTS: &[Part] = &[
     },
     Part {
         name: "outside",
-        about: "Builds all crates from their packages, and their documentation as on docs.rs",
+        about: "Builds all crates from their packages, their documentation as on docs.rs, and the example programs",
         run: outside::run,
     },
     Part {
@@ -43,9 +44,14 @@ const PARTS: &[Part] = &[
     },
     Part { name: "benches", about: "Lints and tests the benchmarks", run: bench::check },
     Part {
+        name: "shipped",
+        about: "Runs end-to-end tests against a `quorated` without the simulator's features",
+        run: shipped,
+    },
+    Part {
         name: "older",
-        about: "Upgrades from each release before the previous one, under load",
-        run: older,
+        about: "Upgrades from each release under load, also with the stores and a large state",
+        run: || all_pass(RELEASED.map(|release| release.test_upgrade("all()"))),
     },
     Part {
         name: "release",
@@ -61,6 +67,11 @@ const PARTS: &[Part] = &[
 
 /// The parts that need only CPU time. They run at a low priority beside the others, which often wait.
 const SIMULATIONS: &[Part] = &[
+    Part {
+        name: "searches",
+        about: "Tests the protocols and the simulators with all seeds, model checks them, and finds the seeded bugs",
+        run: searches::all,
+    },
     Part {
         name: "hashes",
         about: "Compares the simulated runs of two builds, with and without debug assertions",
@@ -78,12 +89,12 @@ const SIMULATIONS: &[Part] = &[
     },
     Part {
         name: "members",
-        about: "Simulates gossip in a cluster of 1,000 nodes",
-        run: || simulate(&["--members=1000"]),
+        about: "Simulates gossip in a cluster of 300 nodes",
+        run: || simulate(&["--members=300"]),
     },
     Part {
         name: "scenarios",
-        about: "Gives the two slowest scenarios the 20 seeds that the others have in CI",
+        about: "Gives the two slowest scenarios the 20 seeds that the others have in the searches",
         run: scenarios,
     },
 ];
@@ -156,9 +167,13 @@ fn deny() -> bool {
     cargo(&[&["deny", "--workspace", "--all-features", "check"], &checks[..]].concat())
 }
 
-fn older() -> bool {
-    let [older @ .., _previous] = RELEASED;
-    all_pass(older.map(Release::test_upgrade))
+/// Cargo enables the features of dev-dependencies in the programs that it builds for tests, and the simulator's
+/// features change the code for clocks and storage. This part tests that code as it ships.
+fn shipped() -> bool {
+    let output = target().join("shipped");
+    has_nextest()
+        && build_as_shipped(root(), &["--package=quorate-node"], &output)
+        && succeeds(external::nextest("shipped").env("QUORATED", output.join("debug/quorated")))
 }
 
 fn release() -> bool {

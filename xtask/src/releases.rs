@@ -36,8 +36,13 @@ pub(crate) const RELEASED: [Release; 6] = [
 pub(crate) const PREVIOUS: Release = RELEASED[RELEASED.len() - 1];
 
 impl Release {
-    /// Builds this release, and tests an upgrade from it.
-    pub(crate) fn test_upgrade(self) -> bool {
+    /// This release without what takes longest to build and to test: the stores and the shop.
+    pub(crate) const fn without_stores(self) -> Self {
+        Self { shop: None, stores: false, ..self }
+    }
+
+    /// Builds this release, and tests an upgrade from it. `filterset` selects among the tests that apply to it.
+    pub(crate) fn test_upgrade(self, filterset: &str) -> bool {
         if self.skip_if_missing("an upgrade") {
             return true;
         }
@@ -48,7 +53,7 @@ impl Release {
         let mut tests = external::nextest("upgrade");
         tests.env("QUORATE_OLDER", programs.join("quorated"));
         tests.env("QUORATE_OLDER_FORMAT", self.format.to_string());
-        let mut filter = "--filterset=all()".to_owned();
+        let mut filter = format!("--filterset={filterset}");
         if let Some(shop) = self.shop {
             tests.env("QUORATE_OLDER_SHOP", programs.join("examples").join(shop));
         } else {
@@ -81,7 +86,7 @@ impl Release {
     }
 
     /// Builds this release's `quorated` and shop, and returns their directory.
-    fn programs(self) -> Option<PathBuf> {
+    pub(crate) fn programs(self) -> Option<PathBuf> {
         let mut targets = vec!["--package=quorate-node", "--bin=quorated"];
         if let Some(shop) = self.shop {
             targets.extend(["--package=quorate-examples", "--example", shop]);

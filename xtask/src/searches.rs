@@ -50,6 +50,23 @@ const WITHOUT_SEARCHES: &[&str] = &[
     "xtask-demo",
 ];
 
+/// The packages with simulations of whole nodes, and the tools. CI runs these, so they are a build of their own. The
+/// searches of the remaining packages, those of the protocols, are a second build.
+const SIMULATIONS: &[&str] = &[
+    "quorate-sim",
+    "quorate-sim-cluster",
+    "quorate-sim-deployment",
+    "quorate-testnet",
+    "simulated-services",
+    "xtask",
+    "xtask-rules",
+    "xtask-tools",
+];
+
+/// The slow tests of those packages that CI runs. The others search for seeded bugs, or try further seeds.
+const SLOW_IN_CI: &str = "--filterset=package(/xtask/) | test(/^(cancellation|plans)::/) \
+                          | test(invariants_hold_under_every_kind_of_fault)";
+
 /// Lets the simulator seed tokio's random choices, without which a simulated service may not replay.
 const SEEDED_TOKIO: &str = "--config=build.rustflags=['--cfg=tokio_unstable']";
 
@@ -61,16 +78,26 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let seeds = std::env::var_os("SEEDS").unwrap_or_else(|| "all".into());
-    let code = exit_code(optimised_tests().env("SEEDS", seeds).args(options));
-    if code == ExitCode::from(NO_TESTS) {
+    let codes =
+        optimised_tests().map(|mut tests| exit_code(tests.env("SEEDS", &seeds).args(options)));
+    let no_tests = ExitCode::from(NO_TESTS);
+    if codes == [no_tests; 2] {
         say(&format!("\n{HELP}\nThose are {}.", WITHOUT_SEARCHES.join(", ")));
+        return no_tests;
     }
-    code
+    ExitCode::from(u8::from(!codes.iter().all(|code| [ExitCode::SUCCESS, no_tests].contains(code))))
 }
 
-/// Runs the tests of the packages that have searches, including the slow ones.
-pub(crate) fn optimised_tests() -> Command {
-    cargo(&["nextest", "run", "--cargo-profile=search", "--run-ignored=all"])
+const ALL_TESTS: &[&str] = &["nextest", "run", "--cargo-profile=search", "--run-ignored=all"];
+const DOC_TESTS: &[&str] = &["test", "--profile=search", "--doc", "--no-fail-fast"];
+
+fn optimised_tests() -> [Command; 2] {
+    [protocol_tests(), of_simulations(ALL_TESTS)]
+}
+
+/// Runs the tests of the protocols, including the slow ones.
+pub(crate) fn protocol_tests() -> Command {
+    of_protocols(ALL_TESTS)
 }
 
 /// Runs the tests of the other packages that match `filterset`, in the build of `cargo test`.
@@ -81,12 +108,26 @@ pub(crate) fn other_tests(filterset: &str) -> Command {
     cargo
 }
 
-/// Runs all searches, and the examples in the documentation of their packages.
+/// Runs all searches, and the examples in the documentation of the protocols.
 pub(crate) fn all() -> bool {
-    all_pass([
-        succeeds(&mut cargo(&["test", "--profile=search", "--doc", "--no-fail-fast"])),
-        run(&[]) == ExitCode::SUCCESS,
-    ])
+    all_pass([succeeds(&mut of_protocols(DOC_TESTS)), run(&[]) == ExitCode::SUCCESS])
+}
+
+/// Runs the simulations of CI. A test that takes its seeds from `SEEDS` gets two.
+pub(crate) fn simulations() -> bool {
+    let tests = |options: &[&str]| {
+        succeeds(of_simulations(&["nextest", "run", "--cargo-profile=search"]).args(options))
+    };
+    has_nextest()
+        && all_pass([
+            tests(&["--run-ignored=only", SLOW_IN_CI]),
+            tests(&[]),
+            succeeds(&mut of_simulations(DOC_TESTS)),
+        ])
+}
+
+pub(crate) fn build_simulations() -> bool {
+    succeeds(of_simulations(ALL_TESTS).arg("--no-run"))
 }
 
 /// Runs the slow tests that the searches leave out.
@@ -95,10 +136,18 @@ pub(crate) fn other_slow_tests() -> bool {
 }
 
 /// Every call selects the same packages. Otherwise cargo would choose other features, and build everything again.
-fn cargo(arguments: &[&str]) -> Command {
+fn of_simulations(arguments: &[&str]) -> Command {
+    let mut cargo = cargo_command();
+    cargo.args(arguments).arg(SEEDED_TOKIO);
+    cargo.args(SIMULATIONS.iter().map(|package| format!("--package={package}")));
+    cargo
+}
+
+fn of_protocols(arguments: &[&str]) -> Command {
     let mut cargo = cargo_command();
     cargo.args(arguments).args([SEEDED_TOKIO, "--workspace"]);
-    cargo.args(WITHOUT_SEARCHES.iter().map(|package| format!("--exclude={package}")));
+    let others = WITHOUT_SEARCHES.iter().chain(SIMULATIONS);
+    cargo.args(others.map(|package| format!("--exclude={package}")));
     cargo
 }
 
@@ -109,7 +158,7 @@ pub(crate) fn seeded_bugs_without_assertions() -> bool {
     has_nextest() && succeeds(&mut nextest)
 }
 
-/// As [`cargo`], for the profile `unchecked`.
+/// As [`of_simulations`], for the profile `unchecked`.
 fn unchecked_cargo(arguments: &[&str]) -> Command {
     let mut cargo = cargo_command();
     cargo.args(arguments).args(["--package=quorate-sim-cluster", "--package=xtask-tools"]);
@@ -122,7 +171,7 @@ pub(crate) struct Tools(PathBuf);
 impl Tools {
     /// Builds the program with overflow checks and debug assertions.
     pub(crate) fn checked() -> Option<Self> {
-        Self::build("search", cargo)
+        Self::build("search", of_simulations)
     }
 
     /// Builds the program without those checks, as in a release.
@@ -150,22 +199,23 @@ mod tests {
 
     use super::*;
 
-    /// Whether a file at or below `path` contains `words`.
-    fn contains(path: &Path, words: &str) -> bool {
+    /// Whether a file at or below `path` takes seeds from `quorate-testnet`.
+    fn takes_seeds(path: &Path) -> bool {
+        let does = |text: String| text.contains("quorate_testnet") && text.contains("seeds(");
         match fs::read_dir(path) {
-            Ok(entries) => entries.flatten().any(|entry| contains(&entry.path(), words)),
-            Err(_) => fs::read_to_string(path).is_ok_and(|text| text.contains(words)),
+            Ok(entries) => entries.flatten().any(|entry| takes_seeds(&entry.path())),
+            Err(_) => fs::read_to_string(path).is_ok_and(does),
         }
     }
 
     #[test]
     fn no_package_that_is_left_out_runs_only_some_of_its_seeds() {
-        let has_seeds = |folder: &str| contains(&root().join(folder), "quorate-testnet =");
+        let has_seeds = |folder: &str| takes_seeds(&root().join(folder));
         assert!(has_seeds("crates/quorate-election"));
         let crates = WITHOUT_SEARCHES.iter().map(|package| format!("crates/{package}"));
-        let others = ["examples", "tests/Cargo.toml", "xtask/demo"].map(str::to_owned);
+        let others = ["examples", "tests/src", "tests/tests", "xtask/demo"].map(str::to_owned);
         for folder in crates.chain(others) {
-            assert!(!has_seeds(&folder), "CI would not run all seeds in {folder}");
+            assert!(!has_seeds(&folder), "nothing would run all seeds in {folder}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Builds other workspaces, such as an earlier release, with the dependencies that this one has already compiled.
+//! Builds other workspaces, such as the example programs or an earlier release, with shared dependencies.
 //!
 //! Cargo reuses a dependency if its build directory, its profile and its features are the same.
 
@@ -17,7 +17,10 @@ const FIRST_PROFILE: &str = "[profile.dev]";
 pub(crate) fn cargo_in(source: &Path, output: &Path) -> Command {
     let mut cargo = cargo_command();
     cargo.current_dir(source);
-    cargo.env("CARGO_BUILD_BUILD_DIR", target()).env("CARGO_TARGET_DIR", output);
+    // In our directory, a release would run the build script of `ring` again, and most of our crates would be rebuilt.
+    let releases = target().join("releases");
+    let build = if source.starts_with(&releases) { releases.join("build") } else { target() };
+    cargo.env("CARGO_BUILD_BUILD_DIR", build).env("CARGO_TARGET_DIR", output);
     cargo
 }
 
