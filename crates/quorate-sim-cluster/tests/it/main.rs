@@ -114,8 +114,8 @@ fn the_list_of_seeded_bugs_matches_the_code() {
         // the bugs that need the whole node. Services under faults find the others.
         let hunted = hunted_by_its_own_tests(&member)
             + &hunted_by_its_own_tests(&member.with_file_name("../tests/services"))
-            // That crate's test hunts every bug in the list in this file.
-            + &fs::read_to_string(member.with_file_name("quorate-sim-deployment/src/lib.rs")).unwrap();
+            + &fs::read_to_string(member.with_file_name("quorate-sim-deployment/tests/it.rs"))
+                .unwrap();
         bugs.retain(|name| !hunted.contains(&format!("\"{name}\"")) || is_listed(name));
         found.append(&mut bugs);
     }
