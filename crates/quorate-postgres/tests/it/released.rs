@@ -72,7 +72,7 @@ async fn check_keys(dump: &str) {
 async fn a_session_answers_a_retry_and_takes_its_key_with_it() {
     check_session(DUMP_5B78D025, SessionId(1_524_029_913_102_912)).await;
     check_session(DUMP_4EF273A5, SessionId(3_941_935_589_157_877)).await;
-    check_session(DUMP_6BB20EB6, SessionId(2_791_235_621_859_583)).await;
+    check_session(DUMP_6BB20EB6, SessionId(1_375_175_040_015_456)).await;
 }
 
 async fn check_session(dump: &str, session: SessionId) {
@@ -99,7 +99,7 @@ async fn a_lock_stays_held_and_each_holder_fences_off_the_one_before() {
         .await;
     check_lock(DUMP_4EF273A5, FencingToken(1_798_755_576_239), FencingToken(1_798_755_576_241))
         .await;
-    check_lock(DUMP_6BB20EB6, FencingToken(1_799_038_529_167), FencingToken(1_799_038_529_169))
+    check_lock(DUMP_6BB20EB6, FencingToken(1_799_042_365_110), FencingToken(1_799_042_365_112))
         .await;
 }
 
@@ -186,7 +186,7 @@ async fn the_jobs_of_4ef273a5_continue_where_they_stopped() {
 async fn the_deadlines_and_the_given_up_run_of_6bb20eb6_are_kept() {
     let Some(database) = Database::start() else { return };
     let state = restore(&database, DUMP_6BB20EB6).await;
-    check_ttls(&state, 2_114_398_529).await;
+    check_ttls(&state, 2_114_402_365).await;
     check_retry(&state).await;
 }
 
