@@ -22,7 +22,7 @@ use super::pools::Pools;
 use super::watch::Changes;
 
 /// Connects a [`State`] to the cluster, through a node in this process or over the network. Each call ends by its
-/// deadline.
+/// deadline, even if that is immediate or the network hangs.
 ///
 /// A link only carries commands. Health and shutdown belong to the [`Lifecycle`](super::Lifecycle), which
 /// [`State::map_link`] keeps when it wraps a link.

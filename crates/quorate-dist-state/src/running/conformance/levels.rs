@@ -30,11 +30,16 @@ async fn deadlines<L: Link>(state: &State<L>, key: &String) -> Result<(), String
     let write = |state: State<L>| async move { state.set(key, "").await };
     ends_by_deadline(state, key, "a write", write).await?;
     gives_up_at_once(state, "a write", write).await?;
-    gives_up_at_once(state, "a read", |state| async move { state.get(key).await }).await?;
     // A link that waits for this revision never gets it.
     let future = Revision(state.seen().0 + u64::from(u32::MAX));
     let read = |state: State<L>| async move { state.get_since(key, future).await };
-    ends_by_deadline(state, key, "a read", read).await
+    ends_by_deadline(state, key, "a read", read).await?;
+    // If it does wait, it has just shown that it keeps deadlines.
+    let wait = Duration::from_millis(200);
+    if timeout(wait / 2, read(state.clone().within(wait))).await.is_err() {
+        return Ok(());
+    }
+    gives_up_at_once(state, "a read", |state| async move { state.get(key).await }).await
 }
 
 /// A store that responds promptly hides a missing timeout, so `call` gets no time at all. A link may still succeed
@@ -51,7 +56,9 @@ async fn gives_up_at_once<L: Link, T, E, F: Future<Output = Result<T, E>>>(
             return Ok(());
         }
     }
-    Err(format!("{what} must end by its deadline: pass `wait` on, or wrap the call in a timeout"))
+    Err(format!(
+        "{what} must end by its deadline, even if `wait` is zero: wrap the call in a timeout"
+    ))
 }
 
 async fn write_levels<L: Link>(state: &State<L>, key: &String) -> Result<(), String> {

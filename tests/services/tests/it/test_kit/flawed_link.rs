@@ -71,6 +71,8 @@ pub(super) enum Defect {
     WritesHaveNoTimeout,
     /// The same for reads, which never wait for a revision either, as in a database.
     ReadsHaveNoTimeout,
+    /// The trait allows this: each call takes 3 ms longer, and its deadline is left to the store.
+    Latency,
     /// The trait allows this.
     TtlsAreRefused,
     /// The trait allows this.
@@ -138,11 +140,10 @@ impl<L: Link, C: Conversion> Flawed<L, C> {
     }
 
     async fn drop_timeout_if(&self, defect: Defect, wait: Duration) -> Duration {
-        if self.defect != defect {
-            return wait;
+        if self.defect == defect || self.defect == Defect::Latency {
+            tokio::time::sleep(Duration::from_millis(3)).await;
         }
-        tokio::time::sleep(Duration::from_millis(3)).await;
-        MINUTE
+        if self.defect == defect { MINUTE } else { wait }
     }
 }
 

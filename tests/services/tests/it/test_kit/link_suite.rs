@@ -129,6 +129,20 @@ fn each_planted_defect_is_named() {
 }
 
 #[test]
+fn a_slow_link_that_passes_its_deadlines_on_is_accepted() {
+    let notes = play((1, 120), &[], |me| async move {
+        let node = node(&me).await?;
+        if me.index() == 0 && now() < 5_000 {
+            let state = Flawed::state(node.state().link(), Defect::Latency);
+            assert_eq!(check_link(&state, &state, "slow").await, Ok(()));
+            note(&me, "accepted");
+        }
+        Ok(())
+    });
+    notes.time("accepted");
+}
+
+#[test]
 fn a_conversion_that_changes_the_outcome_of_an_error_is_named() {
     async fn check<C: Conversion>(link: &quorate::parts::Local) -> Option<String> {
         let state = Flawed::<_, C>::converting(link, Defect::FailuresAreNotExplained);
