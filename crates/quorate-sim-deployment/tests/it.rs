@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_core::choose_mutant;
-use quorate_sim::{Fault, Latency, Plan, PlannedFault, SeatSet};
+use quorate_sim::{Fault, Latency, Plan, PlannedFault, SeatSet, Target};
 use quorate_sim_deployment::{MUTANTS, product, run};
 
 /// `cargo xtask extended` runs the first 50 seeds, which have every step.
@@ -112,6 +112,21 @@ fn i2_a_slow_network_excuses_no_rollout_that_loses_the_cluster() {
     choose_mutant(Some("ephemeral-node-just-exits"));
     let survey = product::survey(&rollout);
     assert!(survey.violations.iter().any(|it| it.invariant.contains(LOSS)), "{}", survey.run);
+}
+
+#[test]
+fn i2_a_fault_after_the_loss_is_no_excuse() {
+    let plan = product::plan(0, &[]);
+    let pause = |seat| PlannedFault {
+        at: 39 * SECOND,
+        fault: Fault::Pause { target: Target::Seat(seat), lasting: SECOND / 1_000 },
+    };
+    let faults = SeatSet::first(plan.nodes).iter().map(pause).collect();
+    choose_mutant(Some("ephemeral-node-just-exits"));
+    let survey = product::survey(&Plan { faults, calm_at: 40 * SECOND, rare: false, ..plan });
+    // The rollout loses the cluster after about 10 s. Later steps lose the next cluster too, which must not count.
+    let mut lines = survey.run.timeline.iter().skip_while(|line| !line.contains("advises Recover"));
+    assert!(lines.nth(1).is_some_and(|line| line.contains(LOSS)), "{}", survey.run);
 }
 
 #[test]

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use quorate::NodeId;
 use quorate::health::HealthStatus;
 use quorate::parts::MemoryLocks;
 use quorate_sim::SeatSet;
@@ -106,7 +107,11 @@ impl World {
     fn find_lost_members(&mut self, cut_off: &[SeatSet]) {
         let lost = self.pods.take_lost_nodes(cut_off);
         let members = self.clusters.configuration();
-        if lost.iter().any(|pod| members.member(&self.pods[*pod].name).is_some()) {
+        let is_lost = |id: &NodeId| lost.iter().any(|pod| self.pods[*pod].name == *id);
+        let is_present = |id: &NodeId| self.pods.present().any(|(_, pod)| pod.name == *id);
+        // Once the pods of a majority are gone, no later fault can be the cause.
+        let had_quorum = || members.has_quorum(|id| is_lost(id) || is_present(id));
+        if members.ids().any(is_lost) && had_quorum() {
             self.conditions.lose_member();
         }
     }
