@@ -3,6 +3,8 @@
 
 use std::ops::RangeInclusive;
 
+use crate::storage::snapshot::Snapshot;
+
 /// The newest format of the log in this build.
 const NEWEST: u32 = 4;
 
@@ -12,6 +14,11 @@ pub const LARGE_STATE_FORMAT: u32 = 5;
 const _: () = assert!(
     NEWEST != LARGE_STATE_FORMAT,
     "released nodes read format 5 as format 4 with a large state: the next format is 6"
+);
+
+const _: () = assert!(
+    NEWEST as u8 == Snapshot::FORMAT_4[7],
+    "a snapshot names its format in a marker: add one, and extend each use of `Snapshot::FORMAT_4`"
 );
 
 /// The formats of data directories and backups that this release reads.
