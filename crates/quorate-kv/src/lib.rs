@@ -21,7 +21,7 @@
 //!
 //! fn main() {
 //!     let mut store = Store::new(Limits::default());
-//!     store.begin_format(4); // the newest log format, which has all operations
+//!     store.begin_format(4); // the newest log format
 //!     let mut index = 0;
 //!     let mut apply = |millis: u64, op| {
 //!         index += 1;
@@ -47,8 +47,24 @@
 //! - [`Store`] applies a [`Command`] and returns a [`Reply`]; [`Op`] lists the operations. Replicas apply the same
 //!   commands in log order, so they reach the same state and give the same responses.
 //! - An [`Item`] is a value with its metadata. As in etcd, each change increments the [`Revision`] of the whole store.
-//! - An [`Image`] is a snapshot. It shares memory with the store, so the cost of taking one doesn't depend on the
-//!   number of keys.
+//! - Expiry is a command too. Apply one empty [`Op::ExpireKeys`] to activate keys with a TTL, and further ones for the
+//!   keys that are [overdue](KeyDeadlines::overdue). Until then, [`Store::get`] still returns them.
+//!
+//! # Snapshots
+//!
+//! A snapshot has three parts, which work with any serde format. They share memory with the store, so the cost of taking
+//! one doesn't depend on the number of keys.
+//!
+//! ```
+//! # use quorate_kv::{Limits, Store};
+//! # let mut store = Store::new(Limits::default());
+//! # store.begin_format(4);
+//! let snapshot = (store.image(), store.image_parts(), store.key_deadlines().cloned());
+//! let (image, parts, deadlines) = serde_json::from_slice(&serde_json::to_vec(&snapshot)?)?;
+//! let restored = Store::restore_with_deadlines(image, parts, deadlines)?;
+//! assert_eq!(restored.digest(), store.digest());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 //!
 //! # Invariants
 //!

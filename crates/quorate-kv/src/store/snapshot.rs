@@ -23,7 +23,7 @@ use crate::protocol::limits::{Limits, SEQ_WINDOW};
 use crate::protocol::state_machine::StateMachineRecord;
 
 /// The keys and sessions of a store at one time. It shares its memory with the store, and later
-/// commands do not change it. A store with locks or in format 4 needs [`Store::restore_parts`], which takes the rest too.
+/// commands do not change it. [`Store::restore_with_deadlines`] takes it together with the rest of the state.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Image {
     pub(crate) limits: Limits,
@@ -92,7 +92,7 @@ pub fn replace_items(image: &mut Image, items: ImageItems) -> ImageItems {
 
 /// The parts of a state that an [`Image`] does not contain, because early formats did not have them. Like an
 /// image, they share their memory with the store.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ImageParts {
     /// The format of the state: see [`Store::format`].
     pub format: u32,
