@@ -102,10 +102,10 @@ const SIMULATIONS: &[Part] = &[
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let mut names = Vec::new();
     let mut selection = Vec::new();
-    let mut words = crate::split_options(options).into_iter();
+    let mut words = crate::split_options(options).into_iter().peekable();
     while let Some(word) = words.next() {
         if word == "--allow-skip"
-            && let Some(name) = words.next()
+            && let Some(name) = words.next_if(|name| !name.starts_with('-'))
         {
             names.push(name);
         } else {

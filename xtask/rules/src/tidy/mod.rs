@@ -294,7 +294,7 @@ fn sources(folder: &Path, broken: &mut Vec<String>) {
                 "{place}:{line}: `select!` needs `biased;`, or simulated runs cannot be repeated"
             ));
         }
-        // CI runs the tests that are marked as slow.
+        // CI or the release check runs the tests that are marked as slow.
         let text = text.replace(r#"#[ignore = "slow"]"#, "");
         // Split, so that this file does not match itself.
         for word in [concat!("todo", "!("), concat!("unimplemented", "!("), concat!("#[ig", "nore")]
