@@ -67,7 +67,10 @@ impl Release {
             (..5, _) => " - binary(bank) - test(a_ttl_waits) - test(deadlines_survive)",
             // The last release without TTLs.
             (_, "4ef273a5") => " - test(deadlines_survive)",
-            _ => " - test(a_ttl_waits)",
+            _ => {
+                tests.env("QUORATE_OLDER_HAS_TTLS", "1");
+                " - test(a_ttl_waits)"
+            }
         });
         tests.arg(filter);
         succeeds(&mut tests)

@@ -124,8 +124,9 @@ pub(super) fn two_releases_share_a_database_during_a_rollout_and_a_rollback() {
     check_ttl_after_rollback(&shop, database.port);
 }
 
-/// Only the older process 0 runs, so nothing deletes an overdue key.
+/// Only the older process 0 runs. A release without TTLs neither removes a deadline nor deletes an overdue key.
 fn check_ttl_after_rollback(shop: &Shop, port: u16) {
+    let keeps_deadlines = std::env::var_os("QUORATE_OLDER_HAS_TTLS").is_none();
     let sql = |statement: &str| {
         let mut psql = Command::new(postgres_program("psql"));
         psql.args(["-XAt", "-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string(), "-c"]);
@@ -140,9 +141,9 @@ fn check_ttl_after_rollback(shop: &Shop, port: u16) {
     let update = || client.call_with_retry("POST", "/products/tea/buy", None).0;
 
     sql("UPDATE quorate_keys SET expires_at = now() + interval '1 h'");
-    assert_eq!((set(), update(), has_deadline()), (200, 200, true));
+    assert_eq!((set(), update(), has_deadline()), (200, 200, keeps_deadlines));
     sql("UPDATE quorate_keys SET expires_at = now()");
-    assert_eq!((update(), has_deadline()), (404, true));
+    assert_eq!((update(), has_deadline()), (404, keeps_deadlines));
     assert_eq!((set(), update(), has_deadline()), (200, 200, false));
 }
 
