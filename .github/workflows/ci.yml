@@ -28,7 +28,7 @@ jobs:
       - name: Install linters and servers
         run: |
           sudo apt-get update
-          sudo apt-get install -y --no-install-recommends etcd-server haproxy libfaketime pgbouncer postgresql prometheus redis-server
+          sudo apt-get install -y --no-install-recommends etcd-client etcd-server haproxy libfaketime pgbouncer postgresql prometheus redis-server
           pipx install mypy==2.5.0 ruff==0.17.8
       - run: cargo install --locked cargo-nextest@0.9.143
       - run: cargo xtask lint

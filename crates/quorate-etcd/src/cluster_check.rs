@@ -91,9 +91,9 @@ impl<Q, A: Message + Default> Decoder for CheckedCodec<Q, A> {
 }
 
 #[derive(Message)]
-struct AnyResponse {
+pub(crate) struct AnyResponse {
     #[prost(message, optional, tag = "1")]
-    header: Option<ClusterHeader>,
+    pub(crate) header: Option<ClusterHeader>,
 }
 
 #[derive(Message)]

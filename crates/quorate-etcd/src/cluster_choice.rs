@@ -10,8 +10,8 @@ use prost::Message;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Uri;
 
-use crate::api::{Connection, Done};
-use crate::cluster_check::ClusterHeader;
+use crate::api::{Connection, Done, Range};
+use crate::cluster_check::{AnyResponse, ClusterHeader};
 use crate::error::CallError;
 use crate::retries_and_hedging::{ANSWER_WITHIN, within};
 
@@ -52,9 +52,19 @@ pub(crate) async fn choose(
     })
 }
 
+/// The list is empty if this user may not see it.
 async fn members(mut server: Connection) -> Result<MemberList, CallError> {
     let path = PathAndQuery::from_static("/etcdserverpb.Cluster/MemberList");
-    within(ANSWER_WITHIN, server.try_call(path, Done {})).await
+    match within(ANSWER_WITHIN, server.try_call(path, Done {})).await {
+        // etcd 3.5.28 and 3.6.9 let only root list the members. Any other response names the cluster too.
+        Err(error) if error.is_refused => {
+            let path = PathAndQuery::from_static("/etcdserverpb.KV/Range");
+            let read = Range { key: b"\0quorate/".to_vec(), ..Range::default() };
+            let response: AnyResponse = within(ANSWER_WITHIN, server.try_call(path, read)).await?;
+            Ok(MemberList { header: response.header, members: Vec::new() })
+        }
+        list => list,
+    }
 }
 
 fn undecided(clusters: &BTreeMap<u64, BTreeSet<&String>>) -> CallError {
