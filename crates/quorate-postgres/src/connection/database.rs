@@ -1,7 +1,7 @@
 //! [`Database`]: opens connections. Like libpq, it reads passwords and certificates again for each one.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quorate_core::{BoxFuture, Unanswered};
@@ -17,16 +17,22 @@ use super::fault::{Fault, Kind};
 use super::session::Session;
 use super::sql_parameters::Encoded;
 use super::tasks::Tasks;
-use super::{connection_string, schema};
+use super::{connection_string, indexes, schema};
 
 #[derive(Clone)]
 pub(crate) struct Database {
     tasks: Tasks,
-    connect: Arc<dyn Fn() -> BoxFuture<'static, Result<Session, Fault>> + Send + Sync>,
+    connect: Arc<Connect>,
     /// The schema with the tables, once the first connection has created or migrated them.
     schema: Arc<OnceCell<String>>,
     server: Arc<CurrentServer>,
 }
+
+/// Opens a connection, with these command-line options for the server in addition to the user's.
+type Connect = dyn Fn(&'static str) -> BoxFuture<'static, Result<Session, Fault>> + Send + Sync;
+
+/// Opens connections for as long as the [`Database`] is in use.
+pub(super) type Connector = Weak<Connect>;
 
 /// A connection that is ready for statements.
 pub(super) struct Opened {
@@ -44,14 +50,16 @@ impl Database {
         T::TlsConnect: Send,
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
-        Self::connecting_with(move || Session::open(config.clone(), tls.clone()))
+        Self::connecting_with(move |options| {
+            Session::open(with_options(config.clone(), options), tls.clone())
+        })
     }
 
     /// The database of a connection string of libpq or sqlx.
     pub(crate) fn from_url(url: &str) -> Result<Self, Unanswered> {
         settings(url)?;
         let url: Arc<str> = url.into();
-        Ok(Self::connecting_with(move || open_url(Arc::clone(&url), None)))
+        Ok(Self::connecting_with(move |options| open_url(Arc::clone(&url), None, options)))
     }
 
     /// Like [`from_url`](Self::from_url), but calls `password` for each connection.
@@ -64,20 +72,20 @@ impl Database {
     {
         let url: Arc<str> = url.into();
         let password = Arc::new(password);
-        Self::connecting_with(move || {
+        Self::connecting_with(move |options| {
             let url = Arc::clone(&url);
             let password = Arc::clone(&password);
-            async move { open_url(url, Some(fetch_password(password).await?)).await }
+            async move { open_url(url, Some(fetch_password(password).await?), options).await }
         })
     }
 
-    fn connecting_with<F>(connect: impl Fn() -> F + Send + Sync + 'static) -> Self
+    fn connecting_with<F>(connect: impl Fn(&'static str) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<Session, Fault>> + Send + 'static,
     {
         Self {
             tasks: Tasks::on_current_runtime(),
-            connect: Arc::new(move || Box::pin(connect())),
+            connect: Arc::new(move |options| Box::pin(connect(options))),
             schema: Arc::default(),
             server: Arc::default(),
         }
@@ -95,9 +103,9 @@ impl Database {
     /// Opens a connection. A fault has no effect on the state.
     pub(super) async fn open(&self) -> Result<Opened, Fault> {
         let opening = async {
-            let session = (self.connect)().await?;
+            let session = (self.connect)("").await?;
             let server = self.server.follow(&session).await?;
-            let schema = self.schema.get_or_try_init(|| schema::prepare(&session)).await?;
+            let schema = self.schema.get_or_try_init(|| self.prepare(&session)).await?;
             Ok(Opened { session, server, schema: Encoded::text(schema) })
         };
         opening.await.map_err(|fault: Fault| {
@@ -106,6 +114,22 @@ impl Database {
             Fault { kind: if is_final { Kind::Refused } else { Kind::Unavailable }, ..fault }
         })
     }
+
+    /// Brings the tables up to date, and returns their schema. Large indexes follow in the background.
+    async fn prepare(&self, session: &Session) -> Result<String, Fault> {
+        let schema = schema::prepare(session).await?;
+        if !indexes::are_complete(session).await? {
+            self.tasks.spawn("building indexes", indexes::complete(Arc::downgrade(&self.connect)));
+        }
+        Ok(schema)
+    }
+}
+
+fn with_options(mut config: Config, options: &str) -> Config {
+    if !options.is_empty() {
+        config.options(format!("{} {options}", config.get_options().unwrap_or_default()));
+    }
+    config
 }
 
 impl fmt::Debug for Database {
@@ -131,9 +155,14 @@ where
     Err(Fault::new(Kind::Unavailable, format!("cannot get the password for PostgreSQL: {why}")))
 }
 
-async fn open_url(url: Arc<str>, password: Option<String>) -> Result<Session, Fault> {
+async fn open_url(
+    url: Arc<str>,
+    password: Option<String>,
+    options: &str,
+) -> Result<Session, Fault> {
     let reading = tokio::task::spawn_blocking(move || settings(&url));
-    let (mut config, tls) = reading.await.map_err(|_| Fault::stopped())??;
+    let (config, tls) = reading.await.map_err(|_| Fault::stopped())??;
+    let mut config = with_options(config, options);
     if let Some(password) = password {
         config.password(password);
     }

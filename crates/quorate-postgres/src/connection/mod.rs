@@ -8,6 +8,7 @@ mod current_server;
 mod database;
 mod exchange;
 mod fault;
+mod indexes;
 mod multiple_hosts;
 mod password_file;
 mod reconnect;

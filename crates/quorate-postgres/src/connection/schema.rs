@@ -14,10 +14,18 @@ use super::session::Session;
 /// The SQL script that creates or migrates this crate's tables and functions. It is idempotent. Connecting runs it for
 /// you; if your service's role may not create tables, run it in one transaction as the owner of the schema.
 ///
+/// It adds no index to a large table, because that would block the running instances. The service builds such an index
+/// concurrently, or logs the statement for the owner to run.
+///
 /// If you enable row security on the tables, let the service's role see every row, because hidden rows count as
 /// deleted.
 pub const SETUP: &str = concat!(
     include_str!("../sql/tables.sql"),
+    // A plain build blocks its table, so it is only for tables of up to 1 MiB, which take milliseconds.
+    "DO $$ DECLARE missing record; BEGIN FOR missing IN\n",
+    include_str!("../sql/missing_indexes.sql"),
+    "AND i.indexrelid IS NULL AND pg_relation_size(t.oid) <= 1048576\n",
+    "LOOP EXECUTE 'CREATE INDEX IF NOT EXISTS ' || missing.definition; END LOOP; END $$;\n\n",
     include_str!("../sql/transactions.sql"),
     include_str!("../sql/fence.sql"),
     include_str!("../sql/locks.sql"),
@@ -112,7 +120,7 @@ async fn run_setup(session: &Session) -> Result<(), Fault> {
     let deadline = Instant::now() + PATIENCE;
     let script = format!("{BEGIN}{SETUP}");
     loop {
-        // Building an index takes longer than other statements may.
+        // The script has many statements, and each may wait for a lock.
         let mut fault =
             match respond_within(PATIENCE, session.client().batch_execute(&script)).await {
                 Err(fault) if is_blocked(&fault) => fault,
@@ -137,7 +145,7 @@ pub(super) async fn respond<T>(
     respond_within(RESPONSE_WITHIN, statement).await
 }
 
-async fn respond_within<T>(
+pub(super) async fn respond_within<T>(
     wait: Duration,
     statement: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Fault> {
@@ -173,7 +181,7 @@ const LOCATE: &str = "
 
 /// Existing tables may be in any schema of the search path, and are migrated where they are.
 const BEGIN: &str = "\
-    SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '500ms'; \
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '500ms'; SET LOCAL statement_timeout = 0; \
     SELECT set_config('search_path', relnamespace::regnamespace::text, true) FROM pg_class \
     WHERE oid = to_regclass('quorate_locks');\n";
 

@@ -110,8 +110,12 @@ DECLARE
     deleted bigint;
 BEGIN
     CALL quorate_begin();
-    -- Only one process sweeps at a time, so that a write waits for only one batch.
-    IF cardinality(keys) = 0 AND pg_try_advisory_xact_lock('quorate_keys'::regclass::oid::int, -2) THEN
+    -- Only one process sweeps at a time, so that a write waits for only one batch. Until a migration has built the
+    -- index, each sweep would read the whole table.
+    IF cardinality(keys) = 0
+        AND (SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('quorate_keys_due'))
+        AND pg_try_advisory_xact_lock('quorate_keys'::regclass::oid::int, -2)
+    THEN
         keys := ARRAY(SELECT key FROM quorate_keys WHERE expires_at <= now() ORDER BY expires_at LIMIT keys_max);
     END IF;
     IF cardinality(keys) = 0 THEN

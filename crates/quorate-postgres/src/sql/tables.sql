@@ -57,8 +57,6 @@ BEGIN
         ADD COLUMN IF NOT EXISTS doubted_token bigint,
         ADD COLUMN IF NOT EXISTS doubted_beat bigint,
         ADD COLUMN IF NOT EXISTS doubted_at timestamptz;
-    CREATE INDEX IF NOT EXISTS quorate_locks_prefix ON quorate_locks (name COLLATE "C");
-    CREATE INDEX IF NOT EXISTS quorate_records_prefix ON quorate_records (name COLLATE "C");
 
     -- The shared state. A key with a session is deleted with it.
     CREATE TABLE IF NOT EXISTS quorate_keys (
@@ -124,12 +122,10 @@ BEGIN
             ADD COLUMN IF NOT EXISTS check_at timestamptz NOT NULL DEFAULT '-infinity',
             ADD COLUMN IF NOT EXISTS doubted_version bigint,
             ADD COLUMN IF NOT EXISTS doubted_at interval;
-        CREATE INDEX IF NOT EXISTS quorate_sessions_due ON quorate_sessions (check_at);
     END IF;
     IF NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = 'quorate_keys'::regclass AND attname = 'expires_at') THEN
         -- The deadline of a key with a TTL.
         ALTER TABLE quorate_keys ADD COLUMN IF NOT EXISTS expires_at timestamptz;
-        CREATE INDEX IF NOT EXISTS quorate_keys_due ON quorate_keys (expires_at) WHERE expires_at IS NOT NULL;
     END IF;
     IF to_regclass('quorate_sweeps') IS NULL THEN
         -- When the sessions were last swept, since when the sweeps have had no gap, and their total time without gaps.

@@ -10,6 +10,7 @@ mod failover;
 mod faults;
 mod fence;
 mod guards;
+mod indexes;
 mod key_ttl;
 mod locks;
 mod migration;
