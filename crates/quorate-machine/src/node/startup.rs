@@ -65,6 +65,7 @@ impl NodeMachine {
     fn replay_log(&mut self, now: Instant, out: &mut Outbox<Effect>) -> Result<(), NodeError> {
         self.apply(now, out);
         while self.raft.resume_applying(Instant::FAR) {
+            drop_old_changes(out);
             self.apply(now, out);
         }
         if let Some(error) = self.raft.state().failure() {
@@ -133,4 +134,41 @@ pub fn start_with_format(
     node.settle(now, out);
     node.raft.wake_rollback_check(now, out);
     Ok(node)
+}
+
+/// How many of the replayed changes watchers can still get. A running node keeps as many.
+const REPLAYED_CHANGES_MIN: usize = 4_096;
+
+/// Keeps only the newest changes in `out`. Those of a whole log can take more memory than the state.
+fn drop_old_changes(out: &mut Outbox<Effect>) {
+    let mut newer = 0;
+    let is_kept = |effect: &Effect| {
+        let Effect::Changed(changes) = effect else { return true };
+        let is_needed = newer < REPLAYED_CHANGES_MIN;
+        newer += changes.len();
+        is_needed
+    };
+    let kept: Vec<_> = out.drain().rev().filter(is_kept).collect();
+    out.extend(kept.into_iter().rev());
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_kv::{KeyChange, Revision};
+
+    use super::*;
+
+    #[test]
+    fn a_replay_keeps_the_newest_changes_in_order_and_all_other_effects() {
+        let changed = |revision| {
+            let change = KeyChange { revision: Revision(revision), key: "k".into(), value: None };
+            Effect::Changed(vec![change; 1_000])
+        };
+        let other = Effect::Belong { cluster: ClusterId(1) };
+        let mut out = Outbox::new();
+        out.push(other.clone());
+        out.extend((1..=9).map(changed));
+        drop_old_changes(&mut out);
+        assert!(out.drain().eq([other].into_iter().chain((5..=9).map(changed))));
+    }
 }
