@@ -71,6 +71,9 @@ spec:
           env:
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            # Kubernetes 1.35 and later copy this label from the machine. Without it, the pod has no zone.
+            - name: QUORATE__CLUSTER__ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
           startupProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, failureThreshold: 6 }
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2 }

@@ -48,6 +48,9 @@ spec:
           args: [kubernetes]
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            # Kubernetes 1.35 and later copy this label from the machine. Without it, the pod has no zone.
+            - name: POD_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: SHOP_TOKEN, valueFrom: { secretKeyRef: { name: shop, key: token } } }
           startupProbe: { httpGet: { path: /cluster/livez, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }

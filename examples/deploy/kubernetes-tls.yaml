@@ -61,6 +61,9 @@ spec:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # Not the pod's name: DNS may return the old address for a while after a restart.
             - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            # Kubernetes 1.35 and later copy this label from the machine. Without it, the pod has no zone.
+            - name: QUORATE__CLUSTER__ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - { name: QUORATE__CLUSTER__TLS_CA, value: /tls/ca.crt }
             - { name: QUORATE__CLUSTER__TLS_CERT, value: /tls/tls.crt }
             - { name: QUORATE__CLUSTER__TLS_KEY, value: /tls/tls.key }

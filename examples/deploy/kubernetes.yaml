@@ -42,6 +42,11 @@ spec:
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: { app: quorate } }
+        # Add this if all machines have a zone. The scheduler doesn't spread at all over those without one.
+        # - maxSkew: 1
+        #   topologyKey: topology.kubernetes.io/zone
+        #   whenUnsatisfiable: ScheduleAnyway
+        #   labelSelector: { matchLabels: { app: quorate } }
       containers:
         - name: quorated
           image: registry.example/quorate:0.1.2
@@ -62,6 +67,9 @@ spec:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # Not the pod's name: DNS may return the old address for a while after a restart.
             - { name: IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            # Kubernetes 1.35 and later copy this label from the machine. Without it, the pod has no zone.
+            - name: QUORATE__CLUSTER__ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
           startupProbe: { httpGet: { path: /livez, port: 8080 }, periodSeconds: 2, failureThreshold: 150 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, failureThreshold: 6 }
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2 }

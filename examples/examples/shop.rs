@@ -177,6 +177,7 @@ async fn start_node(instance: &str) -> anyhow::Result<(Node, String)> {
         let config = config
             // Pod addresses are reused, so the name must differ from that of every other installation.
             .cluster_name(format!("{namespace}.shop"))
+            .zone(setting("POD_ZONE", ""))
             .ephemeral()
             .min_nodes(3)
             .bind(SocketAddr::new(ip, setting("SHOP_NODE_PORT", "7946").parse()?))

@@ -112,6 +112,12 @@ impl ConfigBuilder {
         self.with("cluster.name", Value::String(name.into()))
     }
 
+    /// The failure domain of this node, such as its availability zone, region or rack. If all nodes have one, the voters
+    /// are spread so that the cluster survives the loss of a zone.
+    pub fn zone(self, zone: impl Into<String>) -> Self {
+        self.with("cluster.zone", Value::String(zone.into()))
+    }
+
     /// The address and port of the cluster port. Default `127.0.0.1:7946`; port 0 picks a free one.
     pub fn bind(self, address: std::net::SocketAddr) -> Self {
         self.with("cluster.address", Value::String(address.ip().to_string()))

@@ -11,7 +11,7 @@ use crate::error::ConfigError;
 use crate::option_table::KEYS;
 use crate::sections::api::ApiConfig;
 use crate::sections::arbiter::ArbiterConfig;
-use crate::sections::cluster::ClusterConfig;
+use crate::sections::cluster::{ClusterConfig, take_zone};
 use crate::sections::election::ElectionConfig;
 use crate::sections::ephemeral::EphemeralConfig;
 use crate::sections::failover::{FailoverConfig, take_command};
@@ -36,6 +36,8 @@ pub struct Config {
     pub node: NodeConfig,
     /// Finding peers, membership and gossip.
     pub cluster: ClusterConfig,
+    /// The option `cluster.zone`: the failure domain of this node.
+    pub zone: Option<String>,
     /// Nodes that never return, such as the pods of a Deployment.
     pub ephemeral: EphemeralConfig,
     /// Leader election.
@@ -99,11 +101,13 @@ impl Config {
         let ephemeral =
             EphemeralConfig::deserialize(EphemeralConfig::take(&mut tables)).map_err(unreadable)?;
         let failover_command = take_command(&mut tables)?;
+        let zone = take_zone(&mut tables)?;
         let sections = Sections::deserialize(tables).map_err(unreadable)?;
         let mut config = Self {
             ha: sections.ha,
             node: sections.node,
             cluster: sections.cluster,
+            zone,
             ephemeral,
             election: sections.election,
             state: sections.state,
@@ -157,10 +161,14 @@ impl Config {
         };
         let mut table = toml::Table::try_from(sections).unwrap_or_default();
         self.ephemeral.add_to(&mut table);
-        if let Some(command) = &self.failover_command
-            && let Some(toml::Value::Table(failover)) = table.get_mut("failover")
+        for (section, option, value) in
+            [("cluster", "zone", &self.zone), ("failover", "command", &self.failover_command)]
         {
-            failover.insert("command".to_owned(), command.as_str().into());
+            if let Some(value) = value
+                && let Some(toml::Value::Table(section)) = table.get_mut(section)
+            {
+                section.insert(option.to_owned(), value.as_str().into());
+            }
         }
         table
     }

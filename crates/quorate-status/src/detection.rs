@@ -8,6 +8,7 @@ use quorate_machine::{NodeState, Remedy};
 
 use crate::advice::certificates::renewals;
 use crate::advice::ephemeral::{mixed_voters, remedy};
+use crate::advice::zones::{critical_zone, without_zone};
 use crate::availability::{Availability, Need};
 use crate::problem::Problem;
 use crate::view::{View, Votes};
@@ -107,6 +108,7 @@ impl Detector<'_> {
             self.outage(need, availability.primary());
         }
         self.nodes();
+        self.zones();
         self.data();
         self.failover();
     }
@@ -179,6 +181,13 @@ impl Detector<'_> {
         if let Some(problem) = view.facts.unready {
             self.here(problem);
         }
+    }
+
+    fn zones(&mut self) {
+        if critical_zone(self.view).is_some() {
+            self.in_cluster(Problem::ZoneHoldsQuorum);
+        }
+        self.on(Problem::ZoneMissing, without_zone(self.view));
     }
 
     fn data(&mut self) {

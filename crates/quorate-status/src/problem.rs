@@ -157,6 +157,10 @@ pub enum Problem {
     MemberWithoutLeader,
     /// A disk is almost full.
     DiskAlmostFull,
+    /// There are three or more zones, but the loss of one would cost the quorum.
+    ZoneHoldsQuorum,
+    /// A node has no zone, although others do.
+    ZoneMissing,
     /// Only some voters are ephemeral.
     MixedEphemeral,
     /// Gossip arrives over TCP only.
@@ -272,6 +276,8 @@ impl Problem {
             | Self::LinkBroken
             | Self::GossipUnreadable
             | Self::RemovedNodeRunning
+            | Self::ZoneHoldsQuorum
+            | Self::ZoneMissing
             | Self::MixedEphemeral
             | Self::UdpBlocked
             | Self::CertificateExpiring

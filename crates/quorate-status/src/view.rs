@@ -62,6 +62,11 @@ impl<'a> View<'a> {
         self.states.get(id).copied()
     }
 
+    /// The members, and the nodes that wait to join.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &NodeId> {
+        self.states.keys()
+    }
+
     pub(crate) fn in_state(&self, wanted: NodeState) -> impl Iterator<Item = &NodeId> {
         self.states.iter().filter(move |(_, state)| **state == wanted).map(|(id, _)| id)
     }

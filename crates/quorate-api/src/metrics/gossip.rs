@@ -1,5 +1,6 @@
 //! The membership part of `/metrics`: member states, round trips, loss, packets, suspicions.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -8,7 +9,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use quorate::NodeStatus;
 
-use super::labels::{Peer, gossip_state};
+use super::labels::{Peer, escaped, gossip_state};
 use super::metric_set::metric_set;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -31,6 +32,11 @@ struct Agreement {
     agrees: &'static str,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Zone {
+    zone: String,
+}
+
 type Float = Gauge<f64, std::sync::atomic::AtomicU64>;
 
 metric_set! {
@@ -39,6 +45,10 @@ metric_set! {
         changes: Family<State, Counter> = "quorate_membership_changes",
         /// known nodes by gossip state, including this node
         nodes: Family<State, Gauge> = "quorate_membership_nodes",
+        /// members in a zone; absent without zones
+        zone_members: Family<Zone, Gauge> = "quorate_zone_members",
+        /// voters in a zone; absent without zones
+        zone_voters: Family<Zone, Gauge> = "quorate_zone_voters",
         /// factor by which this node extends its timeouts: 1 is healthy, 8 is the worst
         health: Gauge = "quorate_membership_health_multiplier",
         /// smoothed round-trip time to a member
@@ -82,6 +92,7 @@ impl GossipMetrics {
             let count = neighbours.filter(|peer| gossip_state(peer.state) == state).count();
             self.nodes.get_or_create(&State { state }).set(count.try_into().unwrap_or(i64::MAX));
         }
+        self.observe_zones(status);
         self.health.set(gossip.health_multiplier.into());
         self.rtt.clear();
         self.silence.clear();
@@ -144,6 +155,24 @@ impl GossipMetrics {
             ("no_room", counters.no_room),
         ] {
             set(&self.refused.get_or_create(&What { what }), count);
+        }
+    }
+
+    fn observe_zones(&self, status: &NodeStatus) {
+        let mut counts = BTreeMap::<&str, (i64, i64)>::new();
+        for (id, member) in &status.committed_configuration().members {
+            let Some(peer) = status.neighbours.get(id) else { continue };
+            let (members, voters) = counts.entry(&peer.tags.zone).or_default();
+            *members += 1;
+            *voters += i64::from(member.kind.votes());
+        }
+        counts.remove("");
+        self.zone_members.clear();
+        self.zone_voters.clear();
+        for (zone, (members, voters)) in counts {
+            let zone = Zone { zone: escaped(zone) };
+            self.zone_members.get_or_create(&zone).set(members);
+            self.zone_voters.get_or_create(&zone).set(voters);
         }
     }
 }

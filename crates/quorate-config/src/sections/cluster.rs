@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_machine::AutopilotConfig;
+use quorate_membership::Tags;
 use serde::{Deserialize, Serialize};
 
+use crate::error::ConfigError;
 use crate::secret::Secret;
 
 /// Finding peers, membership and gossip.
@@ -117,6 +119,25 @@ impl Default for ClusterConfig {
     }
 }
 
+/// Removes `cluster.zone` from `tables`. A field for it would break programs that construct a [`ClusterConfig`].
+///
+/// An empty name means no zone, because that is what Kubernetes passes for a missing label.
+pub(crate) fn take_zone(tables: &mut toml::Table) -> Result<Option<String>, ConfigError> {
+    let section = tables.get_mut("cluster").and_then(toml::Value::as_table_mut);
+    let Some(value) = section.and_then(|section| section.remove("zone")) else { return Ok(None) };
+    match value.as_str().map(str::trim) {
+        Some("") => Ok(None),
+        Some(zone) if zone.len() <= Tags::ZONE_MAX && !zone.contains(char::is_control) => {
+            Ok(Some(zone.to_owned()))
+        }
+        _ => Err(ConfigError::WrongValue {
+            key: "cluster.zone".to_owned(),
+            value: value.to_string(),
+            wanted: format!("one name of at most {} bytes, such as eu-west-1a", Tags::ZONE_MAX),
+        }),
+    }
+}
+
 /// How a node with keys handles unencrypted gossip. Lets a running cluster introduce its first key
 /// step by step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -141,4 +162,29 @@ pub enum GossipTiming {
     Lan,
     /// Several regions.
     Wan,
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Config;
+
+    #[test]
+    fn the_zone_comes_from_every_source_and_may_be_empty() {
+        let variable = |text: &str| [("QUORATE__CLUSTER__ZONE".to_owned(), text.to_owned())];
+        for (config, zone) in [
+            (Config::builder().zone("eu-1a"), Some("eu-1a")),
+            (Config::builder().flag("zone", "Rack 7"), Some("Rack 7")),
+            (Config::builder().file("[cluster]\nzone = 2"), Some("2")),
+            (Config::builder().file("zone = ' eu '"), Some("eu")),
+            (Config::builder().environment(variable("us")), Some("us")),
+            (Config::builder().environment(variable("")), None),
+            (Config::builder().flag("zone", ""), None),
+        ] {
+            assert_eq!(config.build().unwrap().zone.as_deref(), zone);
+        }
+        for wrong in ["['a', 'b']".to_owned(), r#""a\nb""#.to_owned(), format!("'{:065}'", 0)] {
+            let error = Config::builder().file(&format!("cluster.zone = {wrong}")).build();
+            assert!(error.unwrap_err().to_string().contains("at most 64 bytes"), "{wrong}");
+        }
+    }
 }

@@ -8,12 +8,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_core::{
-    Change, ChangeRefused, Configuration, DiskId, Instant, Member, MemberKind, NodeId, mutant,
-};
+use quorate_core::{Change, DiskId, Instant, Member, MemberKind, NodeId, mutant};
 use quorate_membership::{Info, State};
 
 use crate::cluster::members::Members;
+use crate::cluster::voter_changes::{
+    pair, promotion, rebalancing, removals, replacement, wants_witness, witness_replacement,
+};
 use crate::ephemeral::voter_set::{self, Seat, Standing};
 use crate::setup::AutopilotConfig;
 
@@ -107,7 +108,15 @@ impl Autopilot {
         }
         let waits = self.shrinks_since.is_some_and(|since| now.since(since) < SHRINK_AFTER)
             && !mutant!("pause-leaves-one-voter");
-        let voters = if waits { None } else { voter_set::change(seats, config.max_voters) };
+        let zones = members.zones();
+        let is_steady = seats.iter().all(|seat| !seat.votes || seat.standing == Standing::Stable);
+        let stable = |id: &NodeId| self.is_stable(now, id, config);
+        let spread = if is_steady {
+            rebalancing(members.configuration(), Some(members.me()), stable, &zones)
+        } else {
+            None
+        };
+        let voters = if waits { None } else { voter_set::change(seats, config.max_voters, &zones) };
 
         let lost = |id: &NodeId| self.is_lost(now, id, members, config);
         let adds_witness = |change: &Change| match change {
@@ -115,6 +124,7 @@ impl Autopilot {
             _ => false,
         };
         self.repairs(members)
+            .chain(spread)
             .chain(voters)
             .chain(removals(members.configuration(), lost))
             .chain(newcomers(members).filter(|change| !adds_witness(change)))
@@ -144,11 +154,21 @@ impl Autopilot {
         let awaits_witness = may_have_witness && awaits_witness(members);
         // More voters need a larger majority, so the ones that are away must return or be replaced first.
         let may_grow = configuration.voters().all(|id| members.responds(id));
-        let growth =
-            if may_grow { promotion(configuration, stable, config.max_voters, 0) } else { None };
+        let zones = members.zones();
+        // This comes before growth, which could otherwise undo one of its steps.
+        let spread = if may_grow {
+            rebalancing(configuration, Some(members.me()), stable, &zones)
+        } else {
+            None
+        };
+        let growth = if may_grow {
+            promotion(configuration, stable, config.max_voters, 0, &zones)
+        } else {
+            None
+        };
         // The second voter is promoted only because a waiting witness makes them three.
         let growth_with_witness = if may_grow && awaits_witness {
-            promotion(configuration, stable, config.max_voters, 1)
+            promotion(configuration, stable, config.max_voters, 1, &zones)
         } else {
             None
         };
@@ -164,10 +184,11 @@ impl Autopilot {
         // Try all candidates, because the log may refuse some. New members come last: there may be
         // more than can join.
         self.repairs(members)
-            .chain(replacement(configuration, stable, replaceable))
+            .chain(replacement(configuration, stable, replaceable, &zones))
+            .chain(spread)
             .chain(growth)
             .chain(growth_with_witness)
-            .chain(witness_replacement(configuration, stable, |id| members.reaches(id)))
+            .chain(witness_replacement(configuration, stable, |id| members.reaches(id), &zones))
             .chain(witness_room)
             .chain(removals(configuration, lost))
             .chain(second_node)
@@ -278,45 +299,6 @@ impl Autopilot {
     }
 }
 
-/// Checks that the autopilot would leave the kinds alone that an operator's `change` sets.
-///
-/// The node that gets the request checks this, because the leader can't tell it from that of a stopping node, which lends
-/// its vote and wants it back.
-///
-/// # Errors
-///
-/// [`ChangeRefused::AutopilotWouldUndo`].
-pub fn outlasts_autopilot(
-    change: &Change,
-    configuration: &Configuration,
-    config: &AutopilotConfig,
-    is_running: impl Fn(&NodeId) -> bool,
-) -> Result<(), ChangeRefused> {
-    // The leader explains why a change is impossible.
-    let (Change::Recast { kinds }, Ok(next)) = (change, configuration.after(change)) else {
-        return Ok(());
-    };
-    let next = next.without_outgoing();
-    let check = |reaction: Option<Change>, setting: String| {
-        let Some(Ok(last)) = reaction.map(|reaction| next.after(&reaction)) else { return Ok(()) };
-        let last = last.without_outgoing();
-        let is_undone = |id: &&NodeId| {
-            last.kind(id) != next.kind(id) && last.kind(id) == configuration.kind(id)
-        };
-        match kinds.keys().find(is_undone) {
-            Some(id) => Err(ChangeRefused::AutopilotWouldUndo { id: id.clone(), setting }),
-            None => Ok(()),
-        }
-    };
-    let growth = promotion(&next, &is_running, config.max_voters, 0);
-    check(growth, "`cluster.autopilot = false`, or a lower `cluster.max_voters`,".to_owned())?;
-    for leader in next.voters() {
-        let second_node = pair(&next, leader, &is_running, config.lone_voter);
-        check(second_node, format!("`cluster.lone_voter = {}`", !config.lone_voter))?;
-    }
-    Ok(())
-}
-
 /// Whether `since` has had an entry for `id` for at least `duration`.
 fn has_lasted(
     since: &BTreeMap<NodeId, Instant>,
@@ -382,265 +364,5 @@ fn newcomers(members: Members<'_>) -> impl Iterator<Item = Change> {
     })
 }
 
-fn learners(configuration: &Configuration) -> impl Iterator<Item = &NodeId> {
-    let learners = configuration.members.iter().filter(|(_, member)| member.kind.learns());
-    learners.map(|(id, _)| id)
-}
-
-/// Replaces a lost voter by a stable learner.
-fn replacement(
-    configuration: &Configuration,
-    stable: impl Fn(&NodeId) -> bool,
-    lost: impl Fn(&NodeId) -> bool,
-) -> Option<Change> {
-    let old = configuration.voters().find(|id| lost(id))?.clone();
-    let new = learners(configuration).find(|id| stable(id))?.clone();
-    Some(Change::Replace { old, new, may_return: true })
-}
-
-/// Whether a witness would help: the number of voters is even, and at least 2.
-fn wants_witness(configuration: &Configuration) -> bool {
-    let voters = configuration.voters().count();
-    !configuration.has_witness() && voters >= 2 && voters.is_multiple_of(2)
-}
-
-/// Replaces the witness by a stable learner, because a copy of the data is worth more. While a data
-/// member is unreachable the learner is reserved for its place.
-fn witness_replacement(
-    configuration: &Configuration,
-    stable: impl Fn(&NodeId) -> bool,
-    is_reachable: impl Fn(&NodeId) -> bool,
-) -> Option<Change> {
-    let mut with_data = configuration.members.iter().filter(|(_, member)| member.kind.leads());
-    if !with_data.all(|(id, _)| is_reachable(id)) {
-        return None;
-    }
-    let mut witnesses =
-        configuration.members.iter().filter(|(_, member)| member.kind == MemberKind::Witness);
-    let old = witnesses.next().map(|(id, _)| id.clone())?;
-    let data_voters = configuration.members.values().filter(|member| member.kind.leads()).count();
-    if data_voters <= 1 {
-        return None;
-    }
-    let new = learners(configuration).find(|id| stable(id))?.clone();
-    Some(Change::Replace { old, new, may_return: true })
-}
-
-/// Promotes learners so that the number of voters, with `coming` others, stays odd and at most
-/// `max_voters`.
-fn promotion(
-    configuration: &Configuration,
-    stable: impl Fn(&NodeId) -> bool,
-    max_voters: usize,
-    coming: usize,
-) -> Option<Change> {
-    let voters = configuration.voters().count() + coming;
-    let room = max_voters.saturating_sub(voters);
-    let mut ready: Vec<&NodeId> =
-        learners(configuration).filter(|id| stable(id)).take(room).collect();
-    if (voters + ready.len()).is_multiple_of(2) {
-        ready.pop();
-    }
-    if ready.is_empty() {
-        return None;
-    }
-    Some(Change::Promote { ids: ready.into_iter().cloned().collect() })
-}
-
-/// The kind of the second node in a cluster of two. With `lone_voter` it becomes a replica; without
-/// it, a replica that gave its vote away when it stopped becomes a voter again.
-fn pair(
-    configuration: &Configuration,
-    me: &NodeId,
-    stable: impl Fn(&NodeId) -> bool,
-    lone_voter: bool,
-) -> Option<Change> {
-    let members =
-        configuration.members.iter().filter(|(_, member)| member.kind != MemberKind::Observer);
-    let mut others = members.filter(|(id, _)| *id != me);
-    let (id, other) = others.next()?;
-    if others.next().is_some() {
-        return None;
-    }
-    let kind = match other.kind {
-        MemberKind::Voter | MemberKind::Learner if lone_voter => MemberKind::Replica,
-        MemberKind::Replica if !lone_voter => MemberKind::Voter,
-        MemberKind::Voter
-        | MemberKind::Lagging
-        | MemberKind::Learner
-        | MemberKind::Replica
-        | MemberKind::Observer
-        | MemberKind::Witness => return None,
-    };
-    let is_due = configuration.kind(me) == Some(MemberKind::Voter) && stable(id);
-    is_due.then(|| Change::Recast { kinds: [(id.clone(), kind)].into() })
-}
-
-/// Removes learners and observers that are lost; they join again when they come back. Replicas stay
-/// members, because their copies are wanted.
-fn removals(
-    configuration: &Configuration,
-    lost: impl Fn(&NodeId) -> bool,
-) -> impl Iterator<Item = Change> {
-    let may_go = |kind: MemberKind| !kind.votes() && !kind.counts_for_strong();
-    let members = configuration.members.iter().filter(move |(_, member)| may_go(member.kind));
-    let lost = members.filter(move |(id, _)| lost(id));
-    lost.map(|(id, _)| Change::Remove { id: id.clone(), may_return: true })
-}
-
 /// How often a leader checks the members. New nodes wait for it, and a check is cheap.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn id(n: usize) -> NodeId {
-        NodeId::new(&format!("n{n}")).unwrap()
-    }
-
-    fn configuration(voters: usize, learners: usize) -> Configuration {
-        let mut configuration = Configuration::of_voters((0..voters).map(id));
-        for n in voters..voters + learners {
-            let member = Member {
-                kind: MemberKind::Learner,
-                priority: 100,
-                address: String::new(),
-                disk: DiskId::NONE,
-            };
-            configuration.members.insert(id(n), member);
-        }
-        configuration
-    }
-
-    #[test]
-    fn voters_stay_odd_up_to_the_most() {
-        for (voters, learners, most, promoted) in [
-            (3, 1, 5, 0),
-            (3, 2, 5, 2),
-            (3, 3, 5, 2),
-            (3, 9, 7, 4),
-            (3, 2, 3, 0),
-            (2, 1, 5, 1),
-            (2, 2, 5, 1),
-            (1, 1, 5, 0),
-            (1, 2, 5, 2),
-            (4, 1, 5, 1),
-            (3, 0, 5, 0),
-        ] {
-            let change = promotion(&configuration(voters, learners), |_| true, most, 0);
-            let count = match change {
-                Some(Change::Promote { ids }) => ids.len(),
-                _ => 0,
-            };
-            assert_eq!(count, promoted, "{voters} voters and {learners} learners, {most} at most");
-        }
-    }
-
-    #[test]
-    fn a_demotion_is_refused_only_if_the_autopilot_would_undo_it() {
-        use MemberKind::{Learner, Replica};
-        for (voters, max_voters, kind, is_running, option) in [
-            (3, 5, Replica, true, Some("cluster.autopilot = false")),
-            (5, 5, Learner, true, Some("cluster.max_voters")),
-            (2, 5, Replica, true, Some("cluster.lone_voter = true")),
-            (2, 5, Learner, true, None),
-            (4, 5, Replica, true, None),
-            (5, 3, Replica, true, None),
-            (3, 5, Learner, false, None),
-        ] {
-            let change = Change::Recast { kinds: [(id(1), kind)].into() };
-            let config = AutopilotConfig { max_voters, ..AutopilotConfig::default() };
-            let members = configuration(voters, 0);
-            match (outlasts_autopilot(&change, &members, &config, |_| is_running), option) {
-                (Ok(()), None) => {}
-                (Err(why), Some(option)) if why.to_string().contains(option) => {}
-                other => panic!("{kind:?} among {voters} voters: {other:?}"),
-            }
-        }
-    }
-
-    #[test]
-    fn a_witness_makes_an_even_number_odd_and_gives_way_to_a_copy() {
-        for (voters, wanted) in [(1, false), (2, true), (3, false), (4, true)] {
-            assert_eq!(wants_witness(&configuration(voters, 0)), wanted, "{voters} voters");
-        }
-        let with = |data, learners| {
-            let mut members = configuration(data, learners);
-            let member = members.members[&id(0)].clone();
-            members.members.insert(id(9), Member { kind: MemberKind::Witness, ..member });
-            members
-        };
-        assert!(!wants_witness(&with(3, 0)), "one is enough");
-        let takes_place = Change::Replace { old: id(9), new: id(2), may_return: true };
-        let all = |_: &NodeId| true;
-        assert_eq!(witness_replacement(&with(2, 1), all, all), Some(takes_place));
-        assert_eq!(witness_replacement(&with(2, 1), |_| false, all), None);
-        assert_eq!(
-            witness_replacement(&with(2, 1), all, |node| *node != id(1)),
-            None,
-            "the lost \
-            data voter is replaced first"
-        );
-        assert_eq!(
-            witness_replacement(&with(1, 1), all, all),
-            None,
-            "the learner is needed \
-            besides the witness"
-        );
-        let promoted = Some(Change::Promote { ids: [id(1)].into() });
-        assert_eq!(promotion(&with(1, 1), |_| true, 5, 0), promoted);
-        assert_eq!(
-            promotion(&configuration(1, 1), |_| true, 5, 1),
-            promoted,
-            "a witness will join"
-        );
-    }
-
-    #[test]
-    fn a_lost_voter_is_replaced_only_by_a_stable_learner() {
-        let members = configuration(3, 1);
-        let replace = |stable: bool, lost: usize| {
-            replacement(&members, move |_| stable, move |node| *node == id(lost))
-        };
-        let change = Change::Replace { old: id(1), new: id(3), may_return: true };
-        assert_eq!(replace(true, 1), Some(change));
-        assert_eq!(replace(false, 1), None);
-        assert_eq!(replace(true, 9), None);
-        let gone = Change::Remove { id: id(3), may_return: true };
-        assert!(removals(&members, |node| *node == id(3)).eq([gone]));
-        let voter = removals(&members, |node| *node == id(1)).next();
-        assert_eq!(voter, None, "a voter only by replacement");
-    }
-
-    #[test]
-    fn of_two_nodes_one_may_vote_alone_and_of_three_all_vote() {
-        let becomes = |members: &Configuration, lone_voter| {
-            pair(members, &id(0), |_| true, lone_voter).map(|change| match change {
-                Change::Recast { kinds } => kinds[&id(1)],
-                other => panic!("{other:?}"),
-            })
-        };
-        for (voters, learners, alone) in [
-            (2, 0, Some(MemberKind::Replica)),
-            (1, 1, Some(MemberKind::Replica)),
-            (1, 0, None),
-            (3, 0, None),
-            (2, 1, None),
-            (1, 2, None),
-        ] {
-            let members = configuration(voters, learners);
-            assert_eq!((becomes(&members, true), becomes(&members, false)), (alone, None));
-        }
-        let mut members = configuration(1, 1);
-        members.members.get_mut(&id(1)).unwrap().kind = MemberKind::Replica;
-        assert_eq!(becomes(&members, true), None);
-        assert_eq!(becomes(&members, false), Some(MemberKind::Voter), "it gets its vote back");
-        let mut members = configuration(1, 2);
-        members.members.get_mut(&id(1)).unwrap().kind = MemberKind::Replica;
-        let all = Change::Promote { ids: [id(1), id(2)].into() };
-        assert_eq!(promotion(&members, |_| true, 5, 0), Some(all));
-        assert_eq!(promotion(&members, |node| *node == id(1), 5, 0), None);
-        assert_eq!(removals(&members, |_| true).count(), 1, "a replica stays");
-    }
-}

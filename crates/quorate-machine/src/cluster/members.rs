@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use quorate_core::internal::formats_after;
 use quorate_core::{
-    Change, ChangeRefused, ClusterId, Configuration, DiskId, Member, MemberKind, NodeId,
+    Change, ChangeRefused, ClusterId, Configuration, DiskId, Member, MemberKind, NodeId, mutant,
 };
 use quorate_membership::{Info, MemberView, Membership, Protocol, State};
 
 use crate::cluster::gossip_tags::left_to_copy;
 use crate::cluster::peers::{Peers, name_of, version_of};
+use crate::cluster::placement::Zones;
 use crate::cluster::state_machine_compatibility::Requirement;
 use crate::ephemeral;
 use crate::replica::raft::RaftReplica;
@@ -62,6 +63,14 @@ impl<'a> Members<'a> {
     /// `id` as gossip knows it.
     pub(crate) fn gossiped(self, id: &NodeId) -> Option<MemberView<'a>> {
         self.membership.member(id)
+    }
+
+    /// The zones of the members that could vote, as far as gossip knows them.
+    pub(crate) fn zones(self) -> Zones<'a> {
+        if mutant!("autopilot-ignores-zones") {
+            return Zones::default();
+        }
+        Zones::new(self.configuration(), |id| Some(&self.gossiped(id)?.info.tags))
     }
 
     /// Whether `id` is reachable, and has responded to this leader recently.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use quorate_core::{Change, MemberKind, NodeId};
 
+use crate::cluster::placement::Zones;
+
 /// A data member, as the leader sees it.
 #[derive(Debug, Clone)]
 pub(crate) struct Seat<'a> {
@@ -37,7 +39,11 @@ pub(crate) fn would_leave_one(seats: &[Seat<'_>]) -> bool {
 
 /// The change that leads to the right voters; `None` if there is nothing to do, or no candidate. `seats` are ordered by
 /// preference.
-pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Change> {
+pub(crate) fn change(
+    mut seats: Vec<Seat<'_>>,
+    max_voters: usize,
+    zones: &Zones<'_>,
+) -> Option<Change> {
     let count = |wanted: fn(&Seat<'_>) -> bool| seats.iter().filter(|seat| wanted(seat)).count();
     let voters = count(|seat| seat.votes);
     let must_change = count(|seat| seat.votes && seat.standing >= Standing::Lost) > 0;
@@ -56,8 +62,12 @@ pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Chan
         even if even.is_multiple_of(2) => even - 1,
         odd => odd,
     };
-    seats.sort_by_key(|seat| (seat.standing > Standing::CaughtUp, !seat.votes, seat.standing));
-    let mut chosen: Vec<&NodeId> = seats[..size].iter().map(|seat| seat.id).collect();
+    seats.sort_by_key(|seat| seat.standing);
+    let mut chosen = best_candidates(&seats, size, zones);
+    // New seats must not make the cluster depend on one zone.
+    let sizes = (existing_seats.min(size)..=size).filter(|fewer| (size - fewer).is_multiple_of(2));
+    let size = sizes.max_by_key(|size| zones.tolerance(&chosen[..*size]))?;
+    chosen.truncate(size);
     let unreachable = seats
         .iter()
         .filter(|seat| seat.votes && matches!(seat.standing, Standing::Away | Standing::Lost));
@@ -69,6 +79,19 @@ pub(crate) fn change(mut seats: Vec<Seat<'_>>, max_voters: usize) -> Option<Chan
     let kind = |seat: &Seat<'_>| if seat.votes { MemberKind::Learner } else { MemberKind::Voter };
     let kinds: BTreeMap<_, _> = changed.map(|seat| (seat.id.clone(), kind(seat))).collect();
     (!kinds.is_empty()).then_some(Change::Recast { kinds })
+}
+
+/// The first `count` candidates: the voters before the learners, and each spread over the zones.
+fn best_candidates<'a>(seats: &[Seat<'a>], count: usize, zones: &Zones<'_>) -> Vec<&'a NodeId> {
+    let mut chosen = Vec::new();
+    for votes in [true, false] {
+        let group =
+            seats.iter().filter(|it| it.votes == votes && it.standing <= Standing::CaughtUp);
+        let room = count - chosen.len();
+        let next: Vec<_> = zones.spread(&chosen, group.map(|seat| seat.id)).take(room).collect();
+        chosen.extend(next);
+    }
+    chosen
 }
 
 #[cfg(test)]
@@ -93,9 +116,11 @@ mod tests {
                 standing: all["scalx".find(letter.to_ascii_lowercase()).unwrap()],
             }
         };
-        let Some(Change::Recast { kinds }) =
-            change(ids.iter().zip(before.chars()).map(seat).collect(), max_voters)
-        else {
+        let Some(Change::Recast { kinds }) = change(
+            ids.iter().zip(before.chars()).map(seat).collect(),
+            max_voters,
+            &Zones::default(),
+        ) else {
             return before.to_owned();
         };
         let letter = |(id, letter): (&NodeId, char)| match kinds.get(id) {

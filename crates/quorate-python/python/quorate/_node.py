@@ -23,6 +23,7 @@ _PARAMETERS = {
     "node.data_dir": "data_dir",
     "cluster.address": "bind",
     "cluster.seeds": "seeds",
+    "cluster.zone": "zone",
     "api.address": "api",
 }
 _ONE_NODE = (
@@ -35,8 +36,8 @@ class Node(Client):
     """A member of the cluster. It runs from `async with` until the end of that block.
 
     `bind` is its cluster port, and `seeds` are those of all nodes; without seeds it forms a cluster
-    of its own. `api` serves the dashboard and metrics. `config` takes short settings such as
-    CLUSTER_PORT, and `options` takes any option by its full name.
+    of its own. `zone` is its failure domain, and `api` serves the dashboard and metrics. `config`
+    takes short settings such as CLUSTER_PORT, and `options` takes any option by its full name.
 
     `timeout` limits each read and write. If an event loop is blocked for `max_stall`, the node
     gives up that loop's locks, jobs and role. `failover=False` turns failover off unless the
@@ -50,6 +51,7 @@ class Node(Client):
         data_dir: str | os.PathLike[str] | None = None,
         bind: str | None = None,
         seeds: str | Iterable[str] = (),
+        zone: str | None = None,
         api: str | None = None,
         config: Mapping[str, object] | None = None,
         options: Mapping[str, object] | None = None,
@@ -61,6 +63,7 @@ class Node(Client):
         named = {"node_id": node_id, "data_dir": data_dir, "bind": bind, "api_bind": api}
         flags = _settings.pairs("options", options or {})
         flags += _settings.pairs("", {**named, "seeds": _arguments.addresses("seeds", seeds)})
+        flags += _settings.pairs("", {"zone": zone})
         # Errors name each option in the way that the caller uses.
         short = {option: variable for variable, option in _native.variables() if option}
         self._names = _PARAMETERS if config is None else short

@@ -7,6 +7,7 @@ pub(crate) mod jobs;
 mod members;
 mod no_leader;
 pub(crate) mod size;
+pub(crate) mod zones;
 
 use std::collections::BTreeSet;
 
@@ -176,6 +177,8 @@ impl Problem {
             Self::DiskAlmostFull => Advice::untitled(each(&|id| format!(
                 "the disk of `{id}` is almost full (`df`, `df -i`): free some space, or {id} will stop"
             ))),
+            Self::ZoneHoldsQuorum => zones::spread_votes(view),
+            Self::ZoneMissing => zones::name_zones(nodes),
             Self::MixedEphemeral => Advice::untitled(ephemeral::mixed_voters(view.status)),
             Self::UdpBlocked => Advice::untitled(["gossip arrives over TCP only: allow UDP to the cluster port as well"]),
             // The task that notices one of these knows the details.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_config::Config;
 use quorate_core::DiskId;
 use quorate_core::MemberKind::{Learner, Witness};
 use quorate_membership::State;
@@ -165,4 +166,26 @@ fn an_unknown_lag_is_not_reported_as_none() {
     let mut restarted = cluster("a b").tagged("a b", "merged=eventual").dead("b").led_by("");
     restarted.silent_masters.insert(id("b"), None);
     check(&restarted, Bad, "NoLeader a", &["b may lack some of the multi-master writes of a"]);
+}
+
+#[test]
+fn a_zone_that_holds_the_quorum_is_a_warning_once_there_are_three() {
+    let zoned = |facts: Facts, zones: [&str; 3]| {
+        let named = zones.into_iter().zip(["ap", "eu", "us"]);
+        named.fold(facts, |facts, (nodes, zone)| {
+            facts.with_peers(nodes, |it| it.tags.zone = zone.into())
+        })
+    };
+    let five = || cluster("a b c d e");
+    check(&zoned(five(), ["a b", "c d", "e"]), Good, "", &[]);
+    check(&zoned(five(), ["a b c", "d e", ""]), Good, "", &[]);
+    let texts = ["The loss of the zone eu would stop", "=> 3 of 5 voters are in eu. The autopilot"];
+    check(&zoned(five(), ["a", "b c d", "e"]), Warning, "ZoneHoldsQuorum", &texts);
+
+    let mut manual = zoned(cluster("a b c d").kind("d", Learner), ["a b", "c", "d"]);
+    manual.config = Config::builder().option("cluster.autopilot", "false").build().unwrap().into();
+    check(&manual, Warning, "ZoneHoldsQuorum", &["2 of 3 voters", "quoratectl replace"]);
+
+    let texts = ["Only some nodes have a zone", "=> Restart d and e with `cluster.zone`"];
+    check(&zoned(five(), ["a", "b", "c"]), Warning, "ZoneMissing d", &texts);
 }

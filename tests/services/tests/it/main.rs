@@ -31,6 +31,7 @@ mod support;
 mod test_kit;
 mod verdict;
 mod wrapped_links;
+mod zones;
 
 #[path = "../../../../crates/quorate-core/tests/support/faulty_store.rs"]
 mod faulty_store;

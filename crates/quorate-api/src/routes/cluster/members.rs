@@ -28,6 +28,7 @@ struct MemberBody {
     state: String,
     kind: Option<&'static str>,
     priority: Option<u8>,
+    zone: Option<String>,
     /// The disk with which the member belongs to the cluster. Votes from another disk do not count.
     disk: Option<String>,
     health: Option<&'static str>,
@@ -144,6 +145,7 @@ pub(crate) async fn members(State(app): State<App>) -> Response {
                 .member(&id)
                 .map(|m| m.priority)
                 .or_else(|| tags.map(|tags| tags.priority)),
+            zone: tags.map(|tags| tags.zone.clone()).filter(|zone| !zone.is_empty()),
             disk: committed
                 .disk(&id)
                 .filter(|disk| *disk != DiskId::NONE)

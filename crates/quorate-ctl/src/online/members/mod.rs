@@ -40,10 +40,15 @@ pub(super) fn print_members(members: &[Value]) {
         let heard =
             heard.map_or_else(|| "-".to_owned(), |ms| format!("{:.1} s ago", ms as f64 / 1_000.0));
         let address = format!("{}:{}", text("address"), member["port"]);
-        [text("node_id"), text("state"), text("kind"), heard, address]
+        [text("node_id"), text("state"), text("kind"), heard, address, text("zone")]
     };
-    let members = members.iter().map(row).collect();
-    print_table(["NAME", "STATE", "KIND", "HEARD", "ADDRESS"], members);
+    let rows = members.iter().map(row);
+    if members.iter().any(|member| member["zone"].is_string()) {
+        print_table(["NAME", "STATE", "KIND", "HEARD", "ADDRESS", "ZONE"], rows.collect());
+    } else {
+        let rows = rows.map(|[cells @ .., _zone]| cells);
+        print_table(["NAME", "STATE", "KIND", "HEARD", "ADDRESS"], rows.collect());
+    }
 }
 
 /// Longer than a change of the members takes while the leader changes.

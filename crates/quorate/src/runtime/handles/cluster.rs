@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::{Change, ClusterId, Configuration, MemberKind, NodeId, Term};
 use quorate_dist_state::{Answer, Failure, Request};
-use quorate_machine::internal::outlasts_autopilot;
+use quorate_machine::internal::{Zones, outlasts_autopilot};
 use quorate_machine::{NodeInput, NodeState};
 use quorate_membership::HealthDigest;
 
@@ -133,7 +133,10 @@ impl Cluster {
         if let Some(autopilot) = self.node.inner.config.autopilot_config() {
             let status = self.node.status();
             let is_running = |id: &NodeId| *id == status.node || status.connected.contains(id);
-            outlasts_autopilot(&change, &status.configuration, &autopilot, is_running)
+            let members = &status.configuration;
+            let zones = Zones::new(members, |id| Some(&status.neighbours.get(id)?.tags));
+            let leader = status.leader.as_ref();
+            outlasts_autopilot(&change, members, &autopilot, leader, is_running, &zones)
                 .map_err(|why| WriteError::Failed(Failure::Change(why)))?;
         }
         let answer = self.node.inner.calls.request(Request::Change(change), wait).await;

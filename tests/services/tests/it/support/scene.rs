@@ -1,4 +1,4 @@
-//! Runs three processes through a fixed list of faults, and collects what they report.
+//! Runs processes, usually three, through a fixed list of faults, and collects what they report.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -123,26 +123,43 @@ where
     play_variant(0, seed_and_seconds, faults, process)
 }
 
-/// The variant of a plan in which wall clocks are up to ten minutes off, and jump.
-pub(crate) const WRONG_CLOCKS: u64 = 4;
-
-/// As [`play`], with this [`Plan::variant`].
-pub(crate) fn play_variant<R>(
-    variant: u64,
-    (seed, seconds): (u64, u64),
+/// As [`play`], with so many `processes`.
+pub(crate) fn play_with<R>(
+    processes: u8,
+    seed_and_seconds: (u64, u64),
     faults: &[(u64, Fault)],
     process: impl Fn(Actor) -> R + Send + 'static,
 ) -> Notes
 where
     R: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
+    play_plan(Plan { nodes: processes, ..plan(seed_and_seconds, faults) }, process)
+}
+
+/// The variant of a plan in which wall clocks are up to ten minutes off, and jump.
+pub(crate) const WRONG_CLOCKS: u64 = 4;
+
+/// As [`play`], with this [`Plan::variant`].
+pub(crate) fn play_variant<R>(
+    variant: u64,
+    seed_and_seconds: (u64, u64),
+    faults: &[(u64, Fault)],
+    process: impl Fn(Actor) -> R + Send + 'static,
+) -> Notes
+where
+    R: Future<Output = anyhow::Result<()>> + Send + 'static,
+{
+    play_plan(Plan { variant, ..plan(seed_and_seconds, faults) }, process)
+}
+
+fn plan((seed, seconds): (u64, u64), faults: &[(u64, Fault)]) -> Plan<()> {
     let planned =
         |(at, fault): &(u64, Fault)| PlannedFault { at: nanos(*at), fault: fault.clone() };
     let latency = Latency::Exponential { low: 500_000, mean: 2_000_000 };
-    let plan = Plan {
+    Plan {
         seed,
         dice: 0,
-        variant,
+        variant: 0,
         rare: false,
         nodes: 3,
         calm_at: nanos(seconds * 1_000),
@@ -151,7 +168,14 @@ where
         disk: latency,
         faults: faults.iter().map(planned).collect(),
         operations: Vec::new(),
-    };
+    }
+}
+
+fn play_plan<R>(plan: Plan<()>, process: impl Fn(Actor) -> R + Send + 'static) -> Notes
+where
+    R: Future<Output = anyhow::Result<()>> + Send + 'static,
+{
+    let calm_at = plan.calm_at;
     let notes = Notes::default();
     let shared = notes.clone();
     let run = move |me| {
@@ -161,9 +185,9 @@ where
             std::future::pending::<()>().await;
         }
     };
-    let hunt = service(3, move || shared.clone(), run).allow_panics().plan(plan);
+    let hunt = service(plan.nodes, move || shared.clone(), run).allow_panics().plan(plan);
     assert!(hunt.found.is_none(), "{hunt}");
     // The simulator ends each run with faults of its own choice.
-    notes.0.lock().expect("no panic").retain(|note| note.0 < seconds * 1_000);
+    notes.0.lock().expect("no panic").retain(|note| nanos(note.0) < calm_at);
     notes
 }
