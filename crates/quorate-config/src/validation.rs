@@ -322,6 +322,7 @@ mod tests {
             ("[election]\nheartbeat = '0s'\n", "set election.heartbeat to 50ms"),
             ("[election]\nstabilisation = '1ms'\n", "raise election.stabilisation to 300ms"),
             ("[limits]\nstate_bytes = '9GiB'\n", "a size from 1MiB to 8GiB"),
+            ("[limits]\nmemory_bytes = 512\n", "at least 64MiB, or 0 for no limit"),
             ("[limits]\nstate_bytes = 512\n", "a size from 1MiB to 8GiB"),
             ("[limits]\nstate_bytes = 'lots'\n", "a size, such as 2GiB"),
             ("[storage]\ncompact_bytes = 0\n", "`storage.compact_bytes` is zero"),

@@ -13,4 +13,5 @@ pub use crate::store::image_items::{ImageItem, ImageItems, ImageStart};
 pub use crate::store::keys::KeysView;
 pub use crate::store::keys_view;
 pub use crate::store::rows::with_deadlines;
+pub use crate::store::size_accounting::memory_bytes;
 pub use crate::store::snapshot::{flip_a_byte, replace_items, take_items};

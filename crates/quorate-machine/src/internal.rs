@@ -21,10 +21,11 @@ pub use crate::ephemeral::operator_advice::remedy_tag;
 pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
 pub use crate::limit_usage::multi_master_usage;
 pub use crate::limit_usage::{limit_problem, limit_usages};
+pub use crate::memory_limit::MemoryLimit;
 pub use crate::node::startup::start_with_format;
 pub use crate::node::view::{
-    apply_needs_restart, copy_state, expiry_lag, is_applying_on_time, is_state_whole,
-    other_state_cap, read_view, run_commands_in_batches, state_machine_conflict,
+    apply_needs_restart, copy_state, expiry_lag, is_applying_on_time, is_state_whole, limit_memory,
+    memory_usage, other_state_cap, read_view, run_commands_in_batches, state_machine_conflict,
     stream_large_states, tickets_after,
 };
 pub use crate::replica::apply_lag::{APPLY_BEHIND, APPLY_SLOW, APPLY_STUCK};

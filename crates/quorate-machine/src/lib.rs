@@ -35,6 +35,7 @@ mod ephemeral;
 mod event;
 pub mod internal;
 mod limit_usage;
+mod memory_limit;
 mod message;
 mod node;
 mod proposed_commands;

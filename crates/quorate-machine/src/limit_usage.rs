@@ -8,7 +8,7 @@ use crate::cluster::state_cap::state_cap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LimitUsage {
-    /// `state_bytes`, `sessions`, `locks` or `merged_bytes`.
+    /// `state_bytes`, `memory_bytes`, `sessions`, `locks` or `merged_bytes`.
     pub name: &'static str,
     /// The amount in use.
     pub used: u64,
@@ -54,6 +54,13 @@ pub fn limit_problem(usage: &LimitUsage) -> Option<(String, String)> {
         _ => format!("The {what} has reached its limit"),
     };
     Some((title, format!("{fix}: the {what} is {used}, and {refused} are refused at {max}.")))
+}
+
+/// The row for the memory of this node.
+pub(crate) const fn memory_row(used: u64, max: u64) -> LimitUsage {
+    let texts =
+        ["memory that this node needs", "writes", "Delete keys, or give the nodes more memory"];
+    LimitUsage { name: "memory_bytes", used, max, texts }
 }
 
 /// The row for the size of the multi-master data.

@@ -171,7 +171,9 @@ impl Detector<'_> {
                 // A node with failover knows these sooner and better.
                 Problem::NoPrimary | Problem::FailoverImpaired | Problem::NoSecondary => {}
                 // This node's own tags may be out of date.
-                Problem::MemberWithoutLeader | Problem::ServiceUnready => {
+                Problem::MemberWithoutLeader
+                | Problem::ServiceUnready
+                | Problem::MemoryAlmostFull => {
                     let others = view.members().ids().filter(|id| *id != view.me);
                     self.on(problem, others.filter(|id| view.reports(id, problem)));
                 }

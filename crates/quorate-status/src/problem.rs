@@ -67,6 +67,8 @@ pub enum Problem {
     Behind,
     /// The data has reached 80 % of a limit.
     LimitNear,
+    /// Another member needs over 80 % of its memory limit.
+    MemoryAlmostFull,
     /// New writes are on one disk only.
     SingleCopy,
     /// The work of the primary keeps failing.
@@ -188,6 +190,7 @@ impl Problem {
         Self::ApiTlsUnusable,
         Self::MultiMasterBehind,
         Self::Behind,
+        Self::MemoryAlmostFull,
         Self::FailoverImpaired,
         Self::Stopping,
         Self::ServiceUnready,
@@ -216,6 +219,7 @@ impl Problem {
                 WARNING.unready(NotReady::MergedBehind).tag(LACKS, "merged", CATCH_UP_MAX)
             }
             Self::Behind => WARNING.unready(NotReady::Behind).tag(LACKS, "entries", CATCH_UP_MAX),
+            Self::MemoryAlmostFull => WARNING.tag("memory", "full", AT_ONCE),
             Self::FailoverImpaired => WARNING.tag(FAILOVER, "attention", LASTING),
             Self::Stopping => {
                 WARNING.unreliable().unready(NotReady::Stopping).tag("stopping", "true", AT_ONCE)

@@ -143,6 +143,10 @@ impl KeyDeadlines {
         self
     }
 
+    pub(super) fn count_keys(&self) -> u64 {
+        self.by_key.len() as u64
+    }
+
     pub(super) const fn bytes(&self) -> u64 {
         self.bytes
     }

@@ -18,7 +18,7 @@ pub(crate) mod rows;
 mod session_expiry;
 pub(crate) mod session_keys;
 pub(crate) mod sessions;
-mod size_accounting;
+pub(crate) mod size_accounting;
 pub(crate) mod snapshot;
 mod sorted;
 mod transactions;

@@ -12,6 +12,29 @@ use crate::reserved_keys::is_reserved;
 /// All deadlines are in one part of a snapshot, which has at most 1 GiB.
 const DEADLINE_BYTES_MAX: u64 = 512 << 20;
 
+/// What a key takes in memory beyond its encoded size: its item, and its share of half-empty leaves.
+const KEY_MEMORY_BYTES: u64 = 112;
+
+/// The same for a deadline, which is in two indexes.
+const DEADLINE_MEMORY_BYTES: u64 = 64;
+
+/// The same for a session, a stored response or a call of a lock.
+const OTHER_MEMORY_BYTES: u64 = 256;
+
+/// An estimate of the memory that `store` takes, in bytes. O(1).
+#[must_use]
+pub fn memory_bytes(store: &Store) -> u64 {
+    let keys = store.keys.map().len() as u64;
+    let deadlines = store.deadlines.as_ref().map_or(0, KeyDeadlines::count_keys);
+    let others =
+        store.sessions.answers().map().len() + store.sessions_len() + store.lock_calls_len();
+    // Allocators round sizes up by an eighth on average.
+    store.bytes() / 8 * 9
+        + keys * KEY_MEMORY_BYTES
+        + deadlines * DEADLINE_MEMORY_BYTES
+        + others as u64 * OTHER_MEMORY_BYTES
+}
+
 impl Store {
     /// An upper bound for the size of the encoded image with its locks, session keys and deadlines, in bytes. O(1).
     #[must_use]

@@ -16,6 +16,8 @@ use crate::cluster::members::Members;
 use crate::cluster::state_cap::other_cap;
 use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
 use crate::event::NodeEvent;
+use crate::limit_usage::{LimitUsage, memory_row};
+use crate::memory_limit::MemoryLimit;
 use crate::replica::apply_lag::APPLY_BEHIND;
 use crate::requests::read_view::ReadView;
 use crate::state_machine::NamedStateMachine;
@@ -232,6 +234,18 @@ pub const fn run_commands_in_batches(machine: &mut NodeMachine) {
 /// [`encode_for_node`](crate::internal::encode_for_node), and carry out [disk tasks](crate::internal::into_disk_task).
 pub fn stream_large_states(machine: &mut NodeMachine) {
     machine.raft.stream_large_states();
+}
+
+/// From now on, this node refuses writes while it leads if the state would outgrow `limit`.
+pub const fn limit_memory(machine: &mut NodeMachine, limit: MemoryLimit) {
+    machine.requests.limit_memory(limit);
+}
+
+/// How much of its memory limit this node needs; `None` if it has none.
+#[must_use]
+pub fn memory_usage(machine: &NodeMachine) -> Option<LimitUsage> {
+    let limit = machine.requests.memory_limit()?;
+    Some(memory_row(limit.needed_for(machine.store()), limit.bytes()))
 }
 
 /// A member that doesn't agree with this node's cap on the size of the state, with its own cap unless it is away.

@@ -30,6 +30,7 @@ use quorate_replication::{self as replication, ConsistencyLevel, ProposalId, Rea
 
 use crate::cluster::format_activation::activate_next_format;
 use crate::cluster::state_machine_activation::{StateMachineActivation, Step};
+use crate::memory_limit::MemoryLimit;
 use crate::replica::raft::RaftReplica;
 use crate::replica::witness::for_witness;
 use crate::request_id::RequestId;
@@ -53,6 +54,7 @@ const OPEN_MAX: usize = 65_536;
 #[derive(Debug)]
 pub(crate) struct Requests {
     limits: Limits,
+    memory_limit: Option<MemoryLimit>,
     pending: Pending,
     levels: Levels,
     second_copies: SecondCopies,
@@ -78,6 +80,7 @@ impl Requests {
     ) -> Self {
         Self {
             limits,
+            memory_limit: None,
             pending: Pending::new(held_bytes_max),
             levels: Levels::default(),
             second_copies: SecondCopies::default(),

@@ -129,6 +129,10 @@ impl Problem {
             Self::Joining => Advice::new(format!("{me} is still joining the cluster"), [WAIT]),
             Self::Stopping => Advice::new(format!("{first} is stopping"), ["Keep the other nodes running meanwhile."]),
             Self::LimitNear => Advice::of_all(facts.limits.iter().filter_map(limit_problem)),
+            Self::MemoryAlmostFull => Advice::new(
+                format!("The state is close to the memory limit of {}", join(nodes, "and")),
+                [format!("Delete keys, or give {} more memory.", join(nodes, "and"))],
+            ),
             Self::SingleCopy => Advice::new(
                 "New writes are on one disk only",
                 ["New writes are on one disk only, until the other data node has caught up: keep the leader \

@@ -54,6 +54,12 @@ fn each_warning_comes_with_a_first_step() {
     let behind = three().kind("c", Witness).with(|it| it.is_behind = true);
     warns(behind, "MayBeBehind a", "a may lack", "Wait");
     warns(three().tagged("b", "lacks=entries"), "Behind b", "b is behind", "b lacks");
+    warns(
+        three().tagged("b", "memory=full"),
+        "MemoryAlmostFull b",
+        "memory limit of b",
+        "Delete keys",
+    );
     warns(three().tagged("b", "cut_off=c"), "LinkBroken b", "cannot reach each", "`b` and `c`");
     let look = "See what is wrong with b: `quoratectl --api b:8080 health`";
     warns(three().sick("b"), "ChecksFailing b", "Health checks are failing on b", look);

@@ -16,6 +16,7 @@ mod jobs;
 mod lagging_node;
 mod lock_countdown;
 mod locks;
+mod memory_limit;
 mod merged;
 mod node;
 mod outside_failover;

@@ -57,6 +57,10 @@ impl Bench {
         if data.accounted_bytes() > 512 << 20 {
             options = options.with_flags(&["--max-state-size", "8GiB"]);
         }
+        // The peak is what this measures. Earlier releases don't know the flag.
+        if self.binary.is_none() {
+            options.flags.push("--max-memory=0".to_owned());
+        }
         let mut quorate = System::start("quorate", options)?;
         let measured = self.measure(&mut quorate, &data).await;
         measured.map_err(|why| format!("{why}\n{}", quorate.logs()))?;

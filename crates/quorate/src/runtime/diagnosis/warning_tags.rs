@@ -108,6 +108,7 @@ impl SelfChecks {
             (Problem::ApiTlsUnusable, inner.network.has_unusable_api_tls()),
             (Problem::DiskHangs, self.is_disk_still(inner)),
             (Problem::DiskAlmostFull, self.is_almost_full().await),
+            (Problem::MemoryAlmostFull, inner.symptoms.is_memory_limit_near()),
             (Problem::MemberWithoutLeader, is_member && status.leader.is_none()),
             (Problem::Behind, must_have_data && is_behind),
             #[cfg(feature = "multi-master")]

@@ -1,32 +1,28 @@
-//! Warns if a state of the configured cap would not fit into the memory of the machine or the container.
+//! Finds out how much memory a node may use.
 
 use std::fs;
 use std::path::Path;
 
 use quorate_config::Config;
+use quorate_machine::internal::MemoryLimit;
 
-pub(super) fn warn_if_cap_exceeds_memory(config: &Config) {
-    let holds_state = config.state.enabled && !config.cluster.witness;
-    // A simulated run must not depend on the machine that it runs on.
-    if !holds_state || quorate_tokio::internal::simulated_disk().is_some() {
-        return;
+/// `limits.memory_bytes`, or else the limit of the machine or the container. `None` if there is none.
+pub(super) fn memory_limit(config: &Config) -> Option<MemoryLimit> {
+    if !config.state.enabled || config.cluster.witness {
+        return None;
     }
-    // The peak with values of 256 bytes.
-    let needed = config.limits.state_bytes / 4 * 7;
-    if let Some(available) = memory_limit(Path::new("/"))
-        && available < needed
-    {
-        tracing::warn!(
-            "a full state needs about {} MiB of memory, but this node has {} MiB, so it may be killed before writes are \
-             refused: lower `limits.state_bytes` on all nodes, or give them more memory",
-            needed >> 20,
-            available >> 20,
-        );
-    }
+    let bytes = match config.limits.memory_bytes {
+        Some(0) => return None,
+        Some(bytes) => bytes,
+        // A simulated run must not depend on the machine that it runs on.
+        None if quorate_tokio::internal::simulated_disk().is_some() => return None,
+        None => detect(Path::new("/"))?,
+    };
+    Some(MemoryLimit::new(bytes))
 }
 
 /// The lowest of the machine's memory and the limits of this process's cgroups, in bytes; `None` except on Linux.
-fn memory_limit(root: &Path) -> Option<u64> {
+fn detect(root: &Path) -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(root.join(path)).unwrap_or_default();
     let meminfo = read(Path::new("proc/meminfo"));
     let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
@@ -57,7 +53,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        memory_limit(root.path())
+        detect(root.path())
     }
 
     #[test]

@@ -25,7 +25,6 @@ use quorate_tokio::{BoxedFuture, blocking, entropy};
 use self::cluster_port::{ClusterPort, Credentials, close_on_error};
 use self::data_dir::DataDir;
 use self::gossip_tags::gossip_tags;
-use self::memory_limit::warn_if_cap_exceeds_memory;
 use self::replay::{MachineOptions, replay};
 use self::wiring::WiredNode;
 use super::builder::{NodeBuilder, Part, Parts};
@@ -58,7 +57,6 @@ impl NodeBuilder {
         for note in config.notes() {
             tracing::warn!("{note}");
         }
-        warn_if_cap_exceeds_memory(&config);
         let tags = gossip_tags(&config, api, peers.is_some());
         let credentials = Credentials::load(&config)?;
 

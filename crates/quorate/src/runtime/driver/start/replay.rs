@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_config::Config;
 use quorate_core::{BootstrapProposal, Clock as _, Identity, Instant, Machine as _, Outbox};
 use quorate_machine::internal::{
-    LoadedState, run_commands_in_batches, start_with_format, stream_large_states,
+    LoadedState, limit_memory, run_commands_in_batches, start_with_format, stream_large_states,
 };
 use quorate_machine::{Effect, NamedStateMachine, NodeError, NodeInput, NodeMachine, NodeSetup};
 use quorate_membership::Tags;
@@ -63,10 +63,15 @@ pub(super) async fn replay(
     let MachineOptions { state_machine, founders, tags, initial_format, own_thread, progress } =
         options;
     let clock = BootClock::new();
+    let memory = super::memory_limit::memory_limit(config);
+    let log = config.replication_config();
     let setup = NodeSetup {
         me: identity.node.clone(),
         election: config.election_config(),
-        replication: config.replication_config(),
+        replication: match memory {
+            Some(memory) => memory.fit_log(log),
+            None => log,
+        },
         limits: quorate_dist_state::Limits::default(),
         membership: config.membership_config(&transport.local_addr().to_string()),
         tags,
@@ -114,6 +119,9 @@ pub(super) async fn replay(
 
     machine.use_wall_clock(quorate_core::since_1970);
     stream_large_states(&mut machine);
+    if let Some(memory) = memory {
+        limit_memory(&mut machine, memory);
+    }
     if own_thread {
         run_commands_in_batches(&mut machine);
     }

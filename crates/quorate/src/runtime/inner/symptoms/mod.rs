@@ -12,7 +12,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::internal::FailingJob;
 use quorate_core::{BootClock, Clock as _, Instant};
-use quorate_machine::internal::{apply_needs_restart, expiry_lag, limit_usages};
+use quorate_machine::internal::{
+    apply_needs_restart, expiry_lag, limit_problem, limit_usages, memory_usage,
+};
 use quorate_machine::{LimitUsage, NodeMachine};
 use quorate_status::Problem;
 use quorate_status::internal::StoreCheck;
@@ -38,6 +40,7 @@ pub(crate) struct Symptoms {
     failing_jobs: Mutex<Vec<FailingJob>>,
     stalls: Mutex<Stalls>,
     limits: Mutex<Option<[LimitUsage; 3]>>,
+    memory: Mutex<Option<LimitUsage>>,
     expiry_lag: Mutex<Duration>,
     /// Whether the crate `quorate-api` serves this node.
     has_api: AtomicBool,
@@ -62,6 +65,7 @@ impl Symptoms {
             failing_jobs: Mutex::default(),
             stalls: Mutex::new(Stalls::new(now)),
             limits: Mutex::default(),
+            memory: Mutex::default(),
             expiry_lag: Mutex::default(),
             has_api: AtomicBool::new(false),
             is_primary_optional: AtomicBool::new(false),
@@ -148,12 +152,18 @@ impl Symptoms {
     }
 
     pub(crate) fn limits(&self) -> Vec<LimitUsage> {
-        self.limits.lock().iter().flatten().copied().collect()
+        let memory = *self.memory.lock();
+        self.limits.lock().iter().flatten().copied().chain(memory).collect()
+    }
+
+    pub(crate) fn is_memory_limit_near(&self) -> bool {
+        self.memory.lock().is_some_and(|usage| limit_problem(&usage).is_some())
     }
 
     /// Records a turn of the node's loop.
     pub(crate) fn turned(&self, now: Instant, machine: &NodeMachine) {
         *self.limits.lock() = Some(limit_usages(machine.store()));
+        *self.memory.lock() = memory_usage(machine);
         *self.expiry_lag.lock() = expiry_lag(machine, now);
         self.apply_needs_restart.store(apply_needs_restart(machine), Ordering::Relaxed);
         self.stalls.lock().turned(now, machine.voter().clock().skipped());
