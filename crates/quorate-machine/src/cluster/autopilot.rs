@@ -15,7 +15,7 @@ use crate::cluster::members::Members;
 use crate::cluster::voter_changes::{
     pair, promotion, rebalancing, removals, replacement, wants_witness, witness_replacement,
 };
-use crate::ephemeral::voter_set::{self, Seat, Standing};
+use crate::cluster::voter_set::{self, Seat, Standing};
 use crate::setup::AutopilotConfig;
 
 /// The leader's observations of the members.

@@ -19,3 +19,4 @@ pub(crate) mod state_machine_compatibility;
 pub(crate) mod ttl_activation;
 pub(crate) mod vote_transfer;
 pub(crate) mod voter_changes;
+mod voter_set;

@@ -1,13 +1,12 @@
 //! Ephemeral nodes: every instance has a new name, a new address and an empty disk.
 //!
-//! Such a node announces itself with gossip tags. The leader derives the [voter set](voter_set) from them, and
+//! Such a node announces itself with gossip tags. The leader derives the voter set from them, and
 //! [`Lifecycle`] takes the node itself from its start to its removal. A [`Survey`] decides whether it may create a
 //! cluster, or recover one.
 
 mod lifecycle;
 pub(crate) mod operator_advice;
 mod survey;
-pub(crate) mod voter_set;
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::cluster::voter_changes::{promotion, rebalancing, replacement, witness_replacement};
-use crate::ephemeral::voter_set::{self, Seat, Standing};
+use crate::cluster::voter_set::{self, Seat, Standing};
 
 /// Each letter is a member in that zone, and `_` is one without a zone. Capital letters vote.
 struct Cluster {

@@ -1,4 +1,5 @@
-//! Computes all voters at once, so that one joint configuration handles any number of nodes that come and go.
+//! Computes all voters of an ephemeral cluster at once, so that one joint configuration handles any number of nodes that
+//! come and go.
 
 use std::collections::BTreeMap;
 
