@@ -89,7 +89,7 @@ impl MissingIndex {
 
     fn advice(&self, fault: Fault) -> Fault {
         let text = format!(
-            "quorate could not build an index, so expired keys may stay until they are read; retrying. If this persists, \
+            "quorate could not build an index, so it deletes expired keys slowly; retrying. If this persists, \
              run these statements one by one as the owner of the tables, without a pooler: `SET statement_timeout = 0; \
              {};` The cause: {fault}",
             self.statements.join("; ")

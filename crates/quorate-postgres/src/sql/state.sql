@@ -105,18 +105,24 @@ END $$;
 CREATE OR REPLACE PROCEDURE quorate_expire(keys bytea[], INOUT has_backlog boolean DEFAULT false) LANGUAGE plpgsql AS $$
 DECLARE
     keys_max CONSTANT int := 1024;
+    sample_bytes CONSTANT bigint := 4194304;
     commits CONSTANT oid := 'quorate_commits'::regclass;
     next_revision bigint;
     deleted bigint;
 BEGIN
     CALL quorate_begin();
-    -- Only one process sweeps at a time, so that a write waits for only one batch. Until a migration has built the
-    -- index, each sweep would read the whole table.
-    IF cardinality(keys) = 0
-        AND (SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('quorate_keys_due'))
-        AND pg_try_advisory_xact_lock('quorate_keys'::regclass::oid::int, -2)
-    THEN
-        keys := ARRAY(SELECT key FROM quorate_keys WHERE expires_at <= now() ORDER BY expires_at LIMIT keys_max);
+    -- Only one process sweeps at a time, so that a write waits for only one batch.
+    IF cardinality(keys) = 0 AND pg_try_advisory_xact_lock('quorate_keys'::regclass::oid::int, -2) THEN
+        IF (SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('quorate_keys_due')) THEN
+            keys := ARRAY(SELECT key FROM quorate_keys WHERE expires_at <= now() ORDER BY expires_at LIMIT keys_max);
+        ELSE
+            -- Until a migration has built the index, each sweep reads random pages instead of the whole table.
+            keys := ARRAY(
+                SELECT key FROM quorate_keys
+                TABLESAMPLE SYSTEM (100.0 * sample_bytes / greatest(pg_relation_size('quorate_keys'), sample_bytes))
+                WHERE expires_at <= now() LIMIT keys_max
+            );
+        END IF;
     END IF;
     IF cardinality(keys) = 0 THEN
         CALL quorate_end();

@@ -30,16 +30,22 @@ async fn connect(address: &str) -> State {
     quorate_postgres::connect(address).await.unwrap().within(PATIENCE)
 }
 
-/// Keys can be read and written while the build waits, and are swept once it has ended.
+/// Waits until a key that nobody reads has expired.
+async fn check_sweep(database: &Database, state: &State) {
+    state.collection::<u32>("code/").with_ttl(Duration::from_millis(1)).set("a", &1).await.unwrap();
+    let code = "quorate_keys WHERE key = 'code/a'";
+    until("the sweep", async || database.count(code).await == 0).await;
+}
+
+/// Keys can be read, written and swept while the build waits, and once it has ended.
 async fn check_build(database: &Database, state: &State, old_snapshot: Client) {
     until("the build waits", async || database.count(WAITING_BUILD).await == 1).await;
     assert_eq!(database.count(VALID).await, 0);
     assert_eq!(state.get("k7").await.unwrap().unwrap().value, "1");
-    state.collection::<u32>("code/").with_ttl(Duration::from_millis(1)).set("a", &1).await.unwrap();
+    check_sweep(database, state).await;
     old_snapshot.batch_execute("COMMIT").await.unwrap();
     until("the index", async || database.count(VALID).await == 1).await;
-    let code = "quorate_keys WHERE key = 'code/a'";
-    until("the sweep", async || database.count(code).await == 0).await;
+    check_sweep(database, state).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -81,14 +87,40 @@ async fn a_role_that_may_not_build_the_index_works_without_it() {
         .run("CREATE ROLE shop LOGIN; GRANT ALL ON ALL TABLES IN SCHEMA public TO shop; GRANT ALL ON quorate_tokens TO shop")
         .await;
     let state = connect(&database.address("shop")).await;
-    let codes = state.collection::<u32>("code/").with_ttl(Duration::from_millis(1));
-    codes.set("a", &1).await.unwrap();
     until("the refusal", async || database.0.log().contains("must be owner of table")).await;
+    check_sweep(&database, &state).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_expire_if_a_timeout_ends_each_build_behind_pgbouncer() {
+    let Some(database) = Database::start() else { return };
+    let _old_snapshot = large_old_tables(&database).await;
+    database.run("ALTER ROLE postgres SET statement_timeout = '2s'").await;
+    let Some(pooler) = pgbouncer(database.0.port) else { return };
+    let address = format!("host=127.0.0.1 port={} dbname=postgres user=postgres", pooler.port);
+    let state = connect(&address).await;
+    until("the timeout", async || database.0.log().contains("due to statement timeout")).await;
+    check_sweep(&database, &state).await;
+    assert_eq!(database.count(VALID).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sweep_without_the_index_reads_only_a_part_of_a_large_table() {
+    let Some(database) = Database::start() else { return };
+    database.run(DUMP_4EF273A5).await;
+    // 5,000 pages with four keys each, of which every hundredth is overdue. A sweep reads about 500 pages.
+    database
+        .run("INSERT INTO quorate_keys SELECT ('k' || n)::bytea, repeat('v', 1900)::bytea, 1, 1, 1 FROM generate_series(1, 20000) n")
+        .await;
+    database.run(quorate_postgres::SETUP).await;
+    database.run("UPDATE quorate_keys SET expires_at = now() WHERE key LIKE 'k%00'").await;
+    let overdue = "quorate_keys WHERE expires_at IS NOT NULL";
+    assert_eq!(database.count(overdue).await, 200);
     database.run("CALL quorate_expire('{}')").await;
-    assert_eq!(
-        database.count("quorate_keys WHERE key = 'code/a'").await,
-        1,
-        "no sweep scans the table"
-    );
-    until("it expires", async || codes.get("a").await.unwrap().is_none()).await;
+    assert!(database.count(overdue).await > 100);
+    until("later sweeps find the rest", async || {
+        database.run("CALL quorate_expire('{}')").await;
+        database.count(overdue).await == 0
+    })
+    .await;
 }
