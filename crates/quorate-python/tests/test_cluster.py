@@ -1,6 +1,7 @@
 """Three nodes, of which some are processes that hang, stop or are killed."""
 
 import asyncio
+import json
 import signal
 import threading
 import time
@@ -38,6 +39,15 @@ class Cluster(Case):
         task = asyncio.create_task(job.run())
         self.addAsyncCleanup(asyncio.gather, task, return_exceptions=True)
         self.addCleanup(task.cancel)
+
+    async def test_a_node_publishes_its_zone(self):
+        api = address()
+        node = await self.node(zone="eu-west-1a", api=api)
+        await node.ready(DEADLINE)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        url = f"http://{api}/v1/members"
+        with await asyncio.to_thread(opener.open, url, None, DEADLINE) as response:
+            self.assertEqual(json.load(response)["members"][0]["zone"], "eu-west-1a")
 
     async def test_an_ephemeral_node_hands_over_although_a_thread_does_not_stop(self):
         options = {"cluster.ephemeral": True}

@@ -28,6 +28,7 @@ mod stable_leader;
 mod tls;
 mod transactions;
 mod ttl;
+mod zones;
 
 #[path = "../../../crates/quorate-core/tests/support/faulty_store.rs"]
 mod faulty_store;

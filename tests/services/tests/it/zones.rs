@@ -1,12 +1,14 @@
 //! Clusters in three zones, which lose one zone after the other, between a rollout and replacements.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate::{Config, Node};
 use quorate_core::{Rng, choose_mutant};
 use quorate_storage::SimDisk;
+use tokio::time::sleep;
 
 use crate::support::scene::{Actor, Notes, at, crash, note, now, play_with};
 
@@ -90,8 +92,47 @@ impl Deployment {
             (false, ..1_000) => config,
             (false, _) => config.join(),
         };
-        Ok(me.pod(config.build()?, &name, &disk).start().await?)
+        let node = me.pod(config.build()?, &name, &disk).start().await?;
+        tokio::spawn(note_vote_changes(me.clone(), node.clone()));
+        Ok(node)
     }
+}
+
+const VOTE_CHANGED: &str = "gained or lost its vote";
+
+async fn note_vote_changes(me: Actor, node: Node) {
+    let votes = || {
+        let status = node.status();
+        status.committed_configuration().votes(&status.node)
+    };
+    let mut voted = votes();
+    loop {
+        sleep(Duration::from_millis(100)).await;
+        if votes() != voted {
+            voted = !voted;
+            note(&me, VOTE_CHANGED);
+        }
+    }
+}
+
+/// Fails if a vote comes and goes while a zone is down, moves more often than a rollout needs, or moves in a calm cluster.
+fn check_votes_settle(notes: &Notes, machines: usize) -> Result<(), String> {
+    let changes = notes.all(VOTE_CHANGED);
+    let within = |period: Range<u64>| changes.iter().filter(move |(at, _)| period.contains(at));
+    let oscillates = |lost_at: &u64| {
+        let down = within(*lost_at..lost_at + DOWN_MS * 9 / 10);
+        (0..machines).any(|machine| down.clone().filter(|(_, it)| *it == machine).count() > 1)
+    };
+    let moves_in_calm = |lost_at: &u64| within(lost_at - 10_000..lost_at - 2_000).count() > 0;
+    // Each node may lend its vote and get it back. Both nodes note each move.
+    let moves_in_rollout = within(ROLLOUT_AT..LOSSES[1]).count() / 2;
+    if LOSSES.iter().any(oscillates)
+        || LOSSES.iter().any(moves_in_calm)
+        || moves_in_rollout > 2 * machines
+    {
+        return Err(format!("the votes don't settle: {changes:?}"));
+    }
+    Ok(())
 }
 
 /// The zones of so many machines. They are uneven, but none is empty.
@@ -121,7 +162,8 @@ fn survives(zones: &[usize], is_ephemeral: bool, seed: u64) -> Result<(), String
             }
         }
     }
-    Ok(())
+    check_votes_settle(&notes, zones.len())
+        .map_err(|why| format!("seed {seed}, zones {zones:?}, ephemeral {is_ephemeral}: {why}"))
 }
 
 #[test]

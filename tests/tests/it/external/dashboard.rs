@@ -106,9 +106,9 @@ async fn an_embedded_node_serves_the_page_on_its_own_port() {
     let Some(program) = chromium() else { return };
     let directory = tempfile::tempdir().expect("a directory");
     let api = address();
-    let config = config(&directory).api_bind(api).build().expect("valid");
+    let config = config(&directory).api_bind(api).zone("eu-west-1a").build().expect("valid");
     let node = quorate_api::start(Node::builder(config)).await.expect("it starts");
-    assert_shows(&program, &format!("http://{api}"), &["n1 is the leader"]);
+    assert_shows(&program, &format!("http://{api}"), &["n1 is the leader", "eu-west-1a"]);
     node.shutdown().await;
 }
 

@@ -16,6 +16,7 @@ use super::backends::connected;
 use super::store_options::{failover, settled};
 use crate::common::{ctl, exit_of, finish, prepared, sigterm, transfer};
 use crate::ttl::{HOUR_MS, hours_left, put_for_hours};
+use crate::zones::{start_in_zone, wait_for_voters_in};
 
 /// The files of a stopped node, with their contents.
 fn journal(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -169,6 +170,31 @@ fn deadlines_survive_an_upgrade_and_a_rollback() {
     }
     let left = ["before", "upgraded", "rolled-back"].map(|key| hours_left(&cluster.client(0), key));
     assert_eq!(left, [Some(5), Some(7), Some(7)]);
+}
+
+#[test]
+fn an_older_node_leads_among_nodes_with_zones_which_count_once_it_is_upgraded() {
+    let Some(older) = older() else { return };
+    let mut cluster = prepared(ClusterOptions::default());
+    cluster.install(Some(older));
+    cluster.start_node(0).expect("the process starts");
+    cluster.install(None);
+    start_in_zone(&mut cluster, 1, "eu");
+    start_in_zone(&mut cluster, 2, "us");
+    cluster.ready();
+    transfer(&cluster, &cluster.client(1), 0);
+    let new = cluster.add_node().expect("free ports");
+    start_in_zone(&mut cluster, new, "ap");
+    cluster.ready();
+    cluster.client(new).put_with_retry("k", "v");
+    wait_for_voters_in(&cluster, new, &["eu", "none", "us"]);
+    let status = ["--api", cluster.api_address(new), "status"];
+    cluster.until(|| ctl(&status).1.contains("Restart n1 with `cluster.zone`").then_some(()));
+
+    stop(&mut cluster, 0);
+    start_in_zone(&mut cluster, 0, "eu");
+    wait_for_voters_in(&cluster, new, &["ap", "eu", "us"]);
+    assert_eq!(cluster.client(0).get_with_retry("k").expect("it is kept").value, "v");
 }
 
 /// The error of a remote client that knows only the node at `address`.

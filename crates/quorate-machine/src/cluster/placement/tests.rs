@@ -3,8 +3,11 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::cluster::voter_changes::{promotion, rebalancing, replacement, witness_replacement};
+use crate::cluster::voter_changes::{
+    outlasts_autopilot, promotion, rebalancing, replacement, witness_replacement,
+};
 use crate::cluster::voter_set::{self, Seat, Standing};
+use crate::setup::AutopilotConfig;
 
 /// Each letter is a member in that zone, and `_` is one without a zone. Capital letters vote.
 struct Cluster {
@@ -154,6 +157,24 @@ fn votes_move_only_if_the_cluster_then_survives_the_loss_of_one_more_zone() {
         ("ABC__", "ABC__", "nodes without a zone could be in any"),
     ] {
         assert_eq!(Cluster::new(before).settled(), after, "{why}");
+    }
+}
+
+#[test]
+fn a_promotion_is_refused_if_it_would_let_one_zone_hold_the_quorum() {
+    for (letters, is_refused) in [("ABCa", true), ("ABCd", false), ("ABC_", false)] {
+        let cluster = Cluster::new(letters);
+        let change = Change::Promote { ids: [cluster.zones[3].0.clone()].into() };
+        let config = AutopilotConfig::default();
+        let checked = outlasts_autopilot(
+            &change,
+            &cluster.members,
+            &config,
+            None,
+            |_| true,
+            &cluster.zones(),
+        );
+        assert_eq!(checked.is_err(), is_refused, "{letters}: {checked:?}");
     }
 }
 
