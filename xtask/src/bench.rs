@@ -20,6 +20,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
   failover                       real processes: how long clients wait for the next primary
   embedded                       real processes, compared with hiqlite and openraft
   large                          memory, disk and restarts with a large state, compared with etcd
+  memory                         real processes: the peak memory of nodes that are full
   postgres                       the shared state in PostgreSQL, compared with plain upserts
   membership                     simulated gossip with thousands of nodes, compared with foca
 

@@ -13,6 +13,7 @@ mod large;
 mod load;
 mod locks;
 mod machine_limits;
+mod memory;
 mod native;
 mod paused_process;
 mod postgres;
@@ -59,6 +60,7 @@ enum Bench {
     Transfers(transfers::Bench),
     Ttl(ttl::Bench),
     Large(large::Bench),
+    Memory(memory::Bench),
     Election(election::Bench),
     Stalls(stalls::Bench),
     Failover(failover::Bench),
@@ -74,6 +76,7 @@ impl Bench {
             Self::Transfers(bench) => bench.run().await,
             Self::Ttl(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Large(bench) => bench.run().await,
+            Self::Memory(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Election(bench) => bench.run().await,
             Self::Stalls(bench) => bench.run().await,
             Self::Failover(bench) => bench.run(),
