@@ -12,8 +12,9 @@ use crate::reserved_keys::is_reserved;
 /// All deadlines are in one part of a snapshot, which has at most 1 GiB.
 const DEADLINE_BYTES_MAX: u64 = 512 << 20;
 
-/// What a key takes in memory beyond its encoded size: its item, and its share of half-empty leaves.
-const KEY_MEMORY_BYTES: u64 = 112;
+/// What a key takes in memory beyond its encoded size: its item, its share of half-empty leaves, and the gaps that
+/// overwrites leave in the heap.
+const KEY_MEMORY_BYTES: u64 = 184;
 
 /// The same for a deadline, which is in two indexes.
 const DEADLINE_MEMORY_BYTES: u64 = 64;

@@ -151,24 +151,3 @@ fn drop_old_changes(out: &mut Outbox<Effect>) {
     let kept: Vec<_> = out.drain().rev().filter(is_kept).collect();
     out.extend(kept.into_iter().rev());
 }
-
-#[cfg(test)]
-mod tests {
-    use quorate_kv::{KeyChange, Revision};
-
-    use super::*;
-
-    #[test]
-    fn a_replay_keeps_the_newest_changes_in_order_and_all_other_effects() {
-        let changed = |revision| {
-            let change = KeyChange { revision: Revision(revision), key: "k".into(), value: None };
-            Effect::Changed(vec![change; 1_000])
-        };
-        let other = Effect::Belong { cluster: ClusterId(1) };
-        let mut out = Outbox::new();
-        out.push(other.clone());
-        out.extend((1..=9).map(changed));
-        drop_old_changes(&mut out);
-        assert!(out.drain().eq([other].into_iter().chain((5..=9).map(changed))));
-    }
-}

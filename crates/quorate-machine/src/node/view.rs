@@ -237,7 +237,8 @@ pub fn stream_large_states(machine: &mut NodeMachine) {
 }
 
 /// From now on, this node refuses writes while it leads if the state would outgrow `limit`.
-pub const fn limit_memory(machine: &mut NodeMachine, limit: MemoryLimit) {
+pub fn limit_memory(machine: &mut NodeMachine, limit: MemoryLimit) {
+    machine.raft.limit_catch_up(limit.catch_up_bytes());
     machine.requests.limit_memory(limit);
 }
 

@@ -149,3 +149,26 @@ fn a_replaced_state_machine_is_dropped_outside_of_the_loop_even_without_keys() {
     }
     assert!(node.effects.iter().any(|effect| matches!(effect, Effect::Discard(_))));
 }
+
+#[test]
+fn a_restart_keeps_only_the_newest_changes_of_a_long_log() {
+    const WRITES: u64 = 20_000;
+    let members = Payload::Configuration(Configuration::of_voters([id("a")]));
+    let command =
+        Command { tag: None, op: Op::Set { key: "k".into(), value: vec![0; 1_024].into() } };
+    let write = Payload::Command(quorate_wire::encode(&command).expect("a command").into());
+    let payloads = [members].into_iter().chain((0..WRITES).map(|_| write.clone()));
+    let entry =
+        |(index, payload)| Entry { id: LogId::new(1, index), time: ClusterTime::ZERO, payload };
+    let entries = (1..).zip(payloads).map(entry).collect();
+    let recovered = Recovered { entries, commit: LogIndex(WRITES + 1), ..Recovered::default() };
+
+    let node = TestNode::without_cluster(1, &[], &recovered);
+    let changes = node.effects.iter().filter_map(|effect| match effect {
+        Effect::Changed(changes) => Some(changes),
+        _ => None,
+    });
+    let revisions: Vec<u64> = changes.flatten().map(|change| change.revision.0).collect();
+    assert!((4_096..8_192).contains(&revisions.len()), "{}", revisions.len());
+    assert!(revisions.iter().copied().eq(WRITES + 1 - revisions.len() as u64..=WRITES));
+}

@@ -83,7 +83,9 @@ impl Replicator {
             // A snapshot can be a whole interval old when its transfer begins.
             let bytes_max = self.snapshot_interval_bytes() + state_bytes + compact_log_bytes;
             let after = peer.continues_after();
-            let fits = after >= self.log.base().index && self.memory_after(after) < bytes_max;
+            let fits = after >= self.log.base().index
+                && self.memory_after(after) < bytes_max
+                && self.fits_catch_up_limit(after);
             return fits.then_some(after);
         }
         let has_room = self.log.bytes() < compact_log_bytes.saturating_mul(2);
@@ -100,6 +102,12 @@ impl Replicator {
         kept_share_suffices || self.now.since(*since) > RECONNECT_MAX
     }
 
+    /// Whether the entries after `index` are within [`limit_catch_up`], even if each costs a full overhead.
+    fn fits_catch_up_limit(&self, index: LogIndex) -> bool {
+        let memory = self.count_after(index) * (self.average_entry_bytes() + ENTRY_MEMORY_BYTES);
+        memory.saturating_sub(self.snapshot_interval_bytes()) < self.catch_up_bytes_max
+    }
+
     /// Estimates the memory of the entries after `index` from the average size of all entries. `O(1)`.
     fn memory_after(&self, index: LogIndex) -> usize {
         self.count_after(index) * self.average_entry_bytes().max(ENTRY_MEMORY_BYTES)
@@ -112,4 +120,10 @@ impl Replicator {
     fn count_after(&self, index: LogIndex) -> usize {
         (self.log.tip().index.0 - index.0) as usize
     }
+}
+
+/// From now on, the log grows by at most `bytes` for a follower that catches up, even if the state is larger. A follower that
+/// falls further behind starts again with a newer snapshot.
+pub const fn limit_catch_up(replicator: &mut Replicator, bytes: usize) {
+    replicator.catch_up_bytes_max = bytes;
 }

@@ -11,7 +11,7 @@ mod lag;
 mod leader;
 mod leadership_transfer;
 mod lease;
-mod log_retention;
+pub(crate) mod log_retention;
 mod membership_change;
 pub(crate) mod peer;
 mod read_index;
@@ -52,6 +52,8 @@ pub struct Replicator {
     /// An incoming snapshot above this size, in bytes, is not collected but passed on in `pieces`.
     pub(crate) collected_bytes_max: u64,
     pub(crate) pieces: Vec<SnapshotPiece>,
+    /// The most by which the log grows for a follower that catches up, in bytes.
+    catch_up_bytes_max: usize,
     /// The time of the last call.
     pub(crate) now: Instant,
     /// When the last entry was appended or received; for entries from the disk, the start of this
@@ -95,6 +97,7 @@ impl Replicator {
             incoming: None,
             collected_bytes_max: u64::MAX,
             pieces: Vec::new(),
+            catch_up_bytes_max: usize::MAX,
             now,
             tip_seen: now,
             marker_seen: now,
@@ -228,6 +231,7 @@ impl Replicator {
             collected_bytes_max: _,
             // The owner takes them after each step.
             pieces: _,
+            catch_up_bytes_max: _,
             now: _,
             tip_seen,
             marker_seen,

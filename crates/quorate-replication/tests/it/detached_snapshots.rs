@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_core::internal::{SnapshotSource, detached_state, is_detached};
 use quorate_core::{ClusterTime, LogId, LogIndex, LogView as _, Record, Recovered, Snapshot};
 use quorate_replication::internal::{
-    awaits_state, pass_on_snapshots_above, send_lazily, set_loading, take_pieces,
+    awaits_state, limit_catch_up, pass_on_snapshots_above, send_lazily, set_loading, take_pieces,
 };
 use quorate_replication::{Config, Input, Log, Output, ProposalId, SnapshotHead};
 
@@ -136,6 +136,24 @@ fn a_follower_catches_up_under_writes_if_the_state_is_far_larger_than_its_estima
     trio.mute = Some(2);
     keep_writing_with(&mut trio, 200, &estimate);
     assert!(length_of_log(&trio) <= 100, "{}", length_of_log(&trio));
+}
+
+#[test]
+fn a_follower_that_outgrows_the_limit_of_the_log_starts_again_and_catches_up_once_writes_end() {
+    let mut trio = trio();
+    limit_catch_up(&mut trio.nodes[0].log, 60_000);
+    connect(&mut trio);
+    let mut images = 0;
+    for _ in 0..600 {
+        images += keep_writing(&mut trio, 1);
+        // An entry of 200 bytes takes 328, and the log may be two intervals of 2,000 bytes above the limit.
+        assert!(length_of_log(&trio) <= 64_000 / 328, "{}", length_of_log(&trio));
+    }
+    assert!(images > 1);
+    while !trio.wire.is_empty() {
+        trio.deliver();
+    }
+    assert_eq!(trio.tip(2), trio.tip(0));
 }
 
 #[test]

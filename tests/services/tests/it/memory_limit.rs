@@ -6,21 +6,25 @@ use quorate::status::Problem;
 use quorate::{Config, Node, WriteError};
 use quorate_dist_state::{Failure, Rejection};
 
-use crate::support::scene::{FOREVER, at, node_with, note, now, play};
+use crate::support::scene::{FOREVER, at, crash, node_with, note, now, play};
 
 async fn has_problem(node: &Node, problem: Problem) -> bool {
     node.cluster().verdict().await.problems.iter().any(|it| it.code == problem)
+}
+
+const fn is_full<T>(written: &Result<T, WriteError>) -> bool {
+    matches!(written, Err(WriteError::Failed(Failure::Rejected(Rejection::Full { .. }))))
 }
 
 /// Writes values of 512 KiB until one is refused, and returns their number.
 async fn fill(node: &Node) -> anyhow::Result<usize> {
     for count in 0..40 {
         let value = vec![0; 512 << 10];
-        match node.state().within(FOREVER).set(format!("large/{count}"), value).await {
-            Ok(_) => {}
-            Err(WriteError::Failed(Failure::Rejected(Rejection::Full { .. }))) => return Ok(count),
-            Err(error) => return Err(error.into()),
+        let written = node.state().within(FOREVER).set(format!("large/{count}"), value).await;
+        if is_full(&written) {
+            return Ok(count);
         }
+        written?;
     }
     anyhow::bail!("no write was refused")
 }
@@ -52,4 +56,37 @@ fn a_full_memory_refuses_only_growth_and_every_node_warns() {
         Ok(())
     });
     assert!(notes.all("warned").len() == 2 && notes.all("resumed").len() == 1, "{notes:?}");
+}
+
+#[test]
+fn a_state_that_is_too_large_opens_and_keeps_its_primary_until_expiry_makes_room() {
+    let faults: Vec<_> = (0..3).map(|node| (20_000, crash(node, 1_000))).collect();
+    let notes = play((1, 70), &faults, |me| async move {
+        let is_restarted = now() > 20_000;
+        let limit = if is_restarted { "64MiB" } else { "0" };
+        let config = Config::builder().enable_state().enable_failover();
+        let node = node_with(&me, config.option("limits.memory_bytes", limit)).await?;
+        let state = node.state().within(FOREVER);
+        if me.index() != 0 {
+            return Ok(());
+        }
+        if !is_restarted {
+            for number in 0..20 {
+                let ttl = Duration::from_secs(45);
+                state.set_with_ttl(format!("large/{number}"), vec![0; 512 << 10], ttl).await?;
+            }
+            return Ok(());
+        }
+        at(25_000).await;
+        assert!(state.get("large/19").await?.is_some());
+        let refused = state.set("new", "v").await;
+        assert!(is_full(&refused), "{refused:?}");
+        let _primary = node.failover().primary().await?;
+        note(&me, "primary");
+        at(62_000).await;
+        state.set("new", "v").await?;
+        note(&me, "resumed");
+        Ok(())
+    });
+    assert!(notes.time("primary") < 40_000 && notes.all("resumed").len() == 1, "{notes:?}");
 }

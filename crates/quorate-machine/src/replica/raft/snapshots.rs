@@ -4,7 +4,8 @@ use quorate_core::internal::{SnapshotSource, is_detached, large_state_bytes};
 use quorate_core::{Instant, LogId, LogIndex, LogView as _, Outbox, Snapshot};
 use quorate_replication as replication;
 use quorate_replication::internal::{
-    bootstrap_at, pass_on_snapshots_above, replicator_mut, send_lazily, set_loading, take_pieces,
+    bootstrap_at, limit_catch_up, pass_on_snapshots_above, replicator_mut, send_lazily,
+    set_loading, take_pieces,
 };
 
 use crate::applier::background_work::{Done, WorkResult};
@@ -18,6 +19,11 @@ impl RaftReplica {
     pub(crate) fn stream_large_states(&mut self) {
         self.state.stream_large_states();
         pass_on_snapshots_above(replicator_mut(&mut self.consensus), large_state_bytes());
+    }
+
+    pub(crate) fn limit_catch_up(&mut self, bytes: u64) {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        limit_catch_up(replicator_mut(&mut self.consensus), bytes);
     }
 
     /// The log wants a snapshot as soon as the state has reached `at`.

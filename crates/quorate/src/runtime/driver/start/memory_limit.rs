@@ -4,21 +4,19 @@ use std::fs;
 use std::path::Path;
 
 use quorate_config::Config;
-use quorate_machine::internal::MemoryLimit;
 
-/// `limits.memory_bytes`, or else the limit of the machine or the container. `None` if there is none.
-pub(super) fn memory_limit(config: &Config) -> Option<MemoryLimit> {
+/// `limits.memory_bytes`, or else the limit of the machine or the container, in bytes. `None` if there is none.
+pub(super) fn memory_limit(config: &Config) -> Option<u64> {
     if !config.state.enabled || config.cluster.witness {
         return None;
     }
-    let bytes = match config.limits.memory_bytes {
-        Some(0) => return None,
-        Some(bytes) => bytes,
+    match config.limits.memory_bytes {
+        Some(0) => None,
+        Some(bytes) => Some(bytes),
         // A simulated run must not depend on the machine that it runs on.
-        None if quorate_tokio::internal::simulated_disk().is_some() => return None,
-        None => detect(Path::new("/"))?,
-    };
-    Some(MemoryLimit::new(bytes))
+        None if quorate_tokio::internal::simulated_disk().is_some() => None,
+        None => detect(Path::new("/")),
+    }
 }
 
 /// The lowest of the machine's memory and the limits of this process's cgroups, in bytes; `None` except on Linux.

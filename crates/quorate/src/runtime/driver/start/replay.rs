@@ -5,7 +5,8 @@ use std::sync::Arc;
 use quorate_config::Config;
 use quorate_core::{BootstrapProposal, Clock as _, Identity, Instant, Machine as _, Outbox};
 use quorate_machine::internal::{
-    LoadedState, limit_memory, run_commands_in_batches, start_with_format, stream_large_states,
+    LoadedState, MemoryLimit, limit_memory, run_commands_in_batches, start_with_format,
+    stream_large_states,
 };
 use quorate_machine::{Effect, NamedStateMachine, NodeError, NodeInput, NodeMachine, NodeSetup};
 use quorate_membership::Tags;
@@ -15,6 +16,7 @@ use quorate_storage::internal::disk_of;
 use quorate_tokio::{BootClock, Transport};
 
 use super::data_dir::Stored;
+use super::memory_limit::memory_limit;
 use super::run_blocking;
 use crate::runtime::driver::load_progress::{LoadProgress, Reporter};
 use crate::runtime::driver::start_error::StartError;
@@ -63,15 +65,13 @@ pub(super) async fn replay(
     let MachineOptions { state_machine, founders, tags, initial_format, own_thread, progress } =
         options;
     let clock = BootClock::new();
-    let memory = super::memory_limit::memory_limit(config);
-    let log = config.replication_config();
+    let mut replication = config.replication_config();
+    let memory =
+        memory_limit(config).map(|bytes| MemoryLimit::fitting_log(bytes, &mut replication));
     let setup = NodeSetup {
         me: identity.node.clone(),
         election: config.election_config(),
-        replication: match memory {
-            Some(memory) => memory.fit_log(log),
-            None => log,
-        },
+        replication,
         limits: quorate_dist_state::Limits::default(),
         membership: config.membership_config(&transport.local_addr().to_string()),
         tags,
