@@ -118,8 +118,10 @@ impl Location {
 
 async fn run_setup(session: &Session) -> Result<(), Fault> {
     let deadline = Instant::now() + PATIENCE;
-    let script = format!("{BEGIN}{SETUP}");
+    let mut lock_timeout = LOCK_TIMEOUT_MIN;
     loop {
+        let script =
+            format!("{BEGIN}SET LOCAL lock_timeout = {};\n{SETUP}", lock_timeout.as_millis());
         // The script has many statements, and each may wait for a lock.
         let mut fault =
             match respond_within(PATIENCE, session.client().batch_execute(&script)).await {
@@ -131,8 +133,8 @@ async fn run_setup(session: &Session) -> Result<(), Fault> {
             return Err(fault);
         }
         tracing::warn!("{fault}; retrying");
-        // Lets the transactions through that have queued behind the migration.
-        sleep(PAUSE).await;
+        sleep(lock_timeout * PAUSE_FACTOR).await;
+        lock_timeout = LOCK_TIMEOUT_MAX.min(2 * lock_timeout);
         if locate(session).await?.version >= VERSION {
             return Ok(());
         }
@@ -180,10 +182,27 @@ const LOCATE: &str = "
     WHERE name = 'search_path'";
 
 /// Existing tables may be in any schema of the search path, and are migrated where they are.
-const BEGIN: &str = "\
-    SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '500ms'; SET LOCAL statement_timeout = 0; \
-    SELECT set_config('search_path', relnamespace::regnamespace::text, true) FROM pg_class \
-    WHERE oid = to_regclass('quorate_locks');\n";
+///
+/// The first locks block no read or write, so they can wait for the second after which PostgreSQL cancels an autovacuum.
+const BEGIN: &str = "
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '5s'; SET LOCAL statement_timeout = 0;
+    SELECT set_config('search_path', relnamespace::regnamespace::text, true) FROM pg_class
+    WHERE oid = to_regclass('quorate_locks');
+    SELECT pg_advisory_xact_lock(hashtext('quorate'));
+    DO $$ DECLARE altered regclass; BEGIN
+        FOR altered IN SELECT oid FROM pg_class WHERE pg_has_role(relowner, 'USAGE') AND oid IN (
+            to_regclass('quorate_fences'), to_regclass('quorate_locks'), to_regclass('quorate_sessions'),
+            to_regclass('quorate_keys')
+        ) LOOP
+            EXECUTE format('LOCK TABLE %s IN SHARE UPDATE EXCLUSIVE MODE', altered);
+        END LOOP;
+    END $$;
+";
 
 const PATIENCE: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(500);
+
+/// All reads and writes of a table queue behind a migration that waits to alter it. So it waits only briefly at first, and
+/// pauses for [`PAUSE_FACTOR`] times as long after each attempt.
+const LOCK_TIMEOUT_MIN: Duration = Duration::from_millis(25);
+const LOCK_TIMEOUT_MAX: Duration = Duration::from_millis(400);
+const PAUSE_FACTOR: u32 = 20;

@@ -124,3 +124,21 @@ async fn a_sweep_without_the_index_reads_only_a_part_of_a_large_table() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_migration_gets_past_an_autovacuum() {
+    let Some(database) = Database::start() else { return };
+    drop(large_old_tables(&database).await);
+    // It takes as long as that of a large table.
+    database
+        .run("ALTER TABLE quorate_keys SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1)")
+        .await;
+    database.run("UPDATE quorate_keys SET value = '1' WHERE key LIKE 'k%'").await;
+    database.run("ALTER SYSTEM SET autovacuum_naptime = 1").await;
+    database.run("SELECT pg_reload_conf()").await;
+    let vacuum = "pg_stat_activity WHERE query LIKE 'autovacuum:%quorate_keys%'";
+    until("the autovacuum", async || database.count(vacuum).await == 1).await;
+    let state = connect(&database.address("postgres")).await;
+    assert_eq!(state.get("k7").await.unwrap().unwrap().value, "1");
+    assert!(database.0.log().contains("canceling autovacuum task"));
+}
