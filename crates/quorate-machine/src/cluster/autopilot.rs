@@ -13,7 +13,8 @@ use quorate_membership::{Info, State};
 
 use crate::cluster::members::Members;
 use crate::cluster::voter_changes::{
-    pair, promotion, rebalancing, removals, replacement, wants_witness, witness_replacement,
+    WitnessStep, pair, promotion, rebalancing, removals, replacement, seating, wants_witness,
+    witness_replacement,
 };
 use crate::cluster::voter_set::{self, Seat, Standing};
 use crate::setup::AutopilotConfig;
@@ -158,6 +159,7 @@ impl Autopilot {
         // This comes before growth, which could otherwise undo one of its steps.
         let spread = if may_grow {
             rebalancing(configuration, Some(members.me()), stable, &zones)
+                .or_else(|| seat_witness(members, stable).filter(|_| may_have_witness))
         } else {
             None
         };
@@ -322,6 +324,20 @@ fn awaits_witness(members: Members<'_>) -> bool {
     let mut nonmembers = members.nonmembers();
     !members.configuration().has_witness()
         && nonmembers.any(|(_, info, _)| info.tags.kind == MemberKind::Witness)
+}
+
+/// The next step towards a vote for a waiting witness, if the cluster needs its zone.
+fn seat_witness(members: Members<'_>, stable: impl Fn(&NodeId) -> bool + Copy) -> Option<Change> {
+    let (id, info, _) = members
+        .nonmembers()
+        .find(|(id, info, _)| info.tags.kind == MemberKind::Witness && stable(id))?;
+    let mut zones = members.zones();
+    zones.add(id, &info.tags.zone);
+    match seating(id, members.configuration(), Some(members.me()), stable, &zones)? {
+        WitnessStep::MakeRoom(change) => Some(change),
+        WitnessStep::Join => newcomers(members)
+            .find(|change| matches!(change, Change::Add { id: new, .. } if new == id)),
+    }
 }
 
 /// Removes a lost voter to make room for a waiting witness, if no learner can replace the

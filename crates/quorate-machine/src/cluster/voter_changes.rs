@@ -71,14 +71,51 @@ pub(super) fn rebalancing(
     stable: impl Fn(&NodeId) -> bool,
     zones: &Zones<'_>,
 ) -> Option<Change> {
+    zones.rebalance(placement(configuration, leader, stable))
+}
+
+/// What makes a waiting witness a voter, in a cluster that survives the loss of a zone only with it.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum WitnessStep {
+    /// The data voters must become fewer, or more even.
+    MakeRoom(Change),
+    Join,
+}
+
+/// The next step towards a vote for the `waiting` witness. Call it only if [`rebalancing`] has nothing to do.
+pub(super) fn seating(
+    waiting: &NodeId,
+    configuration: &Configuration,
+    leader: Option<&NodeId>,
+    stable: impl Fn(&NodeId) -> bool,
+    zones: &Zones<'_>,
+) -> Option<WitnessStep> {
+    let mut voters: Vec<_> = configuration.voters().collect();
+    if configuration.has_witness() || zones.tolerance(&voters) > 0 {
+        return None;
+    }
+    voters.push(waiting);
+    if zones.tolerance(&voters) > 0 && wants_witness(configuration) {
+        return Some(WitnessStep::Join);
+    }
+    let placement =
+        Placement { witness: Some(waiting), ..placement(configuration, leader, stable) };
+    zones.rebalance(placement).map(WitnessStep::MakeRoom)
+}
+
+fn placement<'a>(
+    configuration: &'a Configuration,
+    leader: Option<&NodeId>,
+    stable: impl Fn(&NodeId) -> bool,
+) -> Placement<'a> {
     let mut data_voters: Vec<_> =
         configuration.members.iter().filter(|(_, member)| member.kind.leads()).collect();
     data_voters.sort_by_key(|(id, member)| (Some(*id) != leader, Reverse(member.priority)));
-    zones.rebalance(Placement {
+    Placement {
         data_voters: data_voters.into_iter().map(|(id, _)| id).collect(),
         witness: witness(configuration),
         learners: learners(configuration).filter(|id| stable(id)).collect(),
-    })
+    }
 }
 
 fn witness(configuration: &Configuration) -> Option<&NodeId> {

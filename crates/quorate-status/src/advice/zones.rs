@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_core::NodeId;
+use quorate_membership::State;
 
 use super::Advice;
 use crate::text::join;
@@ -10,7 +11,11 @@ use crate::view::View;
 
 /// A zone whose loss would cost the quorum. With fewer than three zones there always is one, so that is no problem.
 pub(crate) fn critical_zone<'a>(view: &View<'a>) -> Option<&'a str> {
-    let zones: BTreeSet<&str> = view.nodes().filter_map(|id| zone_of(view, id)).collect();
+    // A zone that is down still counts, although the autopilot has removed its nodes.
+    let dead = view.status.neighbours.iter().filter(|(_, peer)| peer.state == State::Dead);
+    let dead = dead.map(|(id, _)| id).filter(|id| !view.members().removed.contains(id));
+    let zones: BTreeSet<&str> =
+        view.nodes().chain(dead).filter_map(|id| zone_of(view, id)).collect();
     if zones.len() < 3 {
         return None;
     }
@@ -31,12 +36,11 @@ pub(super) fn spread_votes(view: &View<'_>) -> Advice {
     let inside = voters().filter(|id| zone_of(view, id) == Some(zone)).count();
     let cluster = &view.facts.config.cluster;
     let fix = if !cluster.autopilot {
-        "Move a vote to another zone: `quoratectl replace VOTER --with LEARNER`."
+        "Move a vote to another zone: `quoratectl promote LEARNER`, and then `quoratectl set-kind VOTER learner`."
     } else if cluster.max_voters < 3 {
         "Raise `cluster.max_voters` to 3 on all nodes."
     } else {
-        "The autopilot moves votes once three zones have a healthy node that stores data and may vote: check \
-         `quoratectl members`."
+        "The autopilot moves votes once three zones have a healthy node that may vote: check `quoratectl members`."
     };
     Advice::new(
         format!("The loss of the zone {zone} would stop the cluster"),

@@ -190,7 +190,18 @@ fn a_zone_that_holds_the_quorum_is_a_warning_once_there_are_three() {
 
     let mut manual = zoned(cluster("a b c d").kind("d", Learner), ["a b", "c", "d"]);
     manual.config = Config::builder().option("cluster.autopilot", "false").build().unwrap().into();
-    check(&manual, Warning, "ZoneHoldsQuorum", &["2 of 3 voters", "quoratectl replace"]);
+    check(&manual, Warning, "ZoneHoldsQuorum", &["2 of 3 voters", "quoratectl promote"]);
+
+    let without_us = |is_removed_by_operator: bool| {
+        let facts = zoned(cluster("a b c d").dead("d"), ["a b", "c", "d"]);
+        facts.with(|status| {
+            let members = &mut status.configuration;
+            members.members.remove(&id("d"));
+            members.removed.extend(is_removed_by_operator.then(|| id("d")));
+        })
+    };
+    check(&without_us(false), Warning, "ZoneHoldsQuorum", &["The loss of the zone ap"]);
+    check(&without_us(true), Good, "", &[]);
 
     let texts = ["Only some nodes have a zone", "=> Restart d and e with `cluster.zone`"];
     check(&zoned(five(), ["a", "b", "c"]), Warning, "ZoneMissing d", &texts);

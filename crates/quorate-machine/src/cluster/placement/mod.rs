@@ -20,6 +20,11 @@ impl<'a> Zones<'a> {
         Self(ids.filter_map(|id| Some((id, tags(id)?.zone.as_str()))).collect())
     }
 
+    /// Adds a node that waits to join.
+    pub(crate) fn add(&mut self, id: &'a NodeId, zone: &'a str) {
+        self.0.insert(id, zone);
+    }
+
     /// How many zones may fail together, whichever they are, before `voters` lose their quorum.
     pub(crate) fn tolerance(&self, voters: &[&NodeId]) -> usize {
         let mut counts = BTreeMap::<&str, usize>::new();

@@ -4,7 +4,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::cluster::voter_changes::{
-    outlasts_autopilot, promotion, rebalancing, replacement, witness_replacement,
+    WitnessStep, outlasts_autopilot, promotion, rebalancing, replacement, seating,
+    witness_replacement,
 };
 use crate::cluster::voter_set::{self, Seat, Standing};
 use crate::setup::AutopilotConfig;
@@ -116,6 +117,29 @@ fn best_possible(nodes: [usize; 5], max_voters: usize) -> u32 {
 }
 
 proptest! {
+    #[test]
+    fn a_witness_in_a_third_zone_gets_a_vote_beside_any_nodes_in_two(
+        letters in "ab[ab]{0,8}",
+        first_voters in 2..=5_usize,
+        max_voters in prop::sample::select(vec![3, 5, 7]),
+    ) {
+        let (voters, learners) = letters.split_at(first_voters.min(max_voters).min(letters.len()));
+        let mut cluster = Cluster::new(&(voters.to_uppercase() + learners + "C")).with_witness(letters.len());
+        let (id, member) = cluster.members.members.pop_last().unwrap();
+        for step in 0.. {
+            prop_assert!(step <= 8, "it doesn't settle: {}", cluster.letters());
+            let leader = cluster.members.voters().next();
+            let change = match seating(&id, &cluster.members, leader, |_| true, &cluster.zones()) {
+                Some(WitnessStep::MakeRoom(change)) => Some(change),
+                Some(WitnessStep::Join) => Some(Change::Add { id: id.clone(), member: member.clone() }),
+                None => cluster.next(max_voters, false, None),
+            };
+            let Some(change) = change else { break };
+            cluster.apply(&change);
+        }
+        prop_assert_eq!(zones_survived(cluster.votes()), 1, "{}", cluster.letters());
+    }
+
     #[test]
     fn the_voters_end_in_the_best_zones_and_no_restart_moves_them_again(
         letters in "[a-c]{3,12}|[a-e]{3,12}",
