@@ -82,7 +82,8 @@ spec:
             # Load balancers stop using the pod before the node closes its port.
             preStop: { exec: { command: [sleep, "5"] } }
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
-          resources: { requests: { cpu: 100m, memory: 256Mi } }
+          # A node refuses writes before its state outgrows the limit: docs/operations/deploy.md#memory
+          resources: { requests: { cpu: 100m, memory: 256Mi }, limits: { memory: 256Mi } }
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tls, mountPath: /tls, readOnly: true }

@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use quorate::internal::set_api_served;
+use quorate::internal::{request_bytes_max, set_api_served};
 use quorate::{ApiConfig, Node};
 use tokio::sync::Semaphore;
 
@@ -12,7 +12,6 @@ use crate::http::responder::Responder;
 use crate::metrics::Metrics;
 use crate::metrics::event_buffer::Events;
 use crate::metrics::load_history::History;
-use crate::request_limits::BODIES_MAX;
 
 /// The state that all handlers share. Each request clones it several times.
 #[derive(Clone)]
@@ -65,7 +64,7 @@ impl App {
         tokio::spawn(events.clone().keep(node.events()));
         let history = Arc::new(History::default());
         tokio::spawn(history.clone().record(node.clone()));
-        let bodies = Arc::new(Semaphore::new(BODIES_MAX >> 10));
+        let bodies = Arc::new(Semaphore::new(request_bytes_max(node.config()) >> 10));
         let uploads = Semaphore::new(1);
         let waits = Arc::new(Semaphore::new(waits_max));
         Self(Arc::new(Shared { node, metrics, events, history, address, bodies, uploads, waits }))

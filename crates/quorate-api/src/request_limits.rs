@@ -2,10 +2,6 @@
 
 use std::time::Duration;
 
-/// The memory for the bodies of all open requests, in bytes. The cluster port has the same limit
-/// for the requests of its clients.
-pub(crate) const BODIES_MAX: usize = 128 << 20;
-
 /// The largest request body, in bytes. It leaves room for JSON around a value of the largest size.
 pub(crate) const BODY_MAX: usize = 4 << 20;
 

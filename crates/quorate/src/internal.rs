@@ -8,6 +8,7 @@ pub use quorate_tokio::internal::DurationHistogram;
 pub use crate::runtime::diagnosis::service_work::failing_jobs;
 pub use crate::runtime::diagnosis::unserved_api::set_api_served;
 pub use crate::runtime::driver::builder::{with_load_progress, with_supervised_command};
+pub use crate::runtime::driver::start::memory_limit::request_bytes_max;
 pub use crate::runtime::driver::start::reconfigure::reconfigure;
 pub use crate::runtime::handles::failover::set_primary_optional;
 pub use crate::runtime::handles::node::{

@@ -281,7 +281,10 @@ pub enum Rejection {
     #[error("this write was already applied, so it was not applied again")]
     AlreadyApplied,
     /// The state would be larger than its limit.
-    #[error("the state would exceed its limit of {limit} bytes: delete some keys first")]
+    #[error(
+        "the state would exceed its limit of {limit} bytes, which is `limits.state_bytes` or what fits into the leader's memory: \
+         delete some keys first"
+    )]
     Full {
         /// The limit.
         limit: u64,

@@ -9,6 +9,7 @@ use quorate_tokio::{ClientAccess, Transport, TransportConfig, TransportEvent, Tr
 use quorate_wire::{CLIENT_VERSIONS, ClientToken};
 use tokio::sync::mpsc;
 
+use super::memory_limit::request_bytes_max;
 use super::threads::Threads;
 use crate::runtime::driver::start_error::StartError;
 use crate::runtime::inner::Keyring;
@@ -58,7 +59,10 @@ impl ClusterPort {
             datagrams: true,
             messages: true,
             clients: client_access(config),
-            limits: TransportLimits::default(),
+            limits: TransportLimits {
+                clients_bytes_max: request_bytes_max(config),
+                ..TransportLimits::default()
+            },
             seed,
         });
         let (transport, events) = match &threads {

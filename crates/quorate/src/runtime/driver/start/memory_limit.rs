@@ -19,6 +19,14 @@ pub(super) fn memory_limit(config: &Config) -> Option<u64> {
     }
 }
 
+/// The memory for the requests in progress, in bytes, on each of the API and the cluster port. A request takes several times
+/// its size while it is parsed and replicated.
+#[must_use]
+pub fn request_bytes_max(config: &Config) -> usize {
+    let share = memory_limit(config).map_or(u64::MAX, |bytes| bytes / 16);
+    share.clamp(8 << 20, 128 << 20) as usize
+}
+
 /// The lowest of the machine's memory and the limits of this process's cgroups, in bytes; `None` except on Linux.
 fn detect(root: &Path) -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(root.join(path)).unwrap_or_default();
@@ -52,6 +60,14 @@ mod tests {
             fs::write(path, text).unwrap();
         }
         detect(root.path())
+    }
+
+    #[test]
+    fn requests_get_a_sixteenth_of_a_small_memory() {
+        for (limit, mebibytes) in [("64MiB", 8), ("256MiB", 16), ("8GiB", 128), ("0", 128)] {
+            let config = Config::builder().enable_state().option("limits.memory_bytes", limit);
+            assert_eq!(request_bytes_max(&config.build().unwrap()), mebibytes << 20, "{limit}");
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ mod data_dir;
 mod gossip_tags;
 mod identity;
 mod lease_timing_change;
-mod memory_limit;
+pub(crate) mod memory_limit;
 mod preflight;
 pub(crate) mod reconfigure;
 mod replay;
