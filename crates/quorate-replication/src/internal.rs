@@ -7,3 +7,4 @@ pub use crate::replicator::compaction::{awaits_state, send_lazily};
 pub use crate::replicator::install_snapshot::{pass_on_snapshots_above, set_loading, take_pieces};
 pub use crate::replicator::log_retention::limit_catch_up;
 pub use crate::replicator::state_digests::doubts_state;
+pub use crate::replicator::witness::replace_silent_leader;

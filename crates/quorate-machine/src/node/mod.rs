@@ -187,6 +187,7 @@ impl NodeMachine {
                 NodeEvent::BecameLeader { term }
             }
             election::Event::BecameFollower { leader, term } => {
+                self.raft.follows(leader.as_ref());
                 self.expiry.led(None);
                 self.autopilot.led(None);
                 let (requests, mut ctx) = self.requests(now, out);

@@ -16,7 +16,7 @@ mod membership_change;
 pub(crate) mod peer;
 mod read_index;
 pub(crate) mod state_digests;
-mod witness;
+pub(crate) mod witness;
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};

@@ -251,6 +251,15 @@ impl Replicator {
     }
 }
 
+/// Tells a new leader that it was elected because `former`, the leader before it, fell silent. That node has had its time, so
+/// commits beside a witness don't wait for it again.
+pub fn replace_silent_leader(replicator: &mut Replicator, former: NodeId) {
+    let Some(leading) = &mut replicator.leading else { return };
+    let history = SyncHistory { streak: -LAGGING_AFTER, returns: 0 };
+    leading.sync_monitor.history.insert(former, history);
+    leading.sync_monitor.durable_before = leading.first;
+}
+
 impl LeaderState {
     /// Records which peers are witnesses and get no content. A removed witness still counts as one.
     pub(crate) fn mark_witnesses(&mut self, configuration: &Configuration) {

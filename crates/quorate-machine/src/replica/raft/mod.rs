@@ -17,6 +17,7 @@ use quorate_election::{
 };
 use quorate_kv::{Answer, Command, KeyChange, Query, Reply};
 use quorate_raft::Elected;
+use quorate_replication::internal::{replace_silent_leader, replicator_mut};
 use quorate_replication::{
     self as replication, Consensus, ConsensusEffect, ConsensusTurn, ProposalId, Replicator,
 };
@@ -50,6 +51,16 @@ pub(crate) struct RaftReplica {
     /// Whether the state had diverged already when this node was elected: no other voter had the whole
     /// log.
     leads_diverged: bool,
+    followed: Followed,
+}
+
+/// The leader that a node follows, or has followed last.
+#[derive(Debug, Default)]
+enum Followed {
+    #[default]
+    Nobody,
+    Heard(NodeId),
+    Silent(NodeId),
 }
 
 impl RaftReplica {
@@ -108,6 +119,7 @@ impl RaftReplica {
             connected: BTreeMap::new(),
             states_differ: 0,
             diverged_at: None,
+            followed: Followed::Nobody,
             leads_diverged: false,
         })
     }
@@ -360,6 +372,20 @@ impl RaftReplica {
     pub(crate) fn elected(&mut self) {
         self.state.elected();
         self.leads_diverged = self.is_diverged();
+        if let Followed::Silent(former) = std::mem::take(&mut self.followed)
+            && self.log().configuration().has_witness()
+        {
+            replace_silent_leader(replicator_mut(&mut self.consensus), former);
+        }
+    }
+
+    /// This node follows `leader`, or has lost contact with its leader.
+    pub(crate) fn follows(&mut self, leader: Option<&NodeId>) {
+        self.followed = match (leader, std::mem::take(&mut self.followed)) {
+            (Some(leader), _) => Followed::Heard(leader.clone()),
+            (None, Followed::Heard(former) | Followed::Silent(former)) => Followed::Silent(former),
+            (None, Followed::Nobody) => Followed::Nobody,
+        };
     }
 
     /// The stream to `peer`, which runs on `disk`, is open.
