@@ -79,7 +79,7 @@ fn update_and_harm(setup: Setup) {
     let (requests, errors) = service.update(CLIENTS);
     assert!(errors.is_empty(), "of {requests} requests: {errors:#?}");
     for outage in [Outage::MachineDies, Outage::ServiceDies, Outage::ServiceHangs] {
-        let time = service.suffer(outage, CLIENTS, Duration::ZERO);
+        let time = service.suffer(outage, CLIENTS, Duration::from_secs(1), Duration::ZERO);
         say(&format!("{setup:?}, {outage:?}: the other machine served after {time:?}"));
     }
 }

@@ -114,6 +114,7 @@ impl Machines {
     pub(super) fn harm(&mut self, machine: usize, outage: Outage) {
         let signal = match (outage, self.setup) {
             (Outage::MachineDies, _) => return self.processes[machine].clear(),
+            (Outage::PacketsDropped, _) => return self.drop_packets(machine),
             (Outage::ServiceDies, Setup::Embedded) => "-USR1",
             (Outage::ServiceHangs, Setup::Embedded) => "-USR2",
             (Outage::ServiceDies, _) => "-KILL",
@@ -125,6 +126,24 @@ impl Machines {
         };
         let sent = Command::new("kill").args([signal, pid.expect("it runs").trim()]).status();
         assert!(sent.is_ok_and(|status| status.success()));
+    }
+
+    fn drop_packets(&self, machine: usize) {
+        let port = |address: &str| address.rsplit(':').next().expect("a port").to_owned();
+        let service = self.ports[machine];
+        let api = port(self.cluster.api_address(machine));
+        let cluster = port(self.cluster.cluster_address(machine));
+        let ports = format!("{{ {service}, {api}, {cluster} }}");
+        nft(&format!(
+            "table inet t{service} {{ chain c {{ type filter hook input priority 0; \
+             th dport {ports} drop; th sport {ports} drop; }}; }}"
+        ));
+        // The connections that the node has opened use other ports.
+        self.processes[machine][0].signal("STOP").expect("it runs");
+    }
+
+    pub(super) fn restore_packets(&self, machine: usize) {
+        nft(&format!("delete table inet t{}", self.ports[machine]));
     }
 
     /// Waits until one machine is the primary, and the other one can take over with the witness's vote. Returns the primary.
@@ -146,6 +165,11 @@ impl Machines {
         let (_, page) = self.witness().call("GET", "/v1/members", None)?;
         Some(page["members"].as_array()?.iter().any(|member| member["kind"] == "witness"))
     }
+}
+
+fn nft(command: &str) {
+    let status = Command::new("/usr/sbin/nft").arg(command).status();
+    assert!(status.is_ok_and(|status| status.success()), "install nftables");
 }
 
 const WITNESS: usize = 2;

@@ -34,6 +34,8 @@ pub enum Setup {
 pub enum Outage {
     /// The node and the service are killed.
     MachineDies,
+    /// The machine falls silent: its packets are dropped. This needs `nft`, and a network namespace of the caller's own.
+    PacketsDropped,
     /// Only the service dies.
     ServiceDies,
     /// Only the service hangs.
@@ -90,9 +92,16 @@ impl BalancedService {
         clients.finish()
     }
 
-    /// Returns how long the clients weren't served. The machine is repaired afterwards.
-    pub fn suffer(&mut self, outage: Outage, clients: usize, after: Duration) -> Duration {
-        let clients = Clients::start(self.proxy.port, clients, GIVE_UP_AFTER);
+    /// Returns how long the clients weren't served. They give up on a request after `timeout`. The machine is repaired
+    /// afterwards.
+    pub fn suffer(
+        &mut self,
+        outage: Outage,
+        clients: usize,
+        timeout: Duration,
+        after: Duration,
+    ) -> Duration {
+        let clients = Clients::start(self.proxy.port, clients, timeout);
         let primary = self.wait_served(&clients);
         crate::wait_until(after, || None::<()>);
         let began = now();
@@ -100,6 +109,9 @@ impl BalancedService {
         let cluster = self.machines.cluster();
         let served = cluster.until(|| clients.first_served_by(cluster.id(1 - primary), began));
         self.machines.harm(primary, Outage::MachineDies);
+        if outage == Outage::PacketsDropped {
+            self.machines.restore_packets(primary);
+        }
         self.machines.start_machine(primary);
         self.wait_served(&clients);
         served - began
@@ -117,6 +129,3 @@ impl BalancedService {
         primary
     }
 }
-
-/// During an outage, a client sends its next request after this time.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(1);

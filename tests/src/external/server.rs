@@ -44,10 +44,9 @@ impl Server {
         }
         let directory = tempfile::tempdir().expect("a temporary directory");
         // The owner of a new directory is the user of this process.
-        let is_root = directory.path().metadata().is_ok_and(|it| it.uid() == 0);
-        if is_root {
-            chown(directory.path(), Some(NOBODY), Some(NOBODY)).expect("root may change the owner");
-        }
+        // The root of a user namespace has no other user to become.
+        let is_root = directory.path().metadata().is_ok_and(|it| it.uid() == 0)
+            && chown(directory.path(), Some(NOBODY), Some(NOBODY)).is_ok();
         let port = free_port();
         Some(Self { directory, is_root, port, processes: Vec::new(), guards: Vec::new() })
     }

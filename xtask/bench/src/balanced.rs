@@ -1,5 +1,7 @@
 //! The first part of `bench failover`: what clients see behind a load balancer.
 
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -10,7 +12,32 @@ use quorate_tests::balanced::{BalancedService, Outage, Setup};
 
 use crate::report::progress;
 
-const OUTAGES: [Outage; 3] = [Outage::MachineDies, Outage::ServiceDies, Outage::ServiceHangs];
+const OUTAGES: [Outage; 4] =
+    [Outage::MachineDies, Outage::PacketsDropped, Outage::ServiceDies, Outage::ServiceHangs];
+
+/// Like a browser, a client waits longer than the load balancer does.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Set in the process that has a network of its own.
+const HAS_OWN_NETWORK: &str = "BENCH_HAS_OWN_NETWORK";
+
+/// Runs this program again in a network namespace, where it may drop packets. Returns only there, or with an error.
+pub(crate) fn enter_own_network() -> Result<(), String> {
+    if std::env::var_os(HAS_OWN_NETWORK).is_some() {
+        return Ok(());
+    }
+    let mut unshare = Command::new("unshare");
+    unshare.args([
+        "--map-root-user",
+        "--net",
+        "sh",
+        "-c",
+        r#"PATH=$PATH:/usr/sbin ip link set lo up && exec "$@""#,
+        "sh",
+    ]);
+    let error = unshare.args(std::env::args_os()).env(HAS_OWN_NETWORK, "1").exec();
+    Err(format!("cannot run `unshare`, so pass --rounds 0: {error}"))
+}
 
 /// The setups run side by side, because they spend most of their time waiting.
 pub(crate) fn run(rounds: usize, clients: usize) -> Result<(), String> {
@@ -30,6 +57,7 @@ pub(crate) fn run(rounds: usize, clients: usize) -> Result<(), String> {
         "service",
         "failed in updates",
         "node and service killed",
+        "packets dropped",
         "service dies",
         "service hangs",
     ]);
@@ -66,7 +94,7 @@ fn measure(
         for _ in 0..rounds {
             // The outage must hit all phases of the lease and of the check.
             let after = rng.duration(Duration::from_secs(2), Duration::from_secs(3));
-            times.push(service.suffer(outage, clients, after));
+            times.push(service.suffer(outage, clients, CLIENT_TIMEOUT, after));
             bar.inc(1);
         }
         times.sort_unstable();

@@ -16,8 +16,8 @@ use crate::report::{self, WriteOutages, progress};
 /// How long clients wait when the primary is killed, hangs, or hands over
 ///
 /// First, clients reach a web service through `haproxy` while both machines are updated, and while the
-/// primary's machine or only its service fails. They send a request every 20 ms, and during an
-/// outage they give up on one after 1 s.
+/// primary's machine or only its service fails. They send a request every 20 ms, and wait for
+/// its response. This part needs Linux, `unshare` and `nft`.
 ///
 /// Then two processes run the service of the example `rolling_update`, with a witness, on 127.0.0.1 with
 /// default settings. Clients order without a pause; each order is a write of the primary. The result is the
@@ -45,6 +45,9 @@ pub(crate) struct Bench {
 impl Bench {
     /// Blocks the thread: processes and threads do the work.
     pub(crate) fn run(self) -> Result<(), String> {
+        if self.rounds > 0 {
+            crate::balanced::enter_own_network()?;
+        }
         let probe =
             MachineLimits::take().map_err(|error| format!("cannot measure the disk: {error}"))?;
         report::print_machine_limits(&probe);
