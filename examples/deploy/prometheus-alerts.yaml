@@ -37,6 +37,13 @@ groups:
           summary: "{{ $labels.instance }} knows of no primary"
           description: "`quoratectl status` says why, and what to do: docs/guides/failover.md"
 
+      - alert: QuorateAutomaticFailover
+        expr: increase(quorate_failover_automatic_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has taken over from a primary that failed or stopped"
+          description: "`quoratectl failover` says why: docs/guides/failover.md"
+
       - alert: QuorateAllNodesDown
         expr: max(up{job="quorate"}) == 0
         for: 30s

@@ -9,12 +9,13 @@ use serde::{Deserialize, Serialize};
 use crate::derived::ephemeral::temporary_data_dir;
 use crate::error::ConfigError;
 use crate::option_table::KEYS;
+use crate::secret::SHOWN;
 use crate::sections::api::ApiConfig;
 use crate::sections::arbiter::ArbiterConfig;
 use crate::sections::cluster::{ClusterConfig, take_zone};
 use crate::sections::election::ElectionConfig;
 use crate::sections::ephemeral::EphemeralConfig;
-use crate::sections::failover::{FailoverConfig, take_command};
+use crate::sections::failover::{FailoverConfig, FailoverStopConfig, take_command};
 use crate::sections::ha::HaConfig;
 use crate::sections::health::HealthConfig;
 use crate::sections::limits::LimitsConfig;
@@ -48,6 +49,8 @@ pub struct Config {
     pub failover: FailoverConfig,
     /// The option `failover.command`: what `quorated` runs while this node is the primary.
     pub failover_command: Option<String>,
+    /// How `quorated` stops that command.
+    pub failover_stop: FailoverStopConfig,
     /// Replication.
     pub replication: ReplicationConfig,
     /// The external state of an arbiter.
@@ -100,7 +103,8 @@ impl Config {
         let mut tables = layers.tables();
         let ephemeral =
             EphemeralConfig::deserialize(EphemeralConfig::take(&mut tables)).map_err(unreadable)?;
-        let failover_command = take_command(&mut tables)?;
+        let failover_command = take_command(&mut tables, "command")?;
+        let failover_stop = FailoverStopConfig::take(&mut tables)?;
         let zone = take_zone(&mut tables)?;
         let sections = Sections::deserialize(tables).map_err(unreadable)?;
         let mut config = Self {
@@ -113,6 +117,7 @@ impl Config {
             state: sections.state,
             failover: sections.failover,
             failover_command,
+            failover_stop,
             replication: sections.replication,
             arbiter: sections.arbiter,
             store: sections.store,
@@ -161,13 +166,20 @@ impl Config {
         };
         let mut table = toml::Table::try_from(sections).unwrap_or_default();
         self.ephemeral.add_to(&mut table);
-        for (section, option, value) in
-            [("cluster", "zone", &self.zone), ("failover", "command", &self.failover_command)]
-        {
+        // A command may contain a password.
+        let hidden = |command: &Option<String>| command.as_ref().map(|_| SHOWN.to_owned());
+        let stop_timeout =
+            humantime_serde::re::humantime::format_duration(self.failover_stop.timeout);
+        for (section, option, value) in [
+            ("cluster", "zone", self.zone.clone()),
+            ("failover", "command", hidden(&self.failover_command)),
+            ("failover", "stop", hidden(&self.failover_stop.command)),
+            ("failover", "stop_timeout", Some(stop_timeout.to_string())),
+        ] {
             if let Some(value) = value
                 && let Some(toml::Value::Table(section)) = table.get_mut(section)
             {
-                section.insert(option.to_owned(), value.as_str().into());
+                section.insert(option.to_owned(), value.into());
             }
         }
         table

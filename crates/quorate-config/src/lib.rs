@@ -50,7 +50,7 @@ pub use sections::arbiter::ArbiterConfig;
 pub use sections::cluster::{ClusterConfig, GossipTiming, PlainGossip};
 pub use sections::election::{ElectionConfig, Timing};
 pub use sections::ephemeral::EphemeralConfig;
-pub use sections::failover::FailoverConfig;
+pub use sections::failover::{FailoverConfig, FailoverStopConfig};
 pub use sections::ha::{HaConfig, Preset, Strategy};
 pub use sections::health::HealthConfig;
 pub use sections::limits::LimitsConfig;

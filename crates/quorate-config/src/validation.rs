@@ -11,6 +11,7 @@ use crate::derived::keyring::keyring_of_config;
 use crate::error::ConfigError;
 use crate::sections::api::ApiConfig;
 use crate::sections::cluster::{ClusterConfig, PlainGossip};
+use crate::sections::failover::FailoverStopConfig;
 use crate::sections::replication::ReplicationMode;
 
 impl Config {
@@ -39,6 +40,18 @@ impl Config {
         self.check_api_port()
     }
 
+    fn check_failover_stop(&self) -> Result<(), ConfigError> {
+        let stop = &self.failover_stop;
+        let problem = if self.failover_command.is_none() && *stop != FailoverStopConfig::default() {
+            "failover.stop and failover.stop_timeout apply to failover.command: set that, or remove them"
+        } else if stop.timeout.is_zero() || stop.timeout.as_secs() > 3_600 {
+            "failover.stop_timeout must be above zero, and at most 1 h"
+        } else {
+            return Ok(());
+        };
+        Err(ConfigError::Syntax(problem.to_owned()))
+    }
+
     /// Checks elections, and the parts whose timing depends on them: failover, replication and the leader lease.
     fn check_timing(&self) -> Result<(), ConfigError> {
         self.election_config().validate()?;
@@ -48,6 +61,7 @@ impl Config {
             }
             self.failover_policy().check_with_elections(self.election_config().election_max)?;
         }
+        self.check_failover_stop()?;
         self.replication_config().validate()?;
         let lease = self.lease();
         let timeout_min = self.election_config().election_min;

@@ -5,6 +5,9 @@ use std::time::Duration;
 use quorate_core::{NodeId, certain};
 use serde::{Deserialize, Serialize};
 
+/// How long the program may take to finish its work before the role is taken away.
+pub const HANDOVER: Duration = Duration::from_secs(10);
+
 /// The role that a node is configured for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -92,8 +92,8 @@ mod running;
 mod status;
 mod view;
 
-pub use agent::{Agent, HANDOVER};
-pub use config::{AgentConfig, FailoverMode, FailoverPolicy, FailoverRole, PolicyError};
+pub use agent::Agent;
+pub use config::{AgentConfig, FailoverMode, FailoverPolicy, FailoverRole, HANDOVER, PolicyError};
 pub use io::{Input, Lock, Output, Reply};
 pub use record::{Candidate, Change, ChangeKind, Order, PrimaryFailure, Record};
 #[cfg(feature = "tokio")]

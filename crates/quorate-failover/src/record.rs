@@ -86,6 +86,12 @@ pub struct Candidate {
     /// It has critical checks, and runs them again to accept an order. Older releases don't.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) must_accept: bool,
+    /// Its program failed and hasn't served since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_failed: bool,
+    /// How long its program may take to finish, in milliseconds, unless that is [`HANDOVER`](crate::HANDOVER).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) handover_ms: Option<u64>,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
 }
@@ -93,7 +99,9 @@ pub struct Candidate {
 impl Candidate {
     /// Its fitness while it is ready.
     pub(crate) const fn fitness(&self) -> Fitness {
-        if self.lacks_quorum {
+        if self.has_failed {
+            Fitness::Failed
+        } else if self.lacks_quorum {
             Fitness::Partitioned
         } else if self.is_degraded {
             Fitness::Impaired
@@ -184,6 +192,9 @@ pub struct Change {
     /// For how many milliseconds no working program acted as primary: since the order of a planned move, or since the
     /// first failed check of an unhealthy primary. After any other failure it is up to one lease too long.
     pub without_primary_ms: u64,
+    /// Whether the program of the new primary has critical checks of its own, and has not passed them in this epoch.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_not_served: bool,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
 }
@@ -271,7 +282,8 @@ impl Record {
         self.candidates.remove(node).is_some()
     }
 
-    /// Begins the epoch of a new primary. This carries out or replaces the order.
+    /// Begins the epoch of a new primary. This carries out or replaces the order. Call [`served`](Self::served) once its
+    /// program works.
     pub(crate) fn begin(
         &mut self,
         to: &NodeId,
@@ -293,7 +305,7 @@ impl Record {
                 (ChangeKind::Failover, "the primary gave up its lock or failed".to_owned(), true)
             }
         };
-        if kind == ChangeKind::Switchover || self.home.is_none() {
+        if self.home.is_none() {
             self.home = Some(to.clone());
         }
         let to = to.clone();
@@ -306,10 +318,25 @@ impl Record {
             is_automatic,
             at_ms,
             without_primary_ms,
+            has_not_served: true,
             later: LaterFields::new(),
         });
         let surplus = self.changes.len().saturating_sub(CHANGES_MAX);
         self.changes.drain(..surplus);
+    }
+
+    /// The program of the newest primary works. This completes a switchover.
+    pub(crate) fn served(&mut self) {
+        let Some(change) = self.changes.last_mut() else { return };
+        change.has_not_served = false;
+        if change.kind == ChangeKind::Switchover {
+            self.home = Some(change.to.clone());
+        }
+    }
+
+    /// The newest change, if an operator has ordered it and its program has not served.
+    pub(crate) fn unconfirmed_move(&self) -> Option<&Change> {
+        self.changes.last().filter(|change| change.has_not_served && !change.is_automatic)
     }
 }
 

@@ -42,6 +42,9 @@ pub struct FailoverStatus {
     /// Those of them that would take over without an operator. There are none during a pause.
     #[serde(skip)]
     pub successors: Vec<NodeId>,
+    /// The nodes whose program failed and hasn't served since. They aren't among the `secondary_nodes`, and take over only if
+    /// no other node can.
+    pub failed_nodes: Vec<NodeId>,
     /// The node to which the role returns.
     pub home_node: Option<NodeId>,
     /// Whether this node may take over by itself.
@@ -122,9 +125,11 @@ impl Agent {
             },
         };
         // An old view does not tell which nodes are ready either.
-        let mut secondary_nodes = if is_fresh { view.ranking() } else { Vec::new() };
+        let mut ready = if is_fresh { view.ranking() } else { Vec::new() };
         // A new primary is still shown as ready for a moment.
-        secondary_nodes.retain(|node| Some(node) != primary_node.as_ref());
+        ready.retain(|node| Some(node) != primary_node.as_ref());
+        let (failed_nodes, secondary_nodes): (Vec<_>, Vec<_>) =
+            ready.into_iter().partition(|node| view.has_failed(node));
         let successors =
             secondary_nodes.iter().filter(|node| view.takes_over(node)).cloned().collect();
         FailoverStatus {
@@ -133,6 +138,7 @@ impl Agent {
             is_primary: self.may_act(now),
             secondary_nodes,
             successors,
+            failed_nodes,
             home_node: record.home.clone(),
             mode,
             is_paused: record.paused,
@@ -198,6 +204,9 @@ fn with_primary(view: &View, primary: &NodeId) -> FailoverState {
 fn with_primary_text(view: &View, primary: &NodeId) -> String {
     if let Some(order) = view.record.order.as_ref().filter(|order| order.to != *primary) {
         return format!("{primary} is primary and hands over to {}: {}", order.to, order.reason);
+    }
+    if view.record.unconfirmed_move().is_some() {
+        return format!("{primary} is primary, but its program has yet to pass its check");
     }
     // The restart of a primary is not the reason why it has the role.
     let mut moves = view.record.changes.iter().filter(|change| change.kind != ChangeKind::Restart);

@@ -2,10 +2,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use quorate_core::{FencingToken, NodeId};
 
-use crate::config::FailoverMode;
+use crate::config::{FailoverMode, HANDOVER};
 use crate::fitness::Fitness;
 use crate::record::{Candidate, Order, Record};
 
@@ -47,8 +48,8 @@ impl Holder {
 }
 
 impl View {
-    /// The ready candidates, the best one first: named by an order, last primary, with a quorum, not degraded,
-    /// home, priority, name.
+    /// The ready candidates, the best one first: named by an order, without a failed program, last primary, with a quorum,
+    /// not degraded, home, priority, name.
     #[must_use]
     pub fn ranking(&self) -> Vec<NodeId> {
         let record = &self.record;
@@ -59,6 +60,7 @@ impl View {
             let priority = candidate.map_or(0, |candidate| candidate.priority);
             (
                 !is(record.order.as_ref().map(|order| &order.to)),
+                self.has_failed(node),
                 !is(record.last_primary()),
                 Reverse(self.fitness(node)),
                 !is(record.home.as_ref()),
@@ -75,6 +77,17 @@ impl View {
             return Fitness::Unfit;
         }
         self.record.candidates.get(node).map_or(Fitness::Fit, Candidate::fitness)
+    }
+
+    /// Whether the program of `node` failed and hasn't served since.
+    pub(crate) fn has_failed(&self, node: &NodeId) -> bool {
+        self.record.candidates.get(node).is_some_and(|candidate| candidate.has_failed)
+    }
+
+    /// The longest time that the program of any candidate may take to finish.
+    pub(crate) fn handover_max(&self) -> Duration {
+        let times = self.record.candidates.values().filter_map(|candidate| candidate.handover_ms);
+        times.map(Duration::from_millis).fold(HANDOVER, Duration::max)
     }
 
     /// Whether `node` may replace a failed primary without an operator.

@@ -6,4 +6,4 @@ pub use crate::running::check::with_failover_interval;
 #[cfg(feature = "tokio")]
 pub use crate::running::descendants;
 #[cfg(feature = "tokio")]
-pub use crate::running::health::with_defaults;
+pub use crate::running::health::{has_primary_checks, is_primary_unknown, with_defaults};

@@ -130,11 +130,11 @@ impl Monitor {
         self.components.values().any(Component::is_rechecking)
     }
 
+    /// Whether a critical component that runs only on the primary has this `status`.
     #[cfg(feature = "tokio")]
-    pub(crate) fn is_primary_unhealthy(&self) -> bool {
-        let mut unhealthy =
-            self.components.values().filter(|it| it.status == HealthStatus::Unhealthy);
-        unhealthy.any(|it| it.settings.primary_only && it.settings.critical)
+    pub(crate) fn has_primary_component(&self, status: HealthStatus) -> bool {
+        let mut components = self.components.values().filter(|it| it.status == status);
+        components.any(|it| it.settings.primary_only && it.settings.critical)
     }
 
     fn recheck(&mut self, now: Instant, out: &mut Outbox<Output>) {

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use quorate::internal::stop_without_drain;
+use quorate::internal::{failover_stop_max, stop_without_drain};
 use quorate::{Node, StopReason};
 use quorate_tokio::StopSignals;
 
@@ -42,19 +42,25 @@ pub(crate) async fn run_until_stopped(
 /// How long the process waits for a node that is shutting down.
 #[derive(Clone, Copy)]
 pub(crate) struct ShutdownWaits {
-    /// After the first signal, when the node drains its clients and an ephemeral node leaves the cluster.
+    /// After the first signal, when the node drains its clients, stops its program, and an ephemeral node leaves the cluster.
     graceful: Duration,
     /// After the last signal, when only the last writes to the disk remain.
     pub(crate) disk: Duration,
 }
 
 impl ShutdownWaits {
-    pub(crate) fn new(config: &quorate::Config, drain: Duration) -> Self {
+    pub(crate) fn new(node: &Node, drain: Duration) -> Self {
+        let config = node.config();
         let disk = drain.max(DISK_WAIT);
         let clients = config.api.drain_grace.saturating_add(drain);
         let leave =
             if config.ephemeral.enabled { config.ephemeral.leave_timeout } else { Duration::ZERO };
-        Self { graceful: clients.max(leave).saturating_add(disk), disk }
+        let program = if config.failover_command.is_some() {
+            failover_stop_max(node)
+        } else {
+            Duration::ZERO
+        };
+        Self { graceful: clients.max(leave).max(program).saturating_add(disk), disk }
     }
 }
 

@@ -120,11 +120,12 @@ async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result
     // Installed first, so that a signal also stops a node that is still starting.
     let mut signals = StopSignals::new().map_err(|error| (Exit::Internal, with_causes(&error)))?;
     file_limit::raise();
-    let waits = ShutdownWaits::new(&config, drain);
     // Bound before the node starts: without its API port a node must not join the cluster.
     let server = bind(config.clone(), api).await?;
     let api = server.address();
     tracing::info!(fault_switches = quorate_core::HAS_FAULT_SWITCHES.then_some(true), "starting");
+    // With the port, this is no second `quorated` beside one that runs the program. It doesn't wait for a long start.
+    let cleaning = tokio::spawn(primary::clean_up(config.clone()));
     // This needs its own task, because reading a long journal blocks its thread.
     let starting = tokio::spawn(start(server.drain_max(drain), config));
     let node = tokio::select! {
@@ -154,9 +155,13 @@ async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result
     tokio::spawn(systemd::report(node.clone()));
     if node.config().failover.enabled {
         let node = node.clone();
-        tokio::spawn(async move { primary::hold(&node).await });
+        tokio::spawn(async move {
+            // An error is a panic, which has been printed.
+            let _ = cleaning.await;
+            primary::hold(&node).await;
+        });
     }
-    run_until_stopped(&node, &mut signals, waits).await
+    run_until_stopped(&node, &mut signals, ShutdownWaits::new(&node, drain)).await
 }
 
 /// Binds the API. Its connections will run on `runtime`.

@@ -173,7 +173,8 @@ impl Detector<'_> {
                 // This node's own tags may be out of date.
                 Problem::MemberWithoutLeader
                 | Problem::ServiceUnready
-                | Problem::MemoryAlmostFull => {
+                | Problem::MemoryAlmostFull
+                | Problem::StopCommandFailed => {
                     let others = view.members().ids().filter(|id| *id != view.me);
                     self.on(problem, others.filter(|id| view.reports(id, problem)));
                 }
@@ -231,6 +232,7 @@ impl Detector<'_> {
         if needs_secondary && failover.ready.is_empty() {
             self.on(Problem::NoSecondary, &failover.primary);
         }
+        self.on(Problem::ProgramFailed, &failover.failed);
         if failover.keeps_failing {
             self.in_cluster(Problem::PrimaryFailing);
         }

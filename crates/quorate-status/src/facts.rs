@@ -87,6 +87,8 @@ pub struct Failover {
     pub(crate) ready: Vec<NodeId>,
     /// Those of them that would take over without an operator.
     pub(crate) successors: Vec<NodeId>,
+    /// The nodes whose program failed and hasn't served since.
+    pub(crate) failed: Vec<NodeId>,
     pub(crate) is_paused: bool,
     pub(crate) are_recoveries_paused: bool,
     /// Whether an operator must choose the next primary.
@@ -109,6 +111,7 @@ impl Failover {
             primary: status.primary_node.clone(),
             ready: status.secondary_nodes.clone(),
             successors: status.successors.clone(),
+            failed: status.failed_nodes.clone(),
             is_paused: status.is_paused,
             are_recoveries_paused: status.are_recoveries_paused,
             needs_order: status.action_required,
@@ -128,7 +131,7 @@ impl Failover {
         }
         match &self.primary {
             None => Some(Problem::NoPrimary),
-            Some(_) if self.is_paused => Some(Problem::FailoverImpaired),
+            Some(_) if self.is_paused || !self.failed.is_empty() => Some(Problem::FailoverImpaired),
             Some(primary) if primary == me && self.ready.is_empty() => Some(Problem::NoSecondary),
             Some(_) => None,
         }

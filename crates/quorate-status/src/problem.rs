@@ -73,6 +73,12 @@ pub enum Problem {
     SingleCopy,
     /// The work of the primary keeps failing.
     PrimaryFailing,
+    /// The primary lost its role while a node's disk was slow to sync.
+    DiskSlow,
+    /// The program of a node failed when it last was the primary, and hasn't served since.
+    ProgramFailed,
+    /// `failover.stop` has lately failed on a node, or has not finished in time.
+    StopCommandFailed,
     /// A node reports that failover is paused, its store doesn't respond, or the primary keeps failing. Only nodes
     /// without failover use this code.
     FailoverImpaired,
@@ -191,6 +197,8 @@ impl Problem {
         Self::MultiMasterBehind,
         Self::Behind,
         Self::MemoryAlmostFull,
+        Self::DiskSlow,
+        Self::StopCommandFailed,
         Self::FailoverImpaired,
         Self::Stopping,
         Self::ServiceUnready,
@@ -220,6 +228,8 @@ impl Problem {
             }
             Self::Behind => WARNING.unready(NotReady::Behind).tag(LACKS, "entries", CATCH_UP_MAX),
             Self::MemoryAlmostFull => WARNING.tag("memory", "full", AT_ONCE),
+            Self::DiskSlow => WARNING.tag("syncs", "slow", AT_ONCE),
+            Self::StopCommandFailed => WARNING.tag("stop", "failed", AT_ONCE),
             Self::FailoverImpaired => WARNING.tag(FAILOVER, "attention", LASTING),
             Self::Stopping => {
                 WARNING.unreliable().unready(NotReady::Stopping).tag("stopping", "true", AT_ONCE)
@@ -248,6 +258,7 @@ impl Problem {
             | Self::LimitNear
             | Self::SingleCopy
             | Self::PrimaryFailing
+            | Self::ProgramFailed
             | Self::JobGaveUp
             | Self::JobFailing
             | Self::JobLosingNodes

@@ -7,7 +7,8 @@ pub use crate::reaper::Adopted;
 #[cfg(target_os = "linux")]
 pub use crate::{
     lock_deadline::LockDeadline,
-    locked_command::{KILL, Kind, LockedCommand, adopt_orphans, pid},
+    locked_command::{KILL, LockedCommand, adopt_orphans, pid},
     process_groups::in_foreground,
+    program::{Order, Program, ProgramSpec, Report, supervise_program},
     signals::{Received, Signals},
 };

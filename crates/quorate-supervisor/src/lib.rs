@@ -11,6 +11,8 @@ mod lock_deadline;
 mod locked_command;
 #[cfg(target_os = "linux")]
 mod process_groups;
+#[cfg(target_os = "linux")]
+mod program;
 #[cfg(unix)]
 mod reaper;
 #[cfg(target_os = "linux")]

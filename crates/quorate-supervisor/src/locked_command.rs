@@ -1,4 +1,4 @@
-//! The supervisor process, which runs the command and signals everything that it starts.
+//! The supervisor process of `quoratectl lock`, which runs the command and signals everything that it starts.
 
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, PipeReader, Write as _};
@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, getppid, kill_process};
 
 use crate::lock_deadline::at_deadline;
-use crate::process_groups::{outside, parent};
+use crate::process_groups::outside;
 use crate::reaper::Adopted;
 use crate::signals::Signals;
 
@@ -31,16 +31,6 @@ pub struct LockedCommand {
     /// The file descriptor of the pipe that carries the lock's deadline.
     deadline: i32,
     parts: Vec<OsString>,
-}
-
-/// Decides how the processes of a command are stopped.
-#[derive(Clone, Copy, Debug)]
-pub enum Kind {
-    /// All of them get SIGTERM, also those that the command leaves in the background.
-    Script,
-    /// A server stops its own workers, so a process gets SIGTERM only once its parent has exited. If the command exits by
-    /// itself, the rest is killed.
-    Server,
 }
 
 impl LockedCommand {
@@ -86,7 +76,7 @@ impl LockedCommand {
     }
 
     /// A command that can't start is an [`ErrorKind::InvalidInput`].
-    pub fn run(&self, kind: Kind) -> io::Result<()> {
+    pub fn run(&self) -> io::Result<()> {
         // SIGTERM comes from the holder, even if its parent ignores it.
         let others = [KILL, Signal::CHILD, Signal::TERM, Signal::CONT];
         let mut signals = Signals::new(&others)?;
@@ -99,10 +89,7 @@ impl LockedCommand {
             return Err(io::Error::other("the process that holds the lock has exited"));
         }
         let command = self.start()?;
-        match kind {
-            Kind::Script => self.supervise(command, &mut signals),
-            Kind::Server => self.supervise_server(command, &mut signals),
-        }
+        self.supervise(command, &mut signals);
         Ok(())
     }
 
@@ -153,38 +140,6 @@ impl LockedCommand {
         }
     }
 
-    /// As [`supervise`](Self::supervise), for a [`Kind::Server`].
-    fn supervise_server(&self, command: Pid, signals: &mut Signals) {
-        let mut adopted = Adopted::new(command);
-        let mut is_killed = false;
-        // The processes that have received SIGTERM, once the server is stopping.
-        let mut terminated = None::<Vec<Pid>>;
-        for received in signals.each() {
-            match received.signal {
-                KILL => is_killed = true,
-                Signal::TERM => {
-                    // Any other sender is a service manager, which has signalled every process itself.
-                    let is_from_holder = received.sender == Some(self.holder);
-                    terminated.get_or_insert_with(|| {
-                        if is_from_holder { Vec::new() } else { processes(command) }
-                    });
-                }
-                Signal::CONT => signal_all(command, Signal::CONT),
-                _ => adopted.reap(),
-            }
-            match adopted.code {
-                Some(code) if !adopted.is_running => std::process::exit(code),
-                Some(_) if terminated.is_none() => is_killed = true,
-                _ => {}
-            }
-            if is_killed {
-                signal_all(command, Signal::KILL);
-            } else if let Some(terminated) = &mut terminated {
-                terminate_children(command, terminated);
-            }
-        }
-    }
-
     fn start(&self) -> io::Result<Pid> {
         let [program, arguments @ ..] = &self.parts[..] else {
             return Err(io::Error::new(ErrorKind::InvalidInput, "no command"));
@@ -219,17 +174,6 @@ impl LockedCommand {
 /// The variable with one part of the command.
 fn variable(index: usize) -> String {
     format!("QUORATE_LOCKED_COMMAND_{index}")
-}
-
-/// Sends SIGTERM once to each child of this process, which includes the orphans that it has adopted.
-fn terminate_children(command: Pid, terminated: &mut Vec<Pid>) {
-    for process in processes(command) {
-        if parent(process) == Some(getpid()) && !terminated.contains(&process) {
-            // An error means that the process has just exited.
-            let _ = kill_process(process, Signal::TERM);
-            terminated.push(process);
-        }
-    }
 }
 
 /// Sends `signal` to everything that the command has started.

@@ -20,25 +20,28 @@ impl Adopted {
 
     /// Waits for all children that have exited. This process must have no other children.
     pub fn reap(&mut self) {
-        loop {
-            match wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
-                // Ctrl-Z must not stop it: it would later resume without its lock or its lease.
-                Ok(Some((stopped, status))) if status.stopped() => {
-                    if status.stopping_signal() == Some(Signal::TSTP.as_raw()) {
-                        // An error means that it has just exited.
-                        let _ = kill_process(stopped, Signal::CONT);
-                    }
-                }
-                Ok(Some((ended, status))) if ended == self.command => {
-                    self.code = Some(code(status));
-                }
-                Ok(Some(_)) => {}
-                Ok(None) => return,
-                Err(_) => {
-                    self.is_running = false;
-                    return;
+        self.is_running = reap_children(|child, code| {
+            if child == self.command {
+                self.code = Some(code);
+            }
+        });
+    }
+}
+
+/// Calls `exited` for each child that has exited, with its exit code as a shell reports it. Returns whether others remain.
+pub(crate) fn reap_children(mut exited: impl FnMut(Pid, i32)) -> bool {
+    loop {
+        match wait(WaitOptions::NOHANG | WaitOptions::UNTRACED) {
+            // Ctrl-Z must not stop it: it would later resume without its lock or its lease.
+            Ok(Some((stopped, status))) if status.stopped() => {
+                if status.stopping_signal() == Some(Signal::TSTP.as_raw()) {
+                    // An error means that it has just exited.
+                    let _ = kill_process(stopped, Signal::CONT);
                 }
             }
+            Ok(Some((child, status))) => exited(child, code(status)),
+            Ok(None) => return true,
+            Err(_) => return false,
         }
     }
 }

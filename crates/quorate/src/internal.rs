@@ -10,7 +10,9 @@ pub use crate::runtime::diagnosis::unserved_api::set_api_served;
 pub use crate::runtime::driver::builder::{with_load_progress, with_supervised_command};
 pub use crate::runtime::driver::start::memory_limit::request_bytes_max;
 pub use crate::runtime::driver::start::reconfigure::reconfigure;
-pub use crate::runtime::handles::failover::set_primary_optional;
+pub use crate::runtime::handles::failover::{
+    failover_stop_max, report_program_failure, report_stop_failure, set_primary_optional,
+};
 pub use crate::runtime::handles::node::{
     current_config, expiry_lag, request_durations, set_api_certificate, sync_durations,
     time_stalled,

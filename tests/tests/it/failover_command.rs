@@ -7,7 +7,7 @@ use std::process::Command;
 use quorate_tests::{Cluster, ClusterOptions, RawHttp};
 use tempfile::TempDir;
 
-use crate::common::{ctl, terminate};
+use crate::common::{ctl, ctl_at, ctl_ok, terminate};
 
 /// Nodes whose commands hold one file lock, and write their token and their supervisor to a file.
 struct Supervised {
@@ -16,11 +16,13 @@ struct Supervised {
 }
 
 impl Supervised {
-    fn start(options: ClusterOptions, script: &str, checks: &str) -> Self {
+    /// `more` continues the section `[failover]`, and `DIR` in it stands for the directory.
+    fn start(options: ClusterOptions, script: &str, more: &str) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
+        let more = more.replace("DIR", &directory.path().display().to_string());
         let file = format!(
             "cluster.min_nodes = {}\n[failover]\nenabled = true\ncommand = '''cd {}; exec 9>lock; \
-             flock -n 9 || touch overlap; echo $QUORATE_LOCK_TOKEN $PPID >>starts; {script}'''\n{checks}",
+             flock -n 9 || touch overlap; echo $QUORATE_LOCK_TOKEN $PPID >>starts; {script}'''\n{more}",
             options.nodes,
             directory.path().display()
         );
@@ -52,6 +54,31 @@ impl Supervised {
         found
     }
 
+    /// One node, which is the home.
+    fn single(script: &str, more: &str) -> Self {
+        Self::start(ClusterOptions::of(1).with_flags(HOME), script, more)
+    }
+
+    fn lines(&self, name: &str) -> Vec<String> {
+        let text = fs::read_to_string(self.path(name)).unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
+    }
+
+    fn wait_for_file(&self, name: &str) {
+        self.cluster.until(|| self.path(name).exists().then_some(()));
+    }
+
+    fn wait_for_status(&self, node: usize, text: &str) {
+        let api = self.cluster.api_address(node);
+        self.cluster.until(|| ctl_at(api, "status").1.contains(text).then_some(()));
+    }
+
+    /// Waits until the last process of the command has exited.
+    fn wait_for_exit(&self) {
+        let lock = File::open(self.path("lock")).expect("the command has started");
+        self.cluster.until(|| lock.try_lock().ok());
+    }
+
     fn wait_for_failure(&self, error: &str) {
         self.cluster.until(|| {
             let (_, status) = self.cluster.client(0).call("GET", "/v1/failover", None)?;
@@ -59,6 +86,8 @@ impl Supervised {
         });
     }
 }
+
+const CHECK: &str = "[health.checks.app]\nexec = 'test -e DIR/works'\ncritical = true\nprimary_only = true\nevery = '200ms'";
 
 /// Ignores SIGTERM, and has a child.
 const STUBBORN: &str = "trap '' TERM; sleep 600 & wait";
@@ -70,30 +99,151 @@ fn signal(name: &str, pid: &str) {
 #[test]
 fn the_command_of_a_frozen_or_killed_node_ends_before_the_next_one_starts() {
     for name in ["STOP", "KILL"] {
+        // The stop command hangs, which must not delay SIGKILL.
+        let more = "failure_threshold = 3\nhealth_check_interval = '1s'\n\
+                    stop = '[ -z \"$QUORATE_LOCK_TOKEN\" ] || { touch DIR/asked; exec sleep 600; }'";
         let mut nodes =
-            Supervised::start(ClusterOptions::default().with_preset("lan"), STUBBORN, "");
+            Supervised::start(ClusterOptions::default().with_preset("lan"), STUBBORN, more);
         nodes.cluster.ready();
         let (old, _) = nodes.primary(&[0, 1, 2]);
         nodes.cluster.daemon(old).unwrap().signal(name).unwrap();
-        nodes.primary(&[(old + 1) % 3, (old + 2) % 3]);
+        let (new, _) = nodes.primary(&[(old + 1) % 3, (old + 2) % 3]);
+        assert!(nodes.path("asked").exists());
+        let failovers = || nodes.cluster.client(new).metric("quorate_failover_automatic_total", "");
+        nodes.cluster.until(|| (failovers()? >= 1.0).then_some(()));
     }
 }
 
 #[test]
 fn the_command_ends_if_the_node_and_the_supervisor_are_killed_together() {
-    let mut nodes = Supervised::start(ClusterOptions::of(1).with_flags(HOME), STUBBORN, "");
+    let mut nodes = Supervised::single(STUBBORN, "stop = 'echo stop >>DIR/stops'");
     let (_, supervisor) = nodes.primary(&[0]);
     nodes.cluster.daemon(0).unwrap().signal("STOP").unwrap();
     signal("-KILL", &supervisor);
     nodes.cluster.kill(0);
-    let lock = File::open(nodes.path("lock")).unwrap();
-    nodes.cluster.until(|| lock.try_lock().ok());
+    nodes.wait_for_exit();
+    assert_eq!(nodes.lines("stops").len(), 2, "at the start, and at the end");
+}
+
+#[test]
+fn a_server_below_a_script_that_ignores_sigterm_gets_it_before_sigkill() {
+    let script =
+        r#"trap : TERM; sh -c 'trap "touch asked; exit" TERM; touch up; sleep 600 & wait'"#;
+    let mut nodes = Supervised::single(script, "stop_timeout = '1s'");
+    nodes.wait_for_file("up");
+    terminate(&mut nodes.cluster, 0);
+    let log = nodes.cluster.log(0);
+    assert!(nodes.path("asked").exists() && log.contains("with `exec`"), "{log}");
+    assert!(!log.contains("is killed") && !log.contains("lost the primary role"), "{log}");
+}
+
+#[test]
+fn a_stop_command_replaces_sigterm_and_also_runs_at_the_start_and_after_a_crash() {
+    let script = "trap 'touch terminated' TERM; mkdir once && exit 3; touch up; \
+                  while [ -e up ]; do sleep 0.1; done; sleep 1";
+    let stop = "stop = 'echo $(cat DIR/starts | wc -l) >>DIR/stops; rm -f DIR/up'";
+    let mut nodes = Supervised::single(script, stop);
+    nodes.wait_for_file("up");
+    terminate(&mut nodes.cluster, 0);
+    assert_eq!(nodes.lines("stops"), ["0", "1", "2"]);
+    assert!(!nodes.path("terminated").exists());
+}
+
+#[test]
+fn a_stop_command_that_fails_or_hangs_shows_in_the_status_of_every_node() {
+    for (stop, text) in [("exit 4", "exited with code 4"), ("sleep 600", "did not finish in time")]
+    {
+        let more =
+            format!("stop = '[ -z \"$QUORATE_LOCK_TOKEN\" ] || {stop}'\nstop_timeout = '1s'");
+        let nodes =
+            Supervised::start(ClusterOptions::of(2).with_flags(HOME), "exec sleep 600", &more);
+        let (old, _) = nodes.primary(&[0, 1]);
+        nodes.cluster.until(|| nodes.cluster.client(1 - old).probe("/secondary").then_some(()));
+        ctl_ok(nodes.cluster.api_address(old), "switchover");
+        nodes.primary(&[1 - old]);
+        nodes.wait_for_status(old, text);
+        nodes.wait_for_status(
+            1 - old,
+            &format!("failover.stop has failed on {}", nodes.cluster.id(old)),
+        );
+    }
+}
+
+#[test]
+fn a_program_whose_check_fails_is_restarted_without_a_successor_unless_recoveries_are_paused() {
+    let nodes = Supervised::single("touch works; exec sleep 600", CHECK);
+    let api = nodes.cluster.api_address(0);
+    let (_, supervisor) = nodes.primary(&[0]);
+    nodes.wait_for_status(0, "All is well");
+    ctl_ok(api, "pause --recoveries");
+    fs::remove_file(nodes.path("works")).unwrap();
+    nodes.wait_for_status(0, "The service is down");
+    // Several checks, each of which could have stopped it.
+    let failures =
+        || nodes.cluster.client(0).call("GET", "/v1/health/app", None)?.1["failures"].as_u64();
+    nodes.cluster.until(|| (failures()? >= 8).then_some(()));
+    assert!(!nodes.cluster.log(0).contains("stopping failover.command"));
+    assert_eq!(nodes.primary(&[0]).1, supervisor);
+
+    ctl_ok(api, "resume");
+    nodes.wait_for_failure("the check of failover.command failed");
+    nodes.wait_for_status(0, "All is well");
+    assert_eq!(nodes.lines("starts").len(), 2);
+}
+
+#[test]
+fn a_release_that_crashes_is_no_successor_until_a_fixed_one_is_deployed() {
+    let script = "rm -f works; rm broken && exit 9; touch works; exec sleep 600";
+    let mut nodes = Supervised::start(ClusterOptions::of(2).with_flags(HOME), script, CHECK);
+    let (old, _) = nodes.primary(&[0, 1]);
+    let new = 1 - old;
+    let api = nodes.cluster.api_address(old).to_owned();
+    let [old_id, new_id] = [old, new].map(|node| nodes.cluster.id(node).to_owned());
+    nodes.cluster.until(|| nodes.cluster.client(new).probe("/secondary").then_some(()));
+    ctl_ok(&api, &format!("switchover {old_id}"));
+
+    fs::write(nodes.path("broken"), "").unwrap();
+    let (code, said) = ctl_at(&api, "switchover");
+    assert!(code == 1 && said.contains("exited with code 9"), "{said}");
+    nodes.primary(&[old]);
+    nodes.wait_for_status(old, &format!("The program of {new_id} failed"));
+    assert!(ctl_ok(&api, "failover").contains(&format!("last resort: {new_id}")));
+    assert!(!nodes.cluster.client(new).probe("/secondary"));
+
+    terminate(&mut nodes.cluster, new);
+    nodes.cluster.start_node(new).unwrap();
+    nodes.cluster.until(|| nodes.cluster.client(new).probe("/secondary").then_some(()));
+    assert!(ctl_ok(&api, "switchover").starts_with(&format!("NORMAL: {new_id} is primary")));
+}
+
+#[test]
+fn the_program_lacks_the_gossip_key_and_nothing_quotes_its_command() {
+    let key = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+    let mut options = ClusterOptions::of(1).with_flags(HOME);
+    options.variables.push(("QUORATE__CLUSTER__KEYRING".into(), key.into()));
+    let nodes = Supervised::start(
+        options,
+        "env >env; exit 1 # hunter2",
+        "stop = 'env >DIR/stop-env # hunter2'",
+    );
+    nodes.wait_for_failure("failover.command exited with code 1");
+    for file in ["env", "stop-env"] {
+        let variables = nodes
+            .cluster
+            .until(|| Some(nodes.lines(file).join("\n")).filter(|it| it.contains("PATH=")));
+        assert!(!variables.contains(key) && !variables.contains("hunter2"), "{variables}");
+    }
+    for path in ["/v1/failover", "/v1/status", "/v1/config"] {
+        let (_, body) = nodes.cluster.client(0).call("GET", path, None).unwrap();
+        assert!(!body.to_string().contains("hunter2"), "{body}");
+    }
+    assert!(!nodes.cluster.log(0).contains("hunter2"));
 }
 
 #[test]
 fn an_exit_kills_the_leftovers_and_is_reported() {
     let script = "trap '' TERM; sleep 600 & mkdir once && exit 7; wait";
-    let nodes = Supervised::start(ClusterOptions::of(1).with_flags(HOME), script, "");
+    let nodes = Supervised::single(script, "");
     nodes.wait_for_failure("failover.command exited with code 7");
     let (_, supervisor) = nodes.primary(&[0]);
     signal("-KILL", &supervisor);
@@ -107,7 +257,7 @@ fn a_stopping_node_lets_the_program_below_the_shell_stop_its_own_worker() {
     let script = r#"sh -c 'stop() { sleep 1; kill -9 $!; wait $!; [ $? = 137 ] && touch clean; }
         trap stop TERM; sleep 600 & touch up; wait'; true"#;
     let check = "[health.checks.app]\nexec = 'false'\ncritical = true\nprimary_only = true";
-    let mut nodes = Supervised::start(ClusterOptions::of(1).with_flags(HOME), script, check);
+    let mut nodes = Supervised::single(script, check);
     nodes.cluster.until(|| nodes.path("up").exists().then_some(()));
     terminate(&mut nodes.cluster, 0);
     assert!(nodes.path("clean").exists(), "{}", nodes.cluster.logs());
@@ -115,11 +265,11 @@ fn a_stopping_node_lets_the_program_below_the_shell_stop_its_own_worker() {
 
 #[test]
 fn a_program_that_is_stopped_for_maintenance_restarts_at_the_resume() {
-    let nodes = Supervised::start(ClusterOptions::of(1).with_flags(HOME), STUBBORN, "");
+    let nodes = Supervised::single("echo $$ >pid; exec sleep 600", "");
     let cluster = &nodes.cluster;
     let (_, supervisor) = nodes.primary(&[0]);
     assert_eq!(ctl(&["--api", cluster.api_address(0), "pause", "--recoveries"]).0, 0);
-    signal("-USR1", &supervisor);
+    signal("-TERM", &cluster.until(|| nodes.lines("pid").pop()));
     cluster.until(|| cluster.log(0).contains("stays stopped").then_some(()));
     assert_eq!(nodes.primary(&[0]).1, supervisor);
     assert_eq!(ctl(&["--api", cluster.api_address(0), "resume"]).0, 0);

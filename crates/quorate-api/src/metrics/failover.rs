@@ -21,6 +21,7 @@ struct Event {
 #[derive(Debug)]
 pub(crate) struct FailoverMetrics {
     events: Family<Event, Counter>,
+    automatic: Counter,
     without_primary: Gauge<f64, AtomicU64>,
     is_primary: Gauge,
     is_failing: Gauge,
@@ -37,6 +38,7 @@ impl Default for FailoverMetrics {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
             events: Family::default(),
+            automatic: Counter::default(),
             without_primary: Gauge::default(),
             is_primary: Gauge::default(),
             is_failing: Gauge::default(),
@@ -53,6 +55,11 @@ impl FailoverMetrics {
             "quorate_failover_events",
             "moves of the primary's role",
             self.events.clone(),
+        );
+        registry.register(
+            "quorate_failover_automatic",
+            "failovers to this node that no operator ordered",
+            self.automatic.clone(),
         );
         registry.register(
             "quorate_failover_without_primary_seconds",
@@ -89,6 +96,8 @@ impl FailoverMetrics {
         for change in &status.changes {
             if change.to == *me && is_new(change.epoch.0, change.at_ms) {
                 self.count(change.kind, "ok");
+                self.automatic
+                    .inc_by((change.is_automatic && change.kind == FailoverKind::Failover).into());
                 let millis = u32::try_from(change.without_primary_ms).unwrap_or(u32::MAX);
                 self.without_primary.inc_by(f64::from(millis) / 1_000.0);
             }

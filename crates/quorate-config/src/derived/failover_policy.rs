@@ -29,12 +29,43 @@ impl Config {
             recovery_wait_time: self.failover.recovery_wait_time,
         };
         // Adapt the preset: a longer timeout alone must not make the configuration invalid.
-        match health_check_interval {
+        let policy = match health_check_interval {
             None => policy.for_elections(election_max),
             Some(_) => policy,
+        };
+        if self.failover_command.is_none() || self.has_failover_timing() {
+            return policy;
         }
+        let for_command = FailoverPolicy {
+            failure_threshold: COMMAND_THRESHOLD,
+            health_check_interval: COMMAND_INTERVAL,
+            ..policy
+        };
+        if for_command.lease() > policy.lease() { for_command } else { policy }
+    }
+
+    /// Whether the user has chosen the lease.
+    fn has_failover_timing(&self) -> bool {
+        self.failover.health_check_interval.is_some()
+            || self.failover.failure_threshold != FailoverConfig::default().failure_threshold
+            || self.origin("failover.failure_threshold").is_some()
+    }
+
+    /// How long writes wait for a silent data node beside a witness, unless the user has chosen that.
+    pub(super) fn default_single_copy_after(&self) -> Duration {
+        let election_max = self.election_config().election_max;
+        if !self.failover.enabled {
+            return election_max;
+        }
+        // The leader checks its followers twice in this time, so a renewal can wait half as long again.
+        election_max.min(self.failover_policy().tolerated_silence() * 2 / 3)
     }
 }
+
+/// A program that loses its role must start again, so it gets a lease of 9.4 s. With frequent renewals, that outlasts a pause
+/// of 4 s.
+const COMMAND_THRESHOLD: u32 = 20;
+const COMMAND_INTERVAL: Duration = Duration::from_millis(470);
 
 #[cfg(test)]
 mod tests {
@@ -56,6 +87,43 @@ mod tests {
         let short = format!("{slow}[failover]\nhealth_check_interval = '500ms'\n");
         let error = Config::builder().file(&short).enable_failover().build().unwrap_err();
         assert!(error.to_string().contains("raise failover.health_check_interval to"), "{error}");
+    }
+
+    #[test]
+    fn a_command_gets_a_long_lease_unless_the_user_has_set_the_timing() {
+        for (options, lease_ms) in [
+            ("", 9_400),
+            ("election.timing = 'fast'", 9_400),
+            ("election.timing = 'wan'", 15_000),
+            ("failover.health_check_interval = '500ms'", 1_500),
+            ("failover.failure_threshold = 3", 1_500),
+        ] {
+            let file = format!("failover.command = 'serve'\n{options}");
+            let config = Config::builder().file(&file).enable_failover().build().unwrap();
+            assert_eq!(config.failover_policy().lease().as_millis(), lease_ms, "{options}");
+        }
+    }
+
+    #[test]
+    fn the_options_of_a_command_are_checked_and_its_text_is_never_shown() {
+        let build =
+            |options: &str| Config::builder().file(&format!("[failover]\n{options}")).build();
+        for (options, error) in [
+            ("stop = 'halt hunter2'", "apply to failover.command"),
+            ("stop_timeout = '20s'", "apply to failover.command"),
+            ("command = 'serve hunter2'\nstop = ' '", "failover.stop must be"),
+            ("command = 'serve hunter2'\nstop_timeout = 0", "above zero"),
+            ("command = ['serve', 'hunter2']", "failover.command"),
+            ("command = 'serve'\nstop = ['halt', 'hunter2']", "failover.stop"),
+            ("command = 'serve hunter2", "line 2"),
+        ] {
+            let text = build(options).unwrap_err().to_string();
+            assert!(text.contains(error) && !text.contains("hunter2"), "{options}: {text}");
+        }
+        let config =
+            build("command = 'serve hunter2'\nstop = 'halt hunter2'\nstop_timeout = 20").unwrap();
+        assert_eq!(config.failover_stop.timeout, Duration::from_secs(20));
+        assert!(config.options().all(|option| !option.value.contains("hunter2")));
     }
 
     #[test]

@@ -130,7 +130,7 @@ impl Config {
             single_copy_after: self
                 .replication
                 .single_copy_after
-                .unwrap_or_else(|| self.election_config().election_max),
+                .unwrap_or_else(|| self.default_single_copy_after()),
             ..Default::default()
         }
     }

@@ -1,11 +1,13 @@
 //! The section `[failover]`: the role of this node, and when the primary is replaced.
 
+use std::fmt;
 use std::time::Duration;
 
-use quorate_failover::{FailoverPolicy, FailoverRole};
+use quorate_failover::{FailoverPolicy, FailoverRole, HANDOVER};
 use serde::{Deserialize, Serialize};
 
 use crate::error::ConfigError;
+use crate::secret::SHOWN;
 
 /// Failover: one of the nodes is the primary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +22,7 @@ pub struct FailoverConfig {
     /// The number of intervals without a sign of life after which the primary is replaced. Default 3.
     pub failure_threshold: u32,
     /// The interval; absent: 250 ms, 500 ms or 5 s for `election.timing` `fast`, `lan` or `wan`, or more for
-    /// a longer election timeout.
+    /// a longer election timeout. With `failover.command`, it and the threshold default to a lease of 9.4 s.
     #[serde(with = "humantime_serde")]
     pub health_check_interval: Option<Duration>,
     /// How long the home must be ready before the role returns to it. Default 60 s.
@@ -46,16 +48,64 @@ impl Default for FailoverConfig {
     }
 }
 
-/// Removes `failover.command` from `tables`. A field for it would break programs that construct a [`FailoverConfig`].
-pub(crate) fn take_command(tables: &mut toml::Table) -> Result<Option<String>, ConfigError> {
-    let section = tables.get_mut("failover").and_then(toml::Value::as_table_mut);
-    match section.and_then(|section| section.remove("command")) {
+/// How `quorated` stops `failover.command`. In a file, these options belong to the section `failover`.
+#[derive(Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FailoverStopConfig {
+    /// The option `failover.stop`: a shell command that stops the program, in place of SIGTERM.
+    pub command: Option<String>,
+    /// The option `failover.stop_timeout`: how long the program may take to stop in a planned move. Default 10 s.
+    pub timeout: Duration,
+}
+
+impl Default for FailoverStopConfig {
+    fn default() -> Self {
+        Self { command: None, timeout: HANDOVER }
+    }
+}
+
+impl fmt::Debug for FailoverStopConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let command = self.command.as_ref().map(|_| SHOWN);
+        f.debug_struct("FailoverStopConfig")
+            .field("command", &command)
+            .field("timeout", &self.timeout)
+            .finish()
+    }
+}
+
+impl FailoverStopConfig {
+    /// Removes these options from `tables`.
+    pub(crate) fn take(tables: &mut toml::Table) -> Result<Self, ConfigError> {
+        let timeout = match take(tables, "stop_timeout") {
+            None => HANDOVER,
+            Some(value) => humantime_serde::deserialize(value.clone()).map_err(|_| {
+                ConfigError::WrongValue {
+                    key: "failover.stop_timeout".to_owned(),
+                    value: value.to_string(),
+                    wanted: "a duration, such as 30s".to_owned(),
+                }
+            })?,
+        };
+        Ok(Self { command: take_command(tables, "stop")?, timeout })
+    }
+}
+
+/// Removes the shell command `failover.NAME` from `tables`.
+pub(crate) fn take_command(
+    tables: &mut toml::Table,
+    name: &str,
+) -> Result<Option<String>, ConfigError> {
+    match take(tables, name) {
         None => Ok(None),
         Some(toml::Value::String(command)) if !command.trim().is_empty() => Ok(Some(command)),
-        Some(value) => Err(ConfigError::WrongValue {
-            key: "failover.command".to_owned(),
-            value: value.to_string(),
-            wanted: "a shell command as one string".to_owned(),
-        }),
+        Some(_) => Err(ConfigError::Syntax(format!(
+            "failover.{name} must be a shell command, as one string"
+        ))),
     }
+}
+
+/// A field for the option `failover.NAME` would break programs that construct a [`FailoverConfig`].
+fn take(tables: &mut toml::Table, name: &str) -> Option<toml::Value> {
+    tables.get_mut("failover")?.as_table_mut()?.remove(name)
 }

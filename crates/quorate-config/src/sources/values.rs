@@ -10,9 +10,8 @@ use crate::option_table::{Key, Shape};
 /// The value of an option from the text of a variable, a flag or a quoted value.
 pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
     let given = text;
-    // The quotes of a command are for the shell.
-    let text =
-        if key.shape.is_secret() || key.name == "failover.command" { text } else { bare(text) };
+    // Quotes belong to a secret, such as a shell command.
+    let text = if key.shape.is_secret() { text } else { bare(text) };
     let wrong = |wanted: &'static str| ConfigError::WrongValue {
         key: key.name.to_owned(),
         // The URL of a check may hold a password.

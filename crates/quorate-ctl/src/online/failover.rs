@@ -1,6 +1,7 @@
 //! `quoratectl failover`, `switchover`, `failback`, `pause` and `resume`: shows the primary and
 //! moves its role.
 
+use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -114,6 +115,12 @@ impl Order {
         // If the target is primary already, the response is the earlier change that made it so.
         let has_target = body.get("to").is_some() || matches!(self, Self::Failback);
         let before = if has_target { api.get("/v1/failover").ok() } else { None };
+        if !matches!(self, Self::Pause | Self::Resume) && io::stderr().is_terminal() {
+            let _ = writeln!(
+                io::stderr(),
+                "waiting until the primary has stopped, and the next one serves"
+            );
+        }
         let done = api.call("POST", &format!("/v1/failover/{name}"), Some(body), MOVE_MAX)?;
         if api.output.print_json(&done) {
             return Ok(());
@@ -166,6 +173,11 @@ fn print_primary(status: &Value) {
     let ready: Vec<&str> = texts(&status["secondary_nodes"]).collect();
     let ready = if ready.is_empty() { "no other node".to_owned() } else { ready.join(", ") };
     print_line(&format!("ready to take over: {ready}"));
+    for node in texts(&status["failed_nodes"]) {
+        print_line(&format!(
+            "only as a last resort: {node}, whose program failed and hasn't served since"
+        ));
+    }
     let failure = &status["last_failure"];
     if let Some(error) = failure["error"].as_str() {
         let node = failure["node"].as_str().unwrap_or_default();
@@ -173,5 +185,5 @@ fn print_primary(status: &Value) {
     }
 }
 
-/// Longer than any move takes with the default settings.
-const MOVE_MAX: Duration = Duration::from_secs(30);
+/// The node ends a move sooner, unless `failover.stop_timeout` is very long.
+const MOVE_MAX: Duration = Duration::from_secs(900);

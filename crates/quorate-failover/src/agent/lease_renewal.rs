@@ -2,7 +2,7 @@
 
 use quorate_core::{FencingToken, Instant, Outbox, mutant};
 
-use crate::agent::{Agent, HANDOVER, Held, Phase, Ready};
+use crate::agent::{Agent, Held, Phase, Ready};
 use crate::io::{Lock, Output};
 
 impl Held {
@@ -55,7 +55,7 @@ impl Agent {
         let held = match &mut self.phase {
             Phase::Confirming { held, .. } => held,
             Phase::Acting { held, ending_since } => {
-                let is_late = ending_since.is_some_and(|since| since + HANDOVER <= now);
+                let is_late = ending_since.is_some_and(|since| since + self.handover <= now);
                 if is_late && !mutant!("extend-without-end") {
                     return;
                 }

@@ -2,21 +2,22 @@
 
 mod lease_renewal;
 mod orders;
+mod record_changes;
 mod standing;
 mod step_down;
 mod takeover;
 
 use std::time::Duration;
 
-use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, millis, mutant};
+use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, mutant};
 
 use self::standing::Standing;
 use self::takeover::RenewalCount;
-use crate::config::{AgentConfig, FailoverMode, FailoverRole};
-use crate::fitness::{Assessment, Fitness};
+use crate::config::{AgentConfig, FailoverMode, FailoverRole, HANDOVER};
+use crate::fitness::Assessment;
 use crate::io::{Input, Lock, Output, Reply};
-use crate::record::{Candidate, LaterFields, Record};
-use crate::view::{Holder, View};
+use crate::record::Record;
+use crate::view::View;
 
 /// Makes this node the primary when it is its turn, as a [`Machine`] that emits calls of a lock service.
 ///
@@ -24,6 +25,8 @@ use crate::view::{Holder, View};
 #[derive(Debug)]
 pub struct Agent {
     config: AgentConfig,
+    /// How long the program may take to finish.
+    handover: Duration,
     phase: Phase,
     /// Shows the other nodes that this one can become primary.
     ready: Ready,
@@ -91,15 +94,13 @@ enum Write {
     Answered,
 }
 
-/// How long the program may take to finish its work before the role is taken away.
-pub const HANDOVER: Duration = Duration::from_secs(10);
-
 impl Agent {
     /// Creates an agent that starts at `now`. Call `wake` at once.
     #[must_use]
     pub const fn new(config: AgentConfig, now: Instant) -> Self {
         Self {
             config,
+            handover: HANDOVER,
             phase: Phase::Waiting,
             ready: Ready::No(now),
             is_wanted: false,
@@ -118,6 +119,18 @@ impl Agent {
             write: Write::Seen,
             deadline: Some(now),
         }
+    }
+
+    /// Gives the program this time to finish, in place of [`HANDOVER`].
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn with_handover(mut self, handover: Duration) -> Self {
+        self.handover = handover;
+        self
+    }
+
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn handover(&self) -> Duration {
+        self.handover
     }
 
     /// The settings.
@@ -365,61 +378,6 @@ impl Agent {
         if let Some(view) = &mut self.view {
             view.holder = None;
         }
-    }
-
-    // The record.
-
-    /// Makes the change of the record that is due, if any. The next one waits for a newer view.
-    fn change_record(&mut self, now: Instant, out: &mut Outbox<Output>) {
-        if self.write != Write::Seen {
-            return;
-        }
-        let Some(view) = &self.view else { return };
-        if let Some(record) = self.changed_record(now, view) {
-            out.push(Output::Write { version: view.version, record: Box::new(record) });
-            self.write = Write::Sent;
-        }
-    }
-
-    fn changed_record(&self, now: Instant, view: &View) -> Option<Record> {
-        let policy = &self.config.policy;
-        let me = self.me();
-        let mut record = view.record.clone();
-        if let Phase::Confirming { held, is_recorded: false, .. } = &self.phase {
-            // After the lease, the view may have the epoch of a later primary, which must stay the last one.
-            if held.lease.until() <= now {
-                return None;
-            }
-            record.begin(me, held.ticket, view.wall_ms, millis(self.gap(now, &view.record)));
-            return Some(record);
-        }
-        let Assessment { fitness, has_checks, .. } = *self.standing.own();
-        let own = Candidate {
-            priority: self.config.priority,
-            mode: policy.mode(),
-            is_degraded: fitness == Fitness::Impaired,
-            lacks_quorum: fitness == Fitness::Partitioned,
-            must_accept: has_checks,
-            later: LaterFields::new(),
-        };
-        let is_home = self.config.role == FailoverRole::Primary && record.home.is_none();
-        let is_known = record.candidates.get(me) == Some(&own) && !is_home;
-        if self.config.role != FailoverRole::Standby && !is_known {
-            // Two nodes that aren't ready would evict each other forever.
-            let primary = view.holder.as_ref().and_then(Holder::node);
-            let is_present =
-                |node: &NodeId| view.ready.contains(node) || primary.as_ref() == Some(node);
-            let may_evict = matches!(self.ready, Ready::Yes(_)) || is_present(me);
-            record.register(me, own, |node| may_evict && !is_present(node));
-            if is_home {
-                record.home = Some(me.clone());
-            }
-            if record != view.record {
-                return Some(record);
-            }
-        }
-        record.order = self.next_order(now, view);
-        (record.order != view.record.order).then_some(record)
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::{Instant, millis, mutant};
 
-use crate::agent::{Agent, HANDOVER, Phase, Ready};
+use crate::agent::{Agent, Phase, Ready};
 use crate::fitness::Fitness;
 use crate::record::{ChangeKind, Order, Record};
 use crate::view::View;
@@ -46,7 +46,7 @@ impl Agent {
     /// The order that the record should have.
     pub(super) fn next_order(&self, now: Instant, view: &View) -> Option<Order> {
         let Some(order) = &view.record.order else { return self.own_order(now, view) };
-        let is_old = self.order_since + HANDOVER + self.config.policy.lease() * 2 <= now;
+        let is_old = self.order_since + view.handover_max() + self.config.policy.lease() * 2 <= now;
         if (is_old && !mutant!("order-without-end")) || self.withdraws(order, view) {
             return None;
         }
@@ -84,6 +84,9 @@ impl Agent {
 
     /// The order that this agent issues automatically (rules R3 and R4).
     fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
+        if let Some(order) = self.return_order(view) {
+            return Some(order);
+        }
         if !self.is_automatic(&view.record) {
             return None;
         }
@@ -92,6 +95,20 @@ impl Agent {
         } else {
             self.failback_order(now, view)
         }
+    }
+
+    /// Undoes an operator's move to this node, whose program has failed before it served. This is a part of that move, so it
+    /// also happens while failover is manual.
+    fn return_order(&self, view: &View) -> Option<Order> {
+        let change = view.record.unconfirmed_move()?;
+        let from = change.from.clone()?;
+        let has_failed = self.standing.own().program.failed_in == change.epoch;
+        if !has_failed || from == *self.me() || view.fitness(&from) <= Fitness::Failed {
+            return None;
+        }
+        let reason = format!("the program of {} failed before it served", self.me());
+        let order = Order::automatic(view.version, from, ChangeKind::Failover, &reason);
+        Some(Order { is_automatic: false, ..order })
     }
 
     /// The primary hands over if it stops, or if a ready node has been strictly better for a lease.
@@ -119,6 +136,10 @@ impl Agent {
 
     fn failback_order(&self, now: Instant, view: &View) -> Option<Order> {
         if now < self.away_since? + self.config.policy.recovery_wait_time {
+            return None;
+        }
+        // A switchover moves the home only once the program has started.
+        if view.record.unconfirmed_move().is_some() {
             return None;
         }
         if view.record.is_flapping(view.wall_ms) && !mutant!("failback-without-limit") {

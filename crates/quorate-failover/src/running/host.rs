@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::BoxFuture;
+use quorate_core::{BoxFuture, FencingToken};
 
 use crate::fitness::Assessment;
 
@@ -14,6 +14,11 @@ pub trait Host: Send + 'static {
     /// Runs the critical checks again.
     fn recheck(&self) -> BoxFuture<'static, ()>;
 
-    /// Tells the checks whether the program acts as primary, and whether an operator has paused recoveries.
-    fn follow(&mut self, is_primary: bool, are_recoveries_paused: bool);
+    /// Tells the checks in which epoch the program acts as primary, if it does, and whether an operator has paused recoveries.
+    fn follow(&mut self, epoch: Option<FencingToken>, are_recoveries_paused: bool);
+
+    /// How long the program may take to finish, if not [`HANDOVER`](crate::HANDOVER).
+    fn handover(&self, _lease: Duration) -> Option<Duration> {
+        None
+    }
 }

@@ -6,6 +6,7 @@
 mod deprecated;
 mod host;
 mod lock_service_calls;
+mod move_error;
 mod role;
 pub(crate) mod switchover;
 mod task;
@@ -22,10 +23,10 @@ use tokio::sync::{mpsc, oneshot};
 
 pub use self::host::Host;
 use self::lock_service_calls::Group;
-pub use self::switchover::MoveError;
+pub use self::move_error::MoveError;
 use self::task::{Command, Granted, Task};
 use crate::agent::Agent;
-use crate::config::{AgentConfig, FailoverPolicy, FailoverRole, PolicyError};
+use crate::config::{AgentConfig, FailoverPolicy, FailoverRole, HANDOVER, PolicyError};
 use crate::status::FailoverStatus;
 use crate::view::View;
 
@@ -39,6 +40,7 @@ pub struct Failover<S> {
     /// The task of the agent, or the reason why there is none.
     commands: Result<mpsc::Sender<Command<S>>, Arc<str>>,
     lease: Duration,
+    handover: Duration,
     /// Why the lock service has failed. Set before the task ends.
     failure: Arc<OnceLock<Unanswered>>,
 }
@@ -74,7 +76,12 @@ pub fn record_key(options: &FailoverOptions) -> String {
 
 impl<S> Clone for Failover<S> {
     fn clone(&self) -> Self {
-        Self { commands: self.commands.clone(), lease: self.lease, failure: self.failure.clone() }
+        Self {
+            commands: self.commands.clone(),
+            lease: self.lease,
+            handover: self.handover,
+            failure: self.failure.clone(),
+        }
     }
 }
 
@@ -107,18 +114,24 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         let lease = policy.lease();
         let life = format!("{:x}", entropy());
         let config = AgentConfig { node, life, role, priority, policy };
-        let agent = Agent::new(config, BootClock.now());
+        let handover = host.as_ref().and_then(|host| host.handover(lease)).unwrap_or(HANDOVER);
+        let agent = Agent::new(config, BootClock.now()).with_handover(handover);
         let (commands, received) = mpsc::channel(COMMANDS_MAX);
         let failure = Arc::new(OnceLock::new());
         let task = Task::new(Group::new(service, &group), agent, host);
         tokio::spawn(task.run(received, failure.clone()));
-        Ok(Self { commands: Ok(commands), lease, failure })
+        Ok(Self { commands: Ok(commands), lease, handover, failure })
     }
 
     /// Failover that is not enabled. Each call fails with `reason`, which should say how to enable it.
     #[must_use]
     pub fn off(reason: &str) -> Self {
-        Self { commands: Err(reason.into()), lease: Duration::ZERO, failure: Arc::default() }
+        Self {
+            commands: Err(reason.into()),
+            lease: Duration::ZERO,
+            handover: Duration::ZERO,
+            failure: Arc::default(),
+        }
     }
 
     /// How long the role lasts without an extension. This is longer than the policy says if the lock service needs more
@@ -236,6 +249,12 @@ pub fn start_on<S: LockService + Clone + 'static>(
     options: FailoverOptions,
 ) -> Result<Failover<S>, PolicyError> {
     Failover::spawn(service, node, options, Some(Box::new(host)))
+}
+
+/// How long the program of this node may take to finish.
+#[must_use]
+pub const fn handover_of<S>(failover: &Failover<S>) -> Duration {
+    failover.handover
 }
 
 /// Tells the task that a caller no longer waits for the role.

@@ -2,69 +2,23 @@
 
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, Instant, LockService, NodeId, Unanswered};
+use quorate_core::{BootClock, Clock as _, FencingToken, Instant, LockService, NodeId, Unanswered};
 use tokio::sync::oneshot;
 
 use super::Failover;
 use super::lock_service_calls::Group;
+use super::move_error::MoveError;
 use super::task::Command;
-use crate::agent::HANDOVER;
+use crate::config::HANDOVER;
 use crate::record::{Change, ChangeKind, Record};
 use crate::view::{Holder, View};
-
-/// Why the role did not move.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum MoveError {
-    /// Nothing was changed.
-    #[error(
-        "{to} is not ready to become primary: start its program and wait until it is healthy; ready \
-         are: {}", listed(.ready)
-    )]
-    NotReady {
-        /// The node that was named.
-        to: NodeId,
-        /// The nodes that are ready.
-        ready: Vec<NodeId>,
-    },
-    /// Nothing was changed.
-    #[error(
-        "no other node is ready to become primary: start the program on another node, and make its critical checks pass"
-    )]
-    NoCandidate,
-    /// Nothing was changed: there is no home before the first primary.
-    #[error("there is no home yet: name a node and switch over to it")]
-    NoHome,
-    /// The order was carried out by another node, or replaced, or it was too old.
-    #[error("{to} did not become primary; the last primary is {}", .last.as_ref().map_or("unknown", NodeId::as_str))]
-    NotMoved {
-        /// The node that should have become primary.
-        to: NodeId,
-        /// The newest primary.
-        last: Option<NodeId>,
-    },
-    /// Nothing was changed: failover is off, or this node stops.
-    #[error(transparent)]
-    NotRunning(#[from] Unanswered),
-    /// The role may still move, so check the status. Name the node if you repeat the order, because without a node it
-    /// may move the role once more.
-    #[error("the outcome is unknown after {waited:?}: check the status before you retry ({cause})")]
-    Unknown {
-        /// How long the call has waited.
-        waited: Duration,
-        /// The last error.
-        cause: String,
-    },
-}
-
-fn listed(nodes: &[NodeId]) -> String {
-    let names: Vec<&str> = nodes.iter().map(NodeId::as_str).collect();
-    if names.is_empty() { "none".to_owned() } else { names.join(", ") }
-}
 
 impl<S: LockService + Clone + 'static> Failover<S> {
     /// Moves the role to `to`, or to the best ready node, and makes that node the home. Returns when its
     /// program acts. That node first runs its critical checks again, and nothing moves if one of them fails.
+    ///
+    /// If the program has critical checks that run only on the primary, this also waits until they pass. If they fail, the
+    /// role returns and the home stays.
     ///
     /// If `to` holds the role already, it only becomes the home. The result is then the earlier change that made it
     /// primary, and doesn't show that its program still acts.
@@ -92,9 +46,8 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     ///
     /// Dropping the future does not cancel the move.
     pub async fn attempt_failback(&self) -> Result<Change, MoveError> {
-        let end = BootClock.now() + self.patience();
         let group = self.group().await?;
-        let view = self.look(&group, end, 0, Duration::ZERO).await?;
+        let view = self.look(&group, self.deadline(HANDOVER), 0, Duration::ZERO).await?;
         let home = view.record.home.ok_or(MoveError::NoHome)?;
         let reason = "an operator has sent the role home";
         self.move_role(Some(home), ChangeKind::Failback, reason).await
@@ -141,7 +94,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
             change(record);
             Ok(())
         };
-        self.edit(BootClock.now() + self.patience(), edit).await
+        self.edit(self.deadline(HANDOVER), edit).await
     }
 
     /// As [`switch_over`](Self::switch_over) and the others, with a reason for the history.
@@ -155,54 +108,125 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         kind: ChangeKind,
         reason: &str,
     ) -> Result<Change, MoveError> {
-        let end = BootClock.now() + self.patience();
-        // Once chosen, the target is fixed, because a retry must not move the role a second time.
-        let mut target = to;
-        let before = self
-            .edit(end, |view, record| {
-                let primary = holder(view);
-                let ready = view.ranking();
-                let best = ready.iter().find(|node| primary.as_ref() != Some(*node));
-                let to = target.clone().or_else(|| best.cloned()).ok_or(MoveError::NoCandidate)?;
-                target = Some(to.clone());
-                // A primary that is handing over is about to lose the role, and isn't ready to take it again yet.
-                let is_leaving = record
-                    .order
-                    .as_ref()
-                    .is_some_and(|order| order.to != to && view.ready.contains(&order.to));
-                if primary.as_ref() == Some(&to) && !is_leaving {
-                    if kind == ChangeKind::Switchover {
-                        record.home = Some(to);
-                    }
-                    return Ok(None);
+        let Ordered { to, after, handover } = self.order_move(to, kind, reason).await?;
+        let change = self.moved(&to, after, self.deadline(handover)).await?;
+        if !change.has_not_served {
+            return Ok(change);
+        }
+        let change = self.served(&change).await?;
+        if after.is_none() {
+            // The node had the role already, so no order has made it the home.
+            self.order_move(Some(to), kind, reason).await?;
+        }
+        Ok(change)
+    }
+
+    async fn order_move(
+        &self,
+        mut target: Option<NodeId>,
+        kind: ChangeKind,
+        reason: &str,
+    ) -> Result<Ordered, MoveError> {
+        let order = |view: &View, record: &mut Record| {
+            let primary = holder(view);
+            let ready = view.ranking();
+            let best =
+                ready.iter().find(|node| primary.as_ref() != Some(*node) && !view.has_failed(node));
+            let to = target.clone().or_else(|| best.cloned()).ok_or(MoveError::NoCandidate)?;
+            // Once chosen, the target is fixed, because a retry must not move the role a second time.
+            target = Some(to.clone());
+            let handover = view.handover_max();
+            // A primary that is handing over is about to lose the role, and isn't ready to take it again yet.
+            let is_leaving = record
+                .order
+                .as_ref()
+                .is_some_and(|order| order.to != to && view.ready.contains(&order.to));
+            if primary.as_ref() == Some(&to) && !is_leaving {
+                let has_served = record.changes.last().is_none_or(|change| !change.has_not_served);
+                if kind == ChangeKind::Switchover && has_served {
+                    record.home = Some(to.clone());
                 }
-                if !view.ready.contains(&to) {
-                    return Err(MoveError::NotReady { to, ready });
-                }
-                record.order(view.version, to, kind, reason);
-                Ok(Some(view.record.epoch()))
-            })
-            .await?;
-        let to = target.ok_or(MoveError::NoCandidate)?;
-        let group = self.group().await?;
-        let mut seen = 0;
-        let mut wait = Duration::ZERO;
-        loop {
-            let view = self.look(&group, end, seen, wait).await?;
+                return Ok(Ordered { to, after: None, handover });
+            }
+            if !view.ready.contains(&to) {
+                return Err(MoveError::NotReady { to, ready });
+            }
+            record.order(view.version, to.clone(), kind, reason);
+            Ok(Ordered { to, after: Some(view.record.epoch()), handover })
+        };
+        self.edit(self.deadline(HANDOVER), order).await
+    }
+
+    /// Waits for a change that makes `to` the primary, `after` that epoch.
+    async fn moved(
+        &self,
+        to: &NodeId,
+        after: Option<FencingToken>,
+        deadline: Deadline,
+    ) -> Result<Change, MoveError> {
+        let outcome = |view: &View| {
             let record = &view.record;
-            let is_new = |change: &&Change| before.is_none_or(|before| change.epoch > before);
+            let is_new = |change: &&Change| after.is_none_or(|after| change.epoch > after);
             let mut changes = record.changes.iter().rev().take_while(is_new);
-            if let Some(change) = changes.find(|change| change.to == to) {
-                return Ok(change.clone());
+            if let Some(change) = changes.find(|change| change.to == *to) {
+                return Some(Ok(change.clone()));
             }
-            if record.order.is_none() {
-                if before == Some(record.epoch()) && !view.ready.contains(&to) {
-                    return Err(MoveError::NotReady { to, ready: view.ranking() });
+            let to = to.clone();
+            match record.order {
+                Some(_) => None,
+                None if after == Some(record.epoch()) && !view.ready.contains(&to) => {
+                    Some(Err(MoveError::NotReady { to, ready: view.ranking() }))
                 }
-                return Err(MoveError::NotMoved { to, last: record.last_primary().cloned() });
+                None => Some(Err(MoveError::NotMoved { to, last: record.last_primary().cloned() })),
             }
-            seen = view.seen;
-            wait = self.lease / 3;
+        };
+        self.watch(deadline, outcome).await?
+    }
+
+    /// Waits until the program that began with `change` has passed its checks, or has lost the role.
+    async fn served(&self, change: &Change) -> Result<Change, MoveError> {
+        let outcome = |view: &View| {
+            let same = view.record.changes.iter().find(|it| it.epoch == change.epoch);
+            let served = same.filter(|it| !it.has_not_served);
+            let has_role = view.holder.as_ref().is_some_and(|it| it.ticket == change.epoch);
+            (served.is_some() || !has_role).then(|| served.cloned())
+        };
+        match self.watch(Deadline::after(START_MAX), outcome).await? {
+            Some(change) => Ok(change),
+            None => {
+                let cause = self.why_ended(change.epoch).await;
+                Err(MoveError::NotServed { to: change.to.clone(), cause })
+            }
+        }
+    }
+
+    /// The error that ended `epoch`. A node records it only after it has released the role.
+    async fn why_ended(&self, epoch: FencingToken) -> String {
+        let mut reason = "it lost its lock".to_owned();
+        let failure = |view: &View| {
+            if let Some(next) = view.record.changes.iter().find(|change| change.epoch > epoch) {
+                reason.clone_from(&next.reason);
+            }
+            let failure = view.record.last_failure.as_ref().filter(|it| it.epoch == epoch)?;
+            Some(failure.error.clone())
+        };
+        let error = self.watch(Deadline::after(self.lease / 3), failure).await;
+        error.unwrap_or(reason)
+    }
+
+    /// Reads the shared view after each change, until `outcome` returns something.
+    async fn watch<T>(
+        &self,
+        deadline: Deadline,
+        mut outcome: impl FnMut(&View) -> Option<T>,
+    ) -> Result<T, MoveError> {
+        let group = self.group().await?;
+        let mut view = self.look(&group, deadline, 0, Duration::ZERO).await?;
+        loop {
+            if let Some(outcome) = outcome(&view) {
+                return Ok(outcome);
+            }
+            view = self.look(&group, deadline, view.seen, self.lease / 3).await?;
         }
     }
 
@@ -213,19 +237,19 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     }
 
     /// Longer than any move takes: an agent removes an order after this time.
-    fn patience(&self) -> Duration {
-        HANDOVER + self.lease * 3
+    fn deadline(&self, handover: Duration) -> Deadline {
+        Deadline::after(handover + self.lease * 3)
     }
 
     /// Changes the record. If the response is lost, the same change is made again.
     async fn edit<T>(
         &self,
-        end: Instant,
+        deadline: Deadline,
         mut change: impl FnMut(&View, &mut Record) -> Result<T, MoveError>,
     ) -> Result<T, MoveError> {
         let group = self.group().await?;
         loop {
-            let view = self.look(&group, end, 0, Duration::ZERO).await?;
+            let view = self.look(&group, deadline, 0, Duration::ZERO).await?;
             let mut record = view.record.clone();
             let done = change(&view, &mut record)?;
             if record == view.record {
@@ -238,26 +262,23 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 Ok(Err(error)) => error,
             };
             tokio::time::sleep(self.lease / 30).await;
-            if is_permanent(&error) || BootClock.now() >= end {
+            if is_permanent(&error) || deadline.has_passed() {
                 // An earlier attempt may have taken effect.
-                return Err(MoveError::Unknown {
-                    waited: self.patience(),
-                    cause: error.to_string(),
-                });
+                return Err(MoveError::Unknown { waited: deadline.wait, cause: error.to_string() });
             }
         }
     }
 
-    /// Reads the shared view, and retries until `end` if the service does not respond.
+    /// Reads the shared view, and retries until the `deadline` if the service does not respond.
     async fn look(
         &self,
         group: &Group<S>,
-        end: Instant,
+        deadline: Deadline,
         seen: u64,
         wait: Duration,
     ) -> Result<View, MoveError> {
-        let mut cause = "the role has not moved yet".to_owned();
-        while BootClock.now() < end {
+        let mut cause = "the move has not ended yet".to_owned();
+        while !deadline.has_passed() {
             match tokio::time::timeout(self.lease + wait, group.look(seen, wait)).await {
                 Ok(Ok(view)) => return Ok(view),
                 Ok(Err(error)) => {
@@ -270,9 +291,37 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 Err(_) => "the lock service is not responding".clone_into(&mut cause),
             }
         }
-        Err(MoveError::Unknown { waited: self.patience(), cause })
+        Err(MoveError::Unknown { waited: deadline.wait, cause })
     }
 }
+
+/// A move that is under way.
+struct Ordered {
+    to: NodeId,
+    /// The epoch before the move; `None` if `to` has the role already.
+    after: Option<FencingToken>,
+    /// How long the primary may take to finish.
+    handover: Duration,
+}
+
+#[derive(Clone, Copy)]
+struct Deadline {
+    end: Instant,
+    wait: Duration,
+}
+
+impl Deadline {
+    fn after(wait: Duration) -> Self {
+        Self { end: BootClock.now() + wait, wait }
+    }
+
+    fn has_passed(self) -> bool {
+        BootClock.now() >= self.end
+    }
+}
+
+/// How long a move waits for the program's checks. They fail by themselves after their start period.
+const START_MAX: Duration = Duration::from_secs(600);
 
 /// As [`stop`](Failover::stop), for a node that starts another agent right away. If it is the primary, the other nodes
 /// leave the role to it for one lease.
@@ -290,7 +339,7 @@ pub async fn stop_for_restart<S: LockService + Clone + 'static>(failover: &Failo
             Ok(())
         };
         // Without the reservation, the role moves as it does at any other stop.
-        let _ = failover.edit(BootClock.now() + failover.lease, reserve).await;
+        let _ = failover.edit(Deadline::after(failover.lease), reserve).await;
     }
     failover.stop().await;
 }

@@ -15,7 +15,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::host::Host;
 use super::lock_service_calls::Group;
 use super::role::Role;
-use crate::agent::{Agent, HANDOVER};
+use crate::agent::Agent;
+use crate::config::HANDOVER;
 use crate::fitness::Assessment;
 use crate::io::{Input, Lock, Output};
 use crate::status::FailoverStatus;
@@ -121,7 +122,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
         let mut service_stopping = service.stopping();
         let lease = self.agent.config().policy.lease();
         // If the process exited before the release, the next primary would have to wait for the lease to expire.
-        let delay = service.delay_stop(HANDOVER + lease);
+        let delay = service.delay_stop(self.agent.handover() + lease);
         let sleep_max =
             if self.host.is_some() { SLEEP_MAX.min(lease / ASSESSMENTS) } else { SLEEP_MAX };
         while !self.is_stopping || self.program.is_some() {
@@ -320,7 +321,8 @@ impl<S: LockService + Clone + 'static> Task<S> {
     fn update_host(&mut self) {
         let Some(host) = &mut self.host else { return };
         if let Some(view) = &self.agent.view {
-            host.follow(self.agent.may_act(BootClock.now()), view.record.are_recoveries_paused());
+            let epoch = self.agent.acting_epoch().filter(|_| self.agent.may_act(BootClock.now()));
+            host.follow(epoch, view.record.are_recoveries_paused());
         }
         if self.agent.standing.begin_recheck() {
             // A check that is slower than an order lasts must not prevent every move, so its latest result counts.

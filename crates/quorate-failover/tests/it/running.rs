@@ -49,7 +49,7 @@ impl Host for TestHost {
         Box::pin(async {})
     }
 
-    fn follow(&mut self, _: bool, _: bool) {}
+    fn follow(&mut self, _: Option<FencingToken>, _: bool) {}
 }
 
 /// Node `a` is the home.

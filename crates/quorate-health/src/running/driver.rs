@@ -123,6 +123,12 @@ impl Driver {
         }
     }
 
+    pub(super) fn has_primary_checks(&self) -> bool {
+        let state = self.state.lock();
+        let mut settings = state.checks.values().map(|running| &running.check.settings);
+        settings.any(|it| it.primary_only && it.critical)
+    }
+
     pub(super) async fn recheck(self: &Arc<Self>) {
         self.apply(Input::Recheck);
         loop {

@@ -8,9 +8,10 @@ use tokio::sync::watch;
 
 use super::Check;
 use super::driver::{self, Driver};
-use crate::monitor::{Input, Monitor};
+use crate::monitor::Input;
 use crate::overall::{ComponentHealth, Overall};
 use crate::probe::Probe;
+use crate::status::HealthStatus;
 
 /// Running health checks. Clones share the same checks, which stop with the last clone.
 #[derive(Clone)]
@@ -93,7 +94,7 @@ impl Health {
     /// Whether a critical component that is [`primary_only`](Check::primary_only) is unhealthy.
     #[must_use]
     pub fn is_primary_unhealthy(&self) -> bool {
-        self.driver.read(Monitor::is_primary_unhealthy)
+        self.driver.read(|monitor| monitor.has_primary_component(HealthStatus::Unhealthy))
     }
 
     /// Suspends or allows recoveries. One that has begun continues. A node with failover sets this itself, so use
@@ -143,6 +144,18 @@ impl Health {
     pub fn changes(&self) -> watch::Receiver<()> {
         self.driver.changes()
     }
+}
+
+/// Whether a critical check is [`primary_only`](Check::primary_only), even if it doesn't run now.
+#[must_use]
+pub fn has_primary_checks(health: &Health) -> bool {
+    health.driver.has_primary_checks()
+}
+
+/// Whether a running check of that kind has no status yet.
+#[must_use]
+pub fn is_primary_unknown(health: &Health) -> bool {
+    health.driver.read(|monitor| monitor.has_primary_component(HealthStatus::Unknown))
 }
 
 /// Lets a node apply its configuration to each check that is added.

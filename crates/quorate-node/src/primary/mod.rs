@@ -3,17 +3,24 @@
 #[cfg(target_os = "linux")]
 mod command;
 #[cfg(target_os = "linux")]
-mod processes;
+mod supervised;
 
+use quorate::{Config, Node, Unanswered};
 #[cfg(target_os = "linux")]
-pub(crate) use processes::run_supervisor;
-use quorate::{Node, Unanswered};
+pub(crate) use supervised::run_supervisor;
+
+/// Removes what an earlier run of `failover.command` may have left behind.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, clippy::unused_async))]
+pub(crate) async fn clean_up(config: Config) {
+    #[cfg(target_os = "linux")]
+    supervised::clean_up(&config).await;
+}
 
 /// Takes the role whenever it is this node's turn, until the node stops.
 pub(crate) async fn hold(node: &Node) {
     #[cfg(target_os = "linux")]
-    if let Some(command) = &node.config().failover_command {
-        return command::run_while_primary(node, command).await;
+    if node.config().failover_command.is_some() {
+        return command::run_while_primary(node).await;
     }
     hold_for_polling_service(node).await;
 }

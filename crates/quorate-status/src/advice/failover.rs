@@ -1,8 +1,12 @@
 //! The advice about the primary.
 
+use std::collections::BTreeSet;
+
+use quorate_core::NodeId;
+
 use super::Advice;
 use crate::problem::Problem;
-use crate::text::{plain, sentence};
+use crate::text::{join, plain, sentence};
 use crate::view::View;
 
 const NO_PRIMARY: &str = "No node is primary";
@@ -38,6 +42,45 @@ pub(super) fn failing(view: &View<'_>) -> Advice {
         format!("The work of the primary failed on {node}: {error} Fix that; the work is retried after a pause.")
     });
     Advice::new("The work of the primary keeps failing", step)
+}
+
+pub(super) fn failed_programs(view: &View<'_>, nodes: &BTreeSet<NodeId>) -> Advice {
+    let failure = view.facts.failover.as_ref().and_then(|failover| failover.failure.as_ref());
+    let step = |id: &NodeId| {
+        let error = failure.filter(|(node, _)| node == id);
+        let error =
+            error.map(|(_, error)| format!(" {}", sentence(&plain(error)))).unwrap_or_default();
+        format!(
+            "{id} takes over only if no other node can.{error} Deploy a fixed release and restart {id}, or try it again with \
+             `quoratectl switchover {id}`."
+        )
+    };
+    let title = format!("The program of {} failed and hasn't served since", join(nodes, "and"));
+    Advice::new(title, nodes.iter().map(step))
+}
+
+pub(super) fn failed_stops(view: &View<'_>, nodes: &BTreeSet<NodeId>) -> Advice {
+    let own =
+        view.facts.symptoms.iter().filter(|(problem, _)| *problem == Problem::StopCommandFailed);
+    let others = nodes.iter().filter(|id| *id != view.me).map(|id| {
+        format!(
+            "Check that {id} has nothing left of the program. To see why: {}",
+            view.command_at(id, "status")
+        )
+    });
+    let title = format!("failover.stop has failed on {}", join(nodes, "and"));
+    Advice::new(title, own.map(|(_, step)| step.clone()).chain(others))
+}
+
+pub(super) fn slow_disks(nodes: &BTreeSet<NodeId>) -> Advice {
+    let nodes = join(nodes, "and");
+    Advice::new(
+        format!("The disk of {nodes} syncs too slowly for the primary's lease"),
+        [format!(
+            "The primary lost its role while syncs were slow. Give {nodes} a faster disk, or raise \
+             `failover.health_check_interval` on all nodes."
+        )],
+    )
 }
 
 pub(super) fn paused(view: &View<'_>) -> Advice {

@@ -436,6 +436,8 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
         let Some(UnreportedBatch { began, batch, synced }) = self.unreported.take() else {
             return false;
         };
+        // A simulated disk spends its time between the calls, so the sync itself has measured none.
+        self.worker.gauges.sync_durations.record(BootClock.now() - began);
         if let Err(error) = self.worker.report_batch(began, batch, synced) {
             (self.worker.report.0)(Err(explain(error)));
             // Ignore all later records.

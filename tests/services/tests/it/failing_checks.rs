@@ -160,6 +160,61 @@ fn a_program_that_never_served_within_its_start_period_gets_no_failback() {
     assert!(matches!(notes.all("begins")[..], [(_, 0), (12_000..17_000, 1)]), "{notes:?}");
 }
 
+/// The program of `n1` works from 60 s on.
+#[test]
+fn a_switchover_counts_only_once_the_program_serves_and_else_the_role_returns() {
+    for is_paused in [false, true] {
+        let notes = play((1, 90), &[], move |me| async move {
+            let works_from = if me.index() == 1 { 60_000 } else { 0 };
+            let check = check(move || if now() < works_from { Unhealthy } else { Healthy });
+            let check = check.primary_only().every(Duration::from_secs(1));
+            let config = config(&me).option("failover.recovery_wait_time", "2s");
+            let node = serve(&me, config, check.start_period(Duration::from_secs(10))).await?;
+            if me.index() != 2 {
+                return Ok(());
+            }
+            let [n0, n1] = [NodeId::new("n0")?, NodeId::new("n1")?];
+            let failover = node.failover();
+            at(10_000).await;
+            if is_paused {
+                failover.pause().await?;
+            }
+            let moved = failover.switch_over(None).await;
+            assert!(matches!(moved, Err(FailoverError::NotServed { .. })), "{moved:?}");
+            note(&me, "refused");
+
+            at(50_000).await;
+            let status = failover.status().await?;
+            assert_eq!(
+                [status.primary_node, status.home_node],
+                [Some(n0.clone()), Some(n0.clone())]
+            );
+            assert_eq!(
+                (status.secondary_nodes, status.failed_nodes),
+                (Vec::new(), vec![n1.clone()])
+            );
+            let problems = node.cluster().verdict().await.problems;
+            assert!(problems.iter().any(|it| it.code == Problem::ProgramFailed), "{problems:?}");
+            let guards = node.cluster().stop_guards(&n0, Duration::from_secs(1)).await?;
+            assert_eq!(guards, [StopGuard::Primary]);
+            assert_eq!(failover.switch_over(None).await, Err(FailoverError::NoCandidate));
+
+            at(60_000).await;
+            assert!(!failover.switch_over(Some(n1.clone())).await?.has_not_served);
+            assert_eq!(failover.status().await?.home_node, Some(n1.clone()));
+            failover.switch_over(Some(n0)).await?;
+            at(80_000).await;
+            assert_eq!(failover.status().await?.secondary_nodes, [n1]);
+            note(&me, "done");
+            Ok(())
+        });
+        let primaries: Vec<_> = notes.all("begins").into_iter().map(|(_, node)| node).collect();
+        assert_eq!(primaries, [0, 1, 0, 1, 0], "{notes:?}");
+        assert!((20_000..26_000).contains(&notes.time("refused")), "{notes:?}");
+        notes.time("done");
+    }
+}
+
 /// `n2` has no failover, so it depends on gossip.
 #[test]
 fn every_node_protects_the_last_working_service_and_reports_its_death() {

@@ -20,6 +20,7 @@ mod memory_limit;
 mod merged;
 mod node;
 mod outside_failover;
+mod primary_lease;
 mod recipes;
 mod reconfigure;
 mod returning_master;

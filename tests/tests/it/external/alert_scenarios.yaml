@@ -93,3 +93,16 @@ tests:
       - expr: count by (instance) (max_over_time(ALERTS{alertname="QuorateNodeStalling", alertstate="firing"}[40m]))
         eval_time: 40m
         exp_samples: [{ labels: '{instance="b"}', value: 1 }]
+
+  - name: one of two nodes takes over automatically
+    interval: 1m
+    input_series:
+      - { series: 'quorate_failover_automatic_total{job="quorate", instance="a"}', values: 0x9 1x40 }
+      - { series: 'quorate_failover_automatic_total{job="quorate", instance="b"}', values: 0x50 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="QuorateAutomaticFailover", alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{ labels: '{instance="a"}', value: 1 }]
+      - expr: count(ALERTS{alertname="QuorateAutomaticFailover", alertstate="firing"})
+        eval_time: 40m
+        exp_samples: []

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant, Lease};
-use quorate_supervisor::internal::{KILL, Kind, LockedCommand, Received, Signals};
+use quorate_supervisor::internal::{KILL, LockedCommand, Received, Signals};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -55,7 +55,7 @@ impl Lock {
 
 /// Runs this process as the supervisor, if it was started as one.
 pub(crate) fn run_supervisor(arguments: &[OsString]) -> Option<Result<(), CommandError>> {
-    let ended = LockedCommand::from_arguments(arguments)?.run(Kind::Script);
+    let ended = LockedCommand::from_arguments(arguments)?.run();
     Some(ended.map_err(|error| match error.kind() {
         std::io::ErrorKind::InvalidInput => CommandError::Usage(error.to_string()),
         _ => CommandError::Failed(error.to_string()),

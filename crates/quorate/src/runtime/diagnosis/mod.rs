@@ -6,6 +6,7 @@ pub(super) mod ephemeral;
 mod facts;
 pub(crate) mod service_work;
 mod size_log;
+mod slow_syncs;
 pub(super) mod summary_log;
 pub(crate) mod unserved_api;
 pub(super) mod warning_tags;

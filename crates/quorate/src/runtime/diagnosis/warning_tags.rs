@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
+use quorate_failover::FailoverStatus;
 use quorate_machine::internal::CUT_OFF;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_status::Problem;
@@ -15,6 +16,7 @@ use quorate_tokio::blocking;
 use tokio::task::JoinHandle;
 
 use super::facts::failover_in_use;
+use super::slow_syncs::SlowSyncs;
 use crate::runtime::handles::Node;
 use crate::runtime::handles::node::current_config;
 use crate::runtime::inner::Inner;
@@ -53,6 +55,7 @@ struct SelfChecks {
     is_almost_full: bool,
     /// The places at which the Raft log and the multi-master journal were waiting for the disk.
     disk_waits: [Option<u64>; 2],
+    slow_syncs: SlowSyncs,
     is_stopping: bool,
     debouncer: Debouncer,
 }
@@ -61,9 +64,12 @@ impl SelfChecks {
     async fn run(&mut self, node: &Node) -> OwnTags {
         let inner = &node.inner;
         let failover = node.failover().last_status().await.ok();
-        let failover = failover.and_then(|status| failover_in_use(node, &status));
         let status = inner.published.status();
         let mut present = self.problems(inner, &status).await;
+        if failover.as_ref().is_some_and(|failover| self.is_disk_too_slow(inner, failover)) {
+            present.insert(Problem::DiskSlow);
+        }
+        let failover = failover.and_then(|status| failover_in_use(node, &status));
         // A node without a leader reports that instead.
         if status.leader.is_some()
             && let Some(failover) = &failover
@@ -109,6 +115,7 @@ impl SelfChecks {
             (Problem::DiskHangs, self.is_disk_still(inner)),
             (Problem::DiskAlmostFull, self.is_almost_full().await),
             (Problem::MemoryAlmostFull, inner.symptoms.is_memory_limit_near()),
+            (Problem::StopCommandFailed, inner.symptoms.has_incident(Problem::StopCommandFailed)),
             (Problem::MemberWithoutLeader, is_member && status.leader.is_none()),
             (Problem::Behind, must_have_data && is_behind),
             #[cfg(feature = "multi-master")]
@@ -130,6 +137,17 @@ impl SelfChecks {
             self.disk_waits[1] = inner.merged.get().and_then(|data| data.merged().waits_for_disk());
         }
         before.into_iter().zip(self.disk_waits).any(|(before, now)| now.is_some() && now == before)
+    }
+
+    fn is_disk_too_slow(&mut self, inner: &Inner, failover: &FailoverStatus) -> bool {
+        let policy = inner.current_config.get().failover_policy();
+        !inner.symptoms.has_failover_store()
+            && self.slow_syncs.cost_the_role(
+                BootClock.now(),
+                &inner.sync_durations,
+                &policy,
+                failover,
+            )
     }
 
     async fn is_almost_full(&mut self) -> bool {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::{Config, ConfigError};
-use quorate_core::{LockService, Unanswered};
+use quorate_core::{FencingToken, LockService, Unanswered};
 use quorate_dist_state::internal::with_locks_in;
-use quorate_failover::internal::{record_key, start_on};
-use quorate_failover::{FailoverOptions, FailoverRole, HANDOVER};
+use quorate_failover::internal::{handover_of, record_key, start_on};
+use quorate_failover::{FailoverOptions, FailoverRole};
 use quorate_lock::internal::STORE_ID_PREFIX;
 use quorate_lock::store_id;
 use quorate_machine::NodeEvent;
@@ -37,6 +37,26 @@ pub fn set_primary_optional<S>(node: &Node<S>) {
     node.inner.symptoms.set_primary_optional();
 }
 
+/// For `quorated`: its program has failed in `epoch`. This node is then only a last resort, until the program has served.
+pub fn report_program_failure(node: &Node, epoch: FencingToken) {
+    node.inner.health.set_program_failed(epoch);
+}
+
+/// For `quorated`: `failover.stop` has failed, which the log and the health summary show.
+pub fn report_stop_failure(node: &Node, text: &str) {
+    node.inner.symptoms.incident(Problem::StopCommandFailed, text, STOP_FAILURE_SHOWN_FOR);
+}
+
+/// Long enough for the alert on a lasting warning.
+const STOP_FAILURE_SHOWN_FOR: Duration = Duration::from_secs(600);
+
+/// The longest time for which a stopping node waits for its primary.
+#[must_use]
+pub fn failover_stop_max(node: &Node) -> Duration {
+    let failover = node.failover();
+    handover_of(&failover) + failover.lease()
+}
+
 /// Starts failover on this node, if it is enabled. The role is kept in `store`, or else in the cluster.
 pub(crate) fn start(
     inner: &Arc<Inner>,
@@ -63,7 +83,7 @@ pub(crate) fn start(
         }
         None => Local::state(inner),
     };
-    let host = NodeHost::new(inner, is_outside);
+    let host = NodeHost::new(inner, config, is_outside);
     let failover =
         start_on(host, state, inner.me.clone(), options).map_err(ConfigError::Failover)?;
     let moves = report_moves(inner.clone(), failover.clone(), is_outside);
@@ -163,7 +183,7 @@ pub(crate) async fn give_up(node: &Node) {
         return;
     }
     // A program that does not stop must not keep the node from stopping.
-    if tokio::time::timeout(HANDOVER + failover.lease(), failover.stop()).await.is_err() {
+    if tokio::time::timeout(failover_stop_max(node), failover.stop()).await.is_err() {
         tracing::error!("the primary's task has not stopped; the node is shutting down without it");
     }
 }

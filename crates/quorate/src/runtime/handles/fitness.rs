@@ -3,8 +3,11 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use quorate_core::{BootClock, BoxFuture, Clock as _};
-use quorate_failover::internal::{Assessment, Fitness, Host};
+use quorate_config::Config;
+use quorate_core::{BootClock, BoxFuture, Clock as _, FencingToken};
+use quorate_failover::internal::{Assessment, Fitness, Host, ProgramHistory};
+#[cfg(feature = "health")]
+use quorate_health::internal::{has_primary_checks, is_primary_unknown};
 #[cfg(feature = "health")]
 use quorate_health::{ComponentHealth, Health, HealthStatus};
 
@@ -15,14 +18,46 @@ pub(super) struct NodeHost {
     node: Weak<Inner>,
     /// Whether the role is kept in an outside store.
     is_outside: bool,
-    /// Whether a check that runs only on the primary was failing when this node last had the role. Nothing can show that
-    /// it would pass now, so the node stays impaired until it is the primary again.
-    has_program_failed: bool,
+    /// `failover.stop_timeout`, if this node runs `failover.command`.
+    stop_timeout: Option<Duration>,
+    is_primary: bool,
+    /// What the checks have shown.
+    program: ProgramHistory,
 }
 
 impl NodeHost {
-    pub(super) fn new(node: &Arc<Inner>, is_outside: bool) -> Self {
-        Self { node: Arc::downgrade(node), is_outside, has_program_failed: false }
+    pub(super) fn new(node: &Arc<Inner>, config: &Config, is_outside: bool) -> Self {
+        Self {
+            node: Arc::downgrade(node),
+            is_outside,
+            stop_timeout: config.failover_command.as_ref().map(|_| config.failover_stop.timeout),
+            is_primary: false,
+            program: ProgramHistory::default(),
+        }
+    }
+
+    fn program(&self, node: &Inner) -> ProgramHistory {
+        ProgramHistory {
+            #[cfg(feature = "health")]
+            has_checks: self.checks().as_ref().is_some_and(has_primary_checks),
+            failed_in: self.program.failed_in.max(node.health.program_failed_in()),
+            ..self.program
+        }
+    }
+
+    /// Notes whether the program, which is the primary in `epoch`, serves or has failed.
+    fn observe_program(&mut self, epoch: FencingToken) {
+        #[cfg(feature = "health")]
+        if let Some(checks) = self.checks() {
+            if checks.is_primary_unhealthy() {
+                self.program.failed_in = epoch;
+                return;
+            }
+            if is_primary_unknown(&checks) {
+                return;
+            }
+        }
+        self.program = ProgramHistory { served_in: epoch, ..ProgramHistory::default() };
     }
 
     fn assess_data(&self, node: &Inner, lease: Duration, has_other_primary: bool) -> Assessment {
@@ -71,9 +106,7 @@ impl Host for NodeHost {
                 assess_check(&mut assessment, &name, &component);
             }
         }
-        if self.has_program_failed {
-            assessment.lower_to(Fitness::Impaired, "its program failed when it last ran");
-        }
+        assessment.set_program(self.program(&node), self.is_primary);
         assessment.with_report(!node.health.is_reported_unhealthy())
     }
 
@@ -86,14 +119,21 @@ impl Host for NodeHost {
     }
 
     #[cfg_attr(not(feature = "health"), expect(unused_variables))]
-    fn follow(&mut self, is_primary: bool, are_recoveries_paused: bool) {
+    fn follow(&mut self, epoch: Option<FencingToken>, are_recoveries_paused: bool) {
+        self.is_primary = epoch.is_some();
         #[cfg(feature = "health")]
         if let Some(checks) = self.checks() {
-            self.has_program_failed =
-                !is_primary && (self.has_program_failed || checks.is_primary_unhealthy());
-            checks.set_primary(is_primary);
+            checks.set_primary(self.is_primary);
             checks.set_recoveries_paused(are_recoveries_paused);
         }
+        if let Some(epoch) = epoch {
+            self.observe_program(epoch);
+        }
+    }
+
+    fn handover(&self, lease: Duration) -> Option<Duration> {
+        // The steps before and after the timeout take less than a lease.
+        Some(self.stop_timeout? + lease)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Merges the two sources of a node's health: the program's reports and the health checks.
 
 use parking_lot::Mutex;
+use quorate_core::FencingToken;
 use quorate_machine::NodeInput;
 use quorate_membership::HealthDigest;
 
@@ -17,6 +18,8 @@ pub(crate) struct HealthReports {
 #[derive(Default)]
 pub(crate) struct NodeHealth {
     reports: Mutex<HealthReports>,
+    /// The last epoch in which `failover.command` failed.
+    program_failed_in: Mutex<FencingToken>,
     /// The health checks, once there are some.
     #[cfg(feature = "health")]
     checks: std::sync::OnceLock<quorate_health::Health>,
@@ -63,6 +66,14 @@ impl NodeHealth {
             return checks.checked().values().any(|it| it.critical);
         }
         false
+    }
+
+    pub(crate) fn program_failed_in(&self) -> FencingToken {
+        *self.program_failed_in.lock()
+    }
+
+    pub(crate) fn set_program_failed(&self, epoch: FencingToken) {
+        *self.program_failed_in.lock() = epoch;
     }
 
     pub(crate) fn is_reported_unhealthy(&self) -> bool {

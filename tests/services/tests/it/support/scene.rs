@@ -136,6 +136,19 @@ where
     play_plan(Plan { nodes: processes, ..plan(seed_and_seconds, faults) }, process)
 }
 
+/// As [`play`], with disks that take `millis` for each operation.
+pub(crate) fn play_on_slow_disks<R>(
+    millis: u64,
+    seed_and_seconds: (u64, u64),
+    process: impl Fn(Actor) -> R + Send + 'static,
+) -> Notes
+where
+    R: Future<Output = anyhow::Result<()>> + Send + 'static,
+{
+    let disk = Latency::Bimodal { fast: nanos(millis), slow: nanos(millis), chance: 0 };
+    play_plan(Plan { disk, ..plan(seed_and_seconds, &[]) }, process)
+}
+
 /// The variant of a plan in which wall clocks are up to ten minutes off, and jump.
 pub(crate) const WRONG_CLOCKS: u64 = 4;
 

@@ -143,6 +143,10 @@ impl Symptoms {
         }
     }
 
+    pub(crate) fn has_incident(&self, kind: Problem) -> bool {
+        self.incidents.lock().get(&kind).is_some_and(|(_, until)| BootClock.now() < *until)
+    }
+
     pub(crate) fn failing_jobs(&self) -> Vec<FailingJob> {
         self.failing_jobs.lock().clone()
     }
