@@ -5,23 +5,9 @@ use std::path::Path;
 use std::process::Command;
 use std::thread;
 
-use quorate_tests::{Daemon, Namespace, PATIENCE, binary, skip, wait_until};
+use quorate_tests::{Daemon, PATIENCE, binary, wait_until};
 
-/// Each machine asks its rules before it accepts a packet for itself.
-const SWITCH: &str = "
-    mount -t tmpfs tmpfs /run
-    ip link add switch type bridge
-    ip link set switch up
-    for n in 1 2 3; do
-        ip netns add n$n
-        ip link add cable$n type veth peer name eth0 netns n$n
-        ip link set cable$n master switch up
-        ip -n n$n address add 10.0.0.$n/24 dev eth0
-        ip -n n$n link set eth0 up
-        ip -n n$n link set lo up
-        ip -n n$n rule add pref 5 lookup local
-        ip -n n$n rule del pref 0
-    done";
+use super::machines::Machines;
 
 const REPAIR: &str = "
     for n in 1 2 3; do
@@ -89,16 +75,7 @@ const FAULTS: [(&str, [Says; 3]); 9] = [
     ),
 ];
 
-struct Machines(Namespace);
-
 impl Machines {
-    /// The arguments of `nsenter` that run a program on the machine of node `n`.
-    fn on(&self, n: usize, program: &Path, arguments: &str) -> Vec<String> {
-        let enter = format!("-t {} -U -m --preserve-credentials ip netns exec n{n}", self.0.pid());
-        let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        [words(&enter), vec![program.display().to_string()], words(arguments)].concat()
-    }
-
     fn start(&self, n: usize, directory: &Path) -> Daemon {
         let flags = format!(
             "--node-id n{n} --bind 10.0.0.{n}:7946 --insecure-cluster --preset wan \
@@ -137,11 +114,7 @@ impl Machines {
 
 #[test]
 fn status_tells_the_truth_behind_each_firewall() {
-    let machines = FAULTS.map(|_| Namespace::new(SWITCH).map(Machines));
-    if let Some(Err(error)) = machines.iter().find(|machines| machines.is_err()) {
-        let name = "status_tells_the_truth_behind_each_firewall";
-        return skip(name, &format!("cannot make a network with `unshare` and `ip`: {error}"));
-    }
+    let machines = FAULTS.map(|_| Machines::new("10.0.0"));
     // The faults run at the same time, because each one mostly waits.
     thread::scope(|threads| {
         for (mut machines, (fault, says)) in machines.into_iter().flatten().zip(FAULTS) {
@@ -150,9 +123,9 @@ fn status_tells_the_truth_behind_each_firewall() {
                 let _nodes = [1, 2, 3].map(|n| machines.start(n, directory.path()));
                 machines
                     .expect([("OK", "n1 is the leader. 3 of 3"); 3], &format!("before `{fault}`"));
-                machines.0.run(fault).expect("the kernel has this fault");
+                machines.configure(fault);
                 machines.expect(says, &format!("during `{fault}`"));
-                machines.0.run(REPAIR).expect("the fault ends");
+                machines.configure(REPAIR);
                 machines.expect([WELL; 3], &format!("after `{fault}`"));
             });
         }
