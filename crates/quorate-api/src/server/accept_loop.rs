@@ -112,7 +112,7 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX);
+    http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(BUFFER_MAX);
     let service = service_fn(|request| {
         activity.requested();
         let api = api.clone();
@@ -134,6 +134,9 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// close idle connections after 90 s, and load balancers after 600 s. The longer limit here lets them
 /// close first.
 const IDLE_MAX: Duration = Duration::from_secs(620);
+
+/// The buffer of a connection, which counts towards no other limit. The head of a request must fit into it.
+const BUFFER_MAX: usize = 64 << 10;
 
 /// How long a client may take to read 256 KiB of a response. The limit also applies to a terminal
 /// pager that waits for its user.
