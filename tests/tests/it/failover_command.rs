@@ -169,6 +169,40 @@ fn a_stop_command_that_fails_or_hangs_shows_in_the_status_of_every_node() {
     }
 }
 
+/// The file `container` stands for a program that only the stop command can end.
+#[test]
+fn the_next_primary_waits_for_a_stop_command_that_fails_at_first_or_is_slow() {
+    let script = "[ -e container ] && touch overlap; echo $$ >container; exec sleep 600";
+    // It fails twice, and then takes longer than a quarter of the lease.
+    let stop = "stop = 'cd DIR; [ $QUORATE_LOCK_TOKEN ] || exit 0; echo >>stops; [ $(wc -l <stops) -gt 2 ] && sleep 3 && rm container'";
+    let nodes = Supervised::start(ClusterOptions::of(2).with_flags(HOME), script, stop);
+    let (old, _) = nodes.primary(&[0, 1]);
+    nodes.cluster.until(|| nodes.cluster.client(1 - old).probe("/secondary").then_some(()));
+    ctl_ok(nodes.cluster.api_address(old), "switchover");
+    let next = nodes
+        .cluster
+        .until(|| (nodes.lines("starts").len() == 2).then(|| nodes.lines("container").pop())?);
+    signal("-KILL", &next);
+    nodes.cluster.until(|| {
+        (nodes.lines("starts").len() == 3 && nodes.path("container").exists()).then_some(())
+    });
+    assert!(!nodes.path("overlap").exists(), "{}", nodes.cluster.logs());
+}
+
+#[test]
+fn a_stop_command_that_has_failed_is_repeated_after_the_role_has_moved() {
+    let stop = "stop = 'cd DIR; [ ! -e fails ] && rm -f container'\nstop_timeout = '1s'";
+    let nodes = Supervised::start(ClusterOptions::of(2).with_flags(HOME), "exec sleep 600", stop);
+    let (old, _) = nodes.primary(&[0, 1]);
+    nodes.cluster.until(|| nodes.cluster.client(1 - old).probe("/secondary").then_some(()));
+    for file in ["fails", "container"] {
+        fs::write(nodes.path(file), "").unwrap();
+    }
+    ctl_ok(nodes.cluster.api_address(old), "switchover");
+    fs::remove_file(nodes.path("fails")).unwrap();
+    nodes.cluster.until(|| (!nodes.path("container").exists()).then_some(()));
+}
+
 #[test]
 fn a_program_whose_check_fails_is_restarted_without_a_successor_unless_recoveries_are_paused() {
     let nodes = Supervised::single("touch works; exec sleep 600", CHECK);

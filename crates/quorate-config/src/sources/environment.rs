@@ -173,8 +173,15 @@ fn is_ours(name: &str) -> bool {
     let prefixes = ["CLUSTER_", "HA_", "FAILOVER_", "REPLICATION_", "HEALTH_", "QUORATE_"];
     // `QUORATE__` is read as the name of an option, and the others belong to the programs.
     let is_known = name.starts_with("QUORATE__")
-        || ["QUORATE_LOG", "QUORATE_API", "QUORATE_CA", "QUORATE_TOKEN", "QUORATE_LOCK_TOKEN"]
-            .contains(&name);
+        || [
+            "QUORATE_LOG",
+            "QUORATE_API",
+            "QUORATE_CA",
+            "QUORATE_TOKEN",
+            "QUORATE_LOCK_TOKEN",
+            "QUORATE_COMMAND_PID",
+        ]
+        .contains(&name);
     !is_known
         && prefixes.iter().any(|prefix| name.starts_with(prefix))
         && !is_variable(name)

@@ -10,43 +10,61 @@ use quorate_supervisor::internal::{Order, ProgramSpec};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::supervised::{Supervised, program_spec};
+use super::supervised::{Supervised, program_spec, run_stop_command};
+
+/// Whether the last stop left nothing behind. Whatever runs one of the two commands holds this mutex until its processes have
+/// exited, which can be after the role has returned.
+type IsClean = Arc<Mutex<bool>>;
 
 pub(super) async fn run_while_primary(node: &Node) {
-    // Held until the processes of an epoch have exited, which can be after the role has returned.
-    let running = Arc::new(Mutex::new(()));
-    let work = |lock: Arc<Lock>| {
-        let node = node.clone();
-        let running = Arc::clone(&running).try_lock_owned();
+    let is_clean = IsClean::new(Mutex::new(true));
+    let work = |lock| {
         // A task keeps the guard until the processes have exited, whereas this future is dropped with the role.
-        let run = tokio::spawn(async move {
-            let Ok(_running) = running else {
-                return Err(io::Error::other("the last run of failover.command has not ended yet"));
-            };
-            run(&node, &lock).await
-        });
+        let run = tokio::spawn(run(node.clone(), lock, Arc::clone(&is_clean)));
         async { Ok(run.await??) }
     };
-    if let Err(error) = node.failover().try_run(work).await {
-        tracing::error!(%error, "failover is not running");
+    tokio::select! {
+        biased;
+        ended = node.failover().try_run(work) => {
+            if let Err(error) = ended {
+                tracing::error!(%error, "failover is not running");
+            }
+        }
+        () = repeat_failed_stops(node, &is_clean), if node.config().failover_stop.command.is_some() => {}
+    }
+}
+
+async fn repeat_failed_stops(node: &Node, is_clean: &IsClean) {
+    loop {
+        sleep(REPEAT_STOP_EVERY).await;
+        if let Ok(mut is_clean) = is_clean.try_lock()
+            && !*is_clean
+        {
+            *is_clean =
+                run_stop_command(node.config(), &|text| report_stop_failure(node, text)).await;
+        }
     }
 }
 
 /// Runs the command for one epoch. It is an error if the program fails before the role ends.
-async fn run(node: &Node, lock: &Lock) -> io::Result<()> {
-    let result = supervise(node, lock).await;
+async fn run(node: Node, lock: Arc<Lock>, is_clean: IsClean) -> io::Result<()> {
+    let Ok(mut is_clean) = timeout(node.failover().lease(), is_clean.lock()).await else {
+        return Err(io::Error::other("the last run of failover.command has not ended yet"));
+    };
+    tracing::info!("starting failover.command");
+    let spec = ProgramSpec { lease: node.failover().lease(), ..program_spec(node.config()) };
+    let report = |text: &str| report_stop_failure(&node, text);
+    let mut program = Supervised::start(&spec, Some(&lock), &report)?;
+    let result = supervise(&node, &lock, &mut program).await;
+    *is_clean = program.is_clean();
     if result.is_err() {
-        report_program_failure(node, lock.token());
-        wait_out_maintenance(node, lock).await;
+        report_program_failure(&node, lock.token());
+        wait_out_maintenance(&node, &lock).await;
     }
     result
 }
 
-async fn supervise(node: &Node, lock: &Lock) -> io::Result<()> {
-    tracing::info!("starting failover.command");
-    let spec = ProgramSpec { lease: node.failover().lease(), ..program_spec(node.config()) };
-    let report = |text: &str| report_stop_failure(node, text);
-    let mut program = Supervised::start(&spec, Some(lock), &report)?;
+async fn supervise(node: &Node, lock: &Lock, program: &mut Supervised<'_>) -> io::Result<()> {
     let has_failed_check = async {
         tokio::select! {
             biased;
@@ -91,6 +109,8 @@ async fn wait_out_maintenance(node: &Node, lock: &Lock) {
 async fn are_recoveries_paused(node: &Node) -> bool {
     node.failover().status().await.is_ok_and(|status| status.are_recoveries_paused)
 }
+
+const REPEAT_STOP_EVERY: Duration = Duration::from_secs(3);
 
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 

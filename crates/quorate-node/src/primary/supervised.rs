@@ -24,13 +24,22 @@ pub(super) async fn clean_up(config: &Config) {
         return;
     }
     tracing::info!("running failover.stop, in case an earlier run has left something behind");
-    let spec = ProgramSpec { command: None, ..program_spec(config) };
     // Many stop commands fail if nothing is running, so the health summary stays quiet.
-    let report = |text: &str| tracing::warn!("{text}");
-    let done = async { Supervised::start(&spec, None, &report)?.finish(Order::Stop).await };
-    if let Err(error) = done.await {
-        tracing::warn!(%error, "cannot run failover.stop");
-    }
+    run_stop_command(config, &|text| tracing::warn!("{text}")).await;
+}
+
+/// Runs `failover.stop` without a program, and returns whether it succeeded.
+pub(super) async fn run_stop_command(config: &Config, report: &(dyn Fn(&str) + Sync)) -> bool {
+    let spec = ProgramSpec { command: None, ..program_spec(config) };
+    let is_clean = async {
+        let mut supervised = Supervised::start(&spec, None, report)?;
+        supervised.finish(Order::Stop).await?;
+        io::Result::Ok(supervised.is_clean())
+    };
+    is_clean
+        .await
+        .inspect_err(|error| report(&format!("cannot run failover.stop: {error}")))
+        .unwrap_or(false)
 }
 
 pub(super) fn program_spec(config: &Config) -> ProgramSpec {
@@ -50,7 +59,8 @@ pub(super) struct Supervised<'a> {
     until: Instant,
     report_stop_failure: &'a (dyn Fn(&str) + Sync),
     exit_code: Option<i32>,
-    has_ended: bool,
+    /// Whether the stop command has succeeded, if there is one; `None` until the supervisor has finished.
+    is_clean: Option<bool>,
 }
 
 impl<'a> Supervised<'a> {
@@ -61,7 +71,7 @@ impl<'a> Supervised<'a> {
     ) -> io::Result<Self> {
         let program = Program::start(spec, |process| set_environment(process, lock))?;
         let until = if lock.is_some() { BootClock.now() } else { Instant::FAR };
-        Ok(Self { program, lock, until, report_stop_failure, exit_code: None, has_ended: false })
+        Ok(Self { program, lock, until, report_stop_failure, exit_code: None, is_clean: None })
     }
 
     /// Gives `order` until `event`. Returns `None` if all processes end first.
@@ -99,9 +109,14 @@ impl<'a> Supervised<'a> {
                 "failover.command exited with code 0; if nobody stopped it, keep it in the foreground".to_owned()
             }
             Some(code) => format!("failover.command exited with code {code}"),
-            None if self.has_ended => return None,
+            None if self.is_clean.is_some() => return None,
             None => "the supervisor of failover.command was killed".to_owned(),
         }))
+    }
+
+    /// Whether the stop sequence has run to its end, and left nothing behind.
+    pub(super) fn is_clean(&self) -> bool {
+        self.is_clean == Some(true)
     }
 
     fn tell(&mut self, mut order: Order) {
@@ -116,7 +131,7 @@ impl<'a> Supervised<'a> {
     fn note(&mut self, report: Report) {
         match report {
             Report::Exited(code) => self.exit_code = Some(code),
-            Report::Ended => self.has_ended = true,
+            Report::Ended { is_clean } => self.is_clean = Some(is_clean),
             Report::StopFailed(code) => (self.report_stop_failure)(&format!(
                 "failover.stop exited with code {code}: check that nothing of the program is left, and let that command \
                  succeed if there is nothing to stop"

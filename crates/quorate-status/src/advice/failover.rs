@@ -48,8 +48,9 @@ pub(super) fn failed_programs(view: &View<'_>, nodes: &BTreeSet<NodeId>) -> Advi
     let failure = view.facts.failover.as_ref().and_then(|failover| failover.failure.as_ref());
     let step = |id: &NodeId| {
         let error = failure.filter(|(node, _)| node == id);
-        let error =
-            error.map(|(_, error)| format!(" {}", sentence(&plain(error)))).unwrap_or_default();
+        let error = error
+            .map(|(_, error)| format!(" Its last error: {}", sentence(&plain(error))))
+            .unwrap_or_default();
         format!(
             "{id} takes over only if no other node can.{error} Deploy a fixed release and restart {id}, or try it again with \
              `quoratectl switchover {id}`."

@@ -41,7 +41,10 @@ pub enum Report {
     /// One of them runs as another user, and can't be signalled.
     Denied,
     /// All of them have exited.
-    Ended,
+    Ended {
+        /// `false` if the last run of the stop command failed.
+        is_clean: bool,
+    },
 }
 
 /// One end of the socket. No call blocks.

@@ -7,6 +7,7 @@ mod guard;
 mod handle;
 mod messages;
 mod spec;
+mod stop_command;
 mod stop_sequence;
 mod supervisor;
 

@@ -23,13 +23,15 @@ pub(super) struct StopSequence {
     lease: Duration,
     terminate_at: Instant,
     kill_at: Instant,
+    timeout_at: Instant,
 }
 
 impl StopSequence {
     /// The sequence of a planned move.
     pub(super) fn new(now: Instant, stop_timeout: Duration, lease: Duration) -> Self {
         let terminate_at = now + stop_timeout;
-        Self { lease, terminate_at, kill_at: terminate_at + lease / 4 }
+        let kill_at = terminate_at + lease / 4;
+        Self { lease, terminate_at, kill_at, timeout_at: kill_at }
     }
 
     /// The role was lost, or the program failed, at `since`.
@@ -54,9 +56,8 @@ impl StopSequence {
         }
     }
 
-    /// When a stop command that began at `began` is killed. It gets some time even if the whole machine was frozen past the
-    /// last step, because it may have to remove an address.
-    pub(super) fn stop_command_deadline(&self, began: Instant) -> Instant {
-        self.kill_at.max(began + self.lease / 4)
+    /// Whether the time for the stop command is up. It may outlast the lease, because a late cleanup is better than none.
+    pub(super) fn has_timed_out(&self, now: Instant) -> bool {
+        now >= self.timeout_at
     }
 }

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant};
@@ -14,6 +15,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process};
 use super::guard::Guard;
 use super::messages::{Channel, Instruction, Order, Report};
 use super::spec::{ProgramSpec, shell};
+use super::stop_command::StopCommand;
 use super::stop_sequence::{Step, StopSequence};
 use crate::locked_command::{adopt_orphans, pid};
 use crate::process_groups::parent;
@@ -43,17 +45,6 @@ struct Supervisor {
     reported: Vec<Report>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum StopCommand {
-    /// There is none, or it has not begun, or it has failed.
-    NoHelp,
-    Running {
-        process: Pid,
-        began: Instant,
-    },
-    Succeeded,
-}
-
 impl Supervisor {
     fn new(spec: ProgramSpec) -> io::Result<Self> {
         let socket = || io::stdin().as_fd().try_clone_to_owned();
@@ -69,7 +60,7 @@ impl Supervisor {
             until: None,
             command: None,
             has_crashed: false,
-            stop_command: StopCommand::NoHelp,
+            stop_command: StopCommand::Absent,
             terminated: Vec::new(),
             reported: Vec::new(),
         })
@@ -83,7 +74,8 @@ impl Supervisor {
             self.run_command()?;
         }
         self.stop();
-        self.report(Report::Ended);
+        let is_clean = !matches!(self.stop_command, StopCommand::Failed { .. });
+        self.report(Report::Ended { is_clean });
         self.guard.dismiss();
         Ok(())
     }
@@ -91,7 +83,7 @@ impl Supervisor {
     /// Returns when the program has exited or must stop.
     fn run_command(&mut self) -> io::Result<()> {
         let Some(command) = &self.spec.command else { return Ok(()) };
-        let command = self.spawn(command)?;
+        let command = self.spawn(shell(command))?;
         self.command = Some(command);
         while self.listen() == Order::Run {
             let mut exit_code = None;
@@ -136,23 +128,37 @@ impl Supervisor {
         // A stopped process acts on a signal only when it resumes.
         self.signal(self.processes(), Signal::CONT);
         self.start_stop_command();
-        while self.reap() {
+        loop {
+            let has_processes = self.reap();
             let order = self.listen();
             let now = BootClock.now();
+            let retries = self.retries_stop_command() && !sequence.has_timed_out(now);
+            if !has_processes && !retries {
+                return;
+            }
             if order == Order::Abort {
                 sequence.hurry(self.until.map_or(now, |until| until.min(now)));
             }
-            if let StopCommand::Running { began, .. } = self.stop_command {
-                if now >= sequence.stop_command_deadline(began) {
+            match self.stop_command {
+                StopCommand::Running(_) if sequence.has_timed_out(now) => {
                     self.report(Report::StopTimedOut);
-                    self.signal(self.stop_command_processes(), Signal::KILL);
+                    self.signal(self.stop_command.processes(), Signal::KILL);
                 }
-            } else if self.has_crashed {
-                sequence.skip_first_step(now);
+                StopCommand::Running(_) => {}
+                failed if retries && failed.is_retry_due(now) => self.start_stop_command(),
+                _ if self.has_crashed => sequence.skip_first_step(now),
+                _ => {}
             }
             self.take(sequence.step(now));
             pause();
         }
+    }
+
+    /// After a failed stop command, a container may still be serving, so the next primary should wait. If no program was
+    /// running, the command has more likely found nothing to stop.
+    const fn retries_stop_command(&self) -> bool {
+        let was_running = self.spec.command.is_some() && !self.has_crashed;
+        was_running && matches!(self.stop_command, StopCommand::Failed { .. })
     }
 
     fn take(&mut self, step: Step) {
@@ -163,8 +169,8 @@ impl Supervisor {
         match step {
             Step::Ask => {
                 let is_asked = match self.stop_command {
-                    StopCommand::NoHelp => false,
-                    StopCommand::Running { .. } => true,
+                    StopCommand::Absent | StopCommand::Failed { .. } => false,
+                    StopCommand::Running(_) => true,
                     StopCommand::Succeeded => self.command.is_some(),
                 };
                 // A server stops its own workers, so they get SIGTERM only as orphans.
@@ -186,40 +192,38 @@ impl Supervisor {
 
     fn start_stop_command(&mut self) {
         let Some(command) = &self.spec.stop_command else { return };
+        let mut command = shell(command);
+        command.envs(self.command.map(|process| ("QUORATE_COMMAND_PID", process.to_string())));
         match self.spawn(command) {
-            Ok(process) => {
-                self.stop_command = StopCommand::Running { process, began: BootClock.now() }
-            }
-            Err(_) => self.report(Report::StopFailed(CANNOT_RUN)),
+            Ok(process) => self.stop_command = StopCommand::Running(process),
+            Err(_) => self.stop_command_exited(CANNOT_RUN),
         }
     }
 
-    fn spawn(&self, command: &str) -> io::Result<Pid> {
-        let child = shell(command).process_group(self.guard.group().as_raw_pid()).spawn()?;
+    fn spawn(&self, mut command: Command) -> io::Result<Pid> {
+        let child = command.process_group(self.guard.group().as_raw_pid()).spawn()?;
         Ok(Pid::from_child(&child))
     }
 
     /// Notes the exits of the two commands, and returns whether any process is left.
     fn reap(&mut self) -> bool {
-        let mut stop_code = None;
-        let has_children = reap_children(|child, code| {
+        reap_children(|child, code| {
             self.command.take_if(|command| *command == child);
-            if matches!(self.stop_command, StopCommand::Running { process, .. } if process == child)
-            {
-                stop_code = Some(code);
+            if self.stop_command == StopCommand::Running(child) {
+                self.stop_command_exited(code);
             }
-        });
-        match stop_code {
-            None => {}
-            Some(0) => self.stop_command = StopCommand::Succeeded,
-            Some(code) => {
-                self.stop_command = StopCommand::NoHelp;
-                if !self.reported.contains(&Report::StopTimedOut) {
-                    self.report(Report::StopFailed(code));
-                }
-            }
+        })
+    }
+
+    fn stop_command_exited(&mut self, code: i32) {
+        if code == 0 {
+            self.stop_command = StopCommand::Succeeded;
+            return;
         }
-        has_children
+        self.stop_command = StopCommand::Failed { at: BootClock.now() };
+        if !self.reported.contains(&Report::StopTimedOut) {
+            self.report(Report::StopFailed(code));
+        }
     }
 
     /// The command and everything that it has started. Some systems show only the command.
@@ -227,15 +231,9 @@ impl Supervisor {
         let mut all: Vec<Pid> =
             descendants(std::process::id()).into_iter().filter_map(pid).collect();
         all.extend(self.command.filter(|command| !all.contains(command)));
-        let of_stop_command = self.stop_command_processes();
+        let of_stop_command = self.stop_command.processes();
         all.retain(|process| !of_stop_command.contains(process));
         all
-    }
-
-    fn stop_command_processes(&self) -> Vec<Pid> {
-        let StopCommand::Running { process, .. } = self.stop_command else { return Vec::new() };
-        let below = descendants(process.as_raw_pid().unsigned_abs());
-        below.into_iter().filter_map(pid).chain([process]).collect()
     }
 
     fn terminate(&mut self, mut processes: Vec<Pid>) {
