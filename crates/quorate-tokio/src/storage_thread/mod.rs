@@ -336,7 +336,10 @@ impl<F: Fn(Result<Token, StorageError>)> Worker<F> {
         let began = BootClock.now();
         self.journal.sync()?;
         self.synced = BootClock.now();
-        self.gauges.sync_durations.record(self.synced - began);
+        // A simulated disk spends its time between the calls, so its worker measures that.
+        if self.synced > began {
+            self.gauges.sync_durations.record(self.synced - began);
+        }
         Ok(())
     }
 
@@ -436,7 +439,6 @@ impl<F: Fn(Result<Token, StorageError>) + Send> DiskWork for SimulatedWorker<F> 
         let Some(UnreportedBatch { began, batch, synced }) = self.unreported.take() else {
             return false;
         };
-        // A simulated disk spends its time between the calls, so the sync itself has measured none.
         self.worker.gauges.sync_durations.record(BootClock.now() - began);
         if let Err(error) = self.worker.report_batch(began, batch, synced) {
             (self.worker.report.0)(Err(explain(error)));

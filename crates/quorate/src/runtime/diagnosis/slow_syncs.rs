@@ -6,16 +6,28 @@ use quorate_core::{FencingToken, Instant};
 use quorate_failover::{FailoverPolicy, FailoverStatus};
 use quorate_tokio::internal::DurationHistogram;
 
-/// The disk stays under suspicion for this long after its last slow sync.
-const REMEMBERED_FOR: Duration = Duration::from_secs(30);
+/// A disk is judged by the syncs of at least this time, so that a hiccup or a pause of the process doesn't count.
+const WINDOW: Duration = Duration::from_secs(5);
+const WINDOW_SYNCS_MIN: u64 = 3;
+
+/// A loss of the role is blamed on a disk that turns out to be slow within this time.
+const BLAMED_WITHIN: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
 pub(super) struct SlowSyncs {
-    count: u64,
-    /// When a slow sync was last counted, and how many there were since the disk was last fast.
-    latest: Option<(Instant, u64)>,
+    /// When the current window began, and the counts at that time.
+    window: (Instant, Counts),
+    /// Whether most syncs of the last window were slow.
+    is_slow: bool,
     epoch: FencingToken,
+    lost_at: Option<Instant>,
     is_blamed: bool,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Counts {
+    all: u64,
+    slow: u64,
 }
 
 impl SlowSyncs {
@@ -28,27 +40,65 @@ impl SlowSyncs {
         status: &FailoverStatus,
     ) -> bool {
         // A renewal waits for the sync in progress, and then for its own.
-        let slow = self.count_recent(now, syncs, policy.tolerated_silence() / 2);
-        let last = status.changes.last();
-        let before = std::mem::replace(&mut self.epoch, status.epoch);
-        let has_moved =
-            last.is_some_and(|it| it.is_automatic && it.from.is_some() && it.epoch > before);
-        let is_lost = has_moved || (last.is_some() && status.primary_node.is_none());
-        // A pause of the process looks like one slow sync.
-        self.is_blamed = slow >= 2 && (self.is_blamed || is_lost);
+        self.judge_disk(now, Counts::of(syncs, policy.tolerated_silence() / 2));
+        if let Some(last) = status.changes.last() {
+            let is_new = std::mem::replace(&mut self.epoch, last.epoch) < last.epoch;
+            let has_moved = is_new && last.is_automatic && last.from.is_some();
+            if has_moved || status.primary_node.is_none() {
+                self.lost_at = Some(now);
+            }
+        }
+        let was_lost = self.lost_at.is_some_and(|at| now.since(at) < BLAMED_WITHIN);
+        self.is_blamed = self.is_slow && (self.is_blamed || was_lost);
         self.is_blamed
     }
 
-    /// The number of recent syncs that may have taken longer than `limit`.
-    fn count_recent(&mut self, now: Instant, syncs: &DurationHistogram, limit: Duration) -> u64 {
-        let slow = syncs.buckets().filter(|(bound, _)| bound.is_none_or(|bound| bound > limit));
-        let count = slow.map(|(_, count)| count).sum();
-        let new = u64::saturating_sub(count, std::mem::replace(&mut self.count, count));
-        self.latest.take_if(|(at, _)| now.since(*at) >= REMEMBERED_FOR);
-        let recent = self.latest.map_or(0, |(_, recent)| recent) + new;
-        if new > 0 {
-            self.latest = Some((now, recent));
+    fn judge_disk(&mut self, now: Instant, counts: Counts) {
+        let (began, before) = self.window;
+        let all = counts.all - before.all;
+        if now.since(began) >= WINDOW && all >= WINDOW_SYNCS_MIN {
+            self.is_slow = counts.slow.saturating_sub(before.slow) > all / 2;
+            self.window = (now, counts);
         }
-        recent
+    }
+}
+
+impl Counts {
+    /// A sync is slow if it certainly took longer than `limit`.
+    fn of(syncs: &DurationHistogram, limit: Duration) -> Self {
+        let mut counts = Self::default();
+        let mut is_slow = false;
+        for (upper_bound, count) in syncs.buckets() {
+            counts.all += count;
+            counts.slow += if is_slow { count } else { 0 };
+            is_slow = upper_bound.is_some_and(|bound| bound >= limit);
+        }
+        counts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_slow_while_most_of_its_syncs_are() {
+        let mut disk = SlowSyncs::default();
+        let syncs = DurationHistogram::default();
+        let windows: [(&[u64], bool); 5] = [
+            (&[150, 150, 150], false),
+            (&[1, 1, 1, 900, 900], false),
+            (&[300, 1, 300], true),
+            (&[1], true),
+            (&[1, 1], false),
+        ];
+        for (number, (millis, is_slow)) in (1..).zip(windows) {
+            for millis in millis {
+                syncs.record(Duration::from_millis(*millis));
+            }
+            let counts = Counts::of(&syncs, Duration::from_millis(200));
+            disk.judge_disk(Instant::from_millis(number * 5_000), counts);
+            assert_eq!(disk.is_slow, is_slow, "window {number}");
+        }
     }
 }
