@@ -12,7 +12,7 @@ use quorate_core::{
 };
 use tokio::sync::{Notify, oneshot, watch};
 
-use crate::renewal::{extend_lock, reached, renew_aligned, repeat};
+use crate::renewal::{extend_lock, reached, renew, repeat};
 
 /// A held lock. It is extended until the guard is released or dropped.
 ///
@@ -70,7 +70,6 @@ pub struct Keeper {
     released: oneshot::Sender<Result<(), Unanswered>>,
     given_up: Arc<Notify>,
     is_shared: bool,
-    is_aligned: bool,
 }
 
 impl<S> fmt::Debug for Lock<S> {
@@ -96,7 +95,6 @@ impl<S> Lock<S> {
             released: release,
             given_up: Arc::clone(&given_up),
             is_shared: false,
-            is_aligned: false,
         };
         let lock =
             Self { service, name, ticket, holding, lease: leased, released, given_up, lent: None };
@@ -247,12 +245,6 @@ impl Keeper {
         self
     }
 
-    /// Renews the lock together with others, for locks that a process holds by the hundred.
-    pub(crate) const fn aligned(mut self) -> Self {
-        self.is_aligned = true;
-        self
-    }
-
     /// Tells the holder that the lock is guaranteed to be held until `until`.
     pub fn extended(&self, until: Instant) {
         self.status.set_until(until);
@@ -357,7 +349,7 @@ pub(crate) async fn keep_until(
         () = revoke => keeper.lost(),
         () = keeper.given_up.notified() => keeper.lost(),
         () = stopping => {}
-        () = renew_aligned(keeper.first_lease(ttl), keeper.is_aligned, extend, renewed) => {
+        () = renew(keeper.first_lease(ttl), extend, renewed) => {
             keeper.lost();
             return keeper.released(Ok(()));
         }

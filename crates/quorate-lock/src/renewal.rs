@@ -61,7 +61,8 @@ where
 }
 
 /// Renews `lease` whenever that is due, and passes it to `renewed` after each acknowledgement. Returns when
-/// `extend` reports that the lease is lost.
+/// `extend` reports that the lease is lost. Leases with the same TTL are renewed at the same moments, so that a store can
+/// batch the writes.
 ///
 /// Failed renewals are repeated without a limit, and a slow one stays open beside the next. The holder stops by itself
 /// at [`Lease::until`].
@@ -69,21 +70,8 @@ where
 /// # Cancel safety
 ///
 /// If the future is dropped, the lease expires.
-pub async fn renew<F>(lease: Lease, extend: impl Fn() -> F, renewed: impl Fn(&Lease))
+pub async fn renew<F>(mut lease: Lease, extend: impl Fn() -> F, renewed: impl Fn(&Lease))
 where
-    F: Future<Output = Result<bool, Unanswered>>,
-{
-    renew_aligned(lease, false, extend, renewed).await;
-}
-
-/// As [`renew`]. With `is_aligned`, leases with the same TTL are renewed at the same moments, so that a store can batch
-/// the writes.
-pub(crate) async fn renew_aligned<F>(
-    mut lease: Lease,
-    is_aligned: bool,
-    extend: impl Fn() -> F,
-    renewed: impl Fn(&Lease),
-) where
     F: Future<Output = Result<bool, Unanswered>>,
 {
     let mut has_warned = false;
@@ -95,8 +83,7 @@ pub(crate) async fn renew_aligned<F>(
         let due = match awaited {
             // A slow store gets no more requests than a fast one.
             Some(sent) => sent + lease.renewal_timeout(),
-            None if is_aligned => aligned_renewal(&lease, now),
-            None => lease.renew_at(),
+            None => aligned_renewal(&lease, now),
         };
         let (sent, response) = tokio::select! {
             biased;

@@ -129,7 +129,7 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         let orders = watch::Sender::new(Order::Hold);
         let end = ordered(orders.subscribe(), Order::End);
         let release = ordered(orders.subscribe(), Order::Release);
-        let keep = keep_until(service, (name, token), self.ttl, keeper.aligned(), end, release);
+        let keep = keep_until(service, (name, token), self.ttl, keeper, end, release);
         let keeping = tokio::spawn(keep);
         JobLock { guard: Arc::new(lock), orders, keeping }
     }

@@ -120,6 +120,8 @@ fn a_periodic_run_that_fails_after_a_restore_is_no_success() {
 #[test]
 fn a_late_renewal_counts_from_its_request_and_causes_no_extra_ones() {
     in_simulated_time(async {
+        // Renewals are aligned to multiples of 10 s.
+        sleep(quorate_core::Instant::from_millis(10_000).since(BootClock.now())).await;
         let began = BootClock.now();
         let sent = Cell::new(0);
         let granted = RefCell::new(Vec::new());

@@ -26,3 +26,21 @@ fn z1_a_renewed_guard_never_counts_on_more_than_its_ttl() {
         }
     });
 }
+
+#[test]
+fn locks_that_were_taken_one_after_the_other_are_renewed_together() {
+    in_simulated_time(async {
+        let service = MemoryLocks::new();
+        let mut locks = Vec::new();
+        for name in (0..30).map(|number| number.to_string()) {
+            sleep(Duration::from_millis(110)).await;
+            let ticket = service.try_lock(&name, "a", TTL).await.unwrap().unwrap();
+            let (lock, keeping) = hold(service.clone(), (name, ticket), BootClock.now(), TTL);
+            tokio::spawn(keeping);
+            locks.push(lock);
+        }
+        sleep(TTL * 2).await;
+        let ends = || locks.iter().map(quorate_lock::Lock::until);
+        assert!(ends().max().unwrap() - ends().min().unwrap() < Duration::from_millis(5));
+    });
+}

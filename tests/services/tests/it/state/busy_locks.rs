@@ -247,3 +247,26 @@ fn a_wait_that_ends_after_a_lost_turn_is_unknown_only_if_the_join_was_lost() {
     on_a_node(lost);
     on_a_node(refused);
 }
+
+/// Their renewals come at once, and are more than the 1,024 requests that a client may have open.
+#[test]
+fn a_client_keeps_thousands_of_locks() {
+    let notes = play((1, 30), &[], |me| async move {
+        node(&me).await?;
+        if me.index() == 1 {
+            let client = client_of(&me, 2).await?;
+            let mut locks = Vec::new();
+            for batch in 0..25 {
+                let lock =
+                    |number| client.lock(format!("{batch}/{number}"), Duration::from_secs(10));
+                locks.extend(futures_util::future::try_join_all((0..100).map(lock)).await?);
+            }
+            at(25_000).await;
+            let soon = tokio::time::Instant::now() + Duration::from_secs(5);
+            assert!(locks.iter().all(|lock| lock.until() > soon));
+            note(&me, "done");
+        }
+        Ok(())
+    });
+    notes.time("done");
+}
