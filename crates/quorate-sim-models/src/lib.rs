@@ -32,12 +32,13 @@
 //! - **Disks** sync records in order, after any delay. A crash keeps any prefix of the unsynced records.
 //! - **Crashes** happen between two steps, and between any two effects of a step.
 //! - **Clocks** on different nodes are independent ([`Pace`]).
+//! - **Reads** are forwarded by every node in every state, and arrive at any later time.
 //!
 //! States that differ only in the names of the nodes are explored once (symmetry reduction).
 //!
 //! # Out of scope
 //!
-//! The models don't cover anything beyond the [`Bounds`], nor snapshots, reads, configuration changes, or several
+//! The models don't cover anything beyond the [`Bounds`], nor snapshots, probed reads, configuration changes, or several
 //! inputs before one flush of the log. The replication model also leaves out crashes during an election, and candidates
 //! that request votes from more than one voter. A randomised timeout takes one value instead of all possible ones,
 //! which makes no difference with [`Pace::Leaps`].

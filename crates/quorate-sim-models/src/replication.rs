@@ -17,7 +17,7 @@ use crate::bounds::{Bounds, NODES_MAX, TERMS_MAX};
 use crate::in_flight::InFlight;
 use crate::names::name;
 use crate::node_step::{NodeEvent, NodeStep, describe_step};
-use crate::replication_node::{Fact, NodeMessage, ReplicationNodes, StepResult};
+use crate::replication_node::{Fact, NodeMessage, ReplicationNodes, StepResult, UnprobedRead};
 use crate::symmetry::{Permuted, Symmetry};
 
 /// The replication model: logs, their disks and the messages in flight.
@@ -55,6 +55,9 @@ struct History {
     sent_terms: [u8; NODES_MAX],
     /// Every entry that a node called committed, in order, with the lowest term of such a node.
     committed: Vec<(LogId, Term)>,
+    /// For each node and term, the last entry that a later term had committed while the node was still in that term. A
+    /// read that it forwarded then must see this entry, however late it arrives.
+    reads_need: [[u8; TERMS_MAX]; NODES_MAX],
 }
 
 /// An action of the replication model.
@@ -129,7 +132,38 @@ impl Replication {
             return None;
         }
         let votes = self.record_facts(state, seat, &step.output);
+        self.forward_reads(state);
         Some((votes, step.state == before && step.output.facts.is_empty()))
+    }
+
+    /// Every node forwards a read in every state.
+    fn forward_reads(&self, state: &mut ReplicationState) {
+        for (seat, node) in state.seats.iter().enumerate() {
+            let term = self.memory.view(*node).term;
+            state.history.reads_need[seat][term.0 as usize] =
+                state.history.last_committed(|by| by > term);
+        }
+    }
+
+    /// K1: a leader that serves a forwarded read without a probe has all entries that were committed before it began.
+    /// Those of the read's own and earlier terms count whenever they were committed, which saves most of the states.
+    fn check_reads(&self, state: &ReplicationState) -> Result<(), Violation> {
+        for (seat, node) in (0..).zip(&state.seats) {
+            for UnprobedRead { sender, term, index } in &self.memory.view(*node).unprobed_reads {
+                let of_later_terms =
+                    state.history.reads_need[usize::from(*sender)][term.0 as usize];
+                let need = of_later_terms.max(state.history.last_committed(|by| by <= *term));
+                if index.0 < u64::from(need) {
+                    let message = format!(
+                        "{} serves a read of {} in {term:?} at {index:?}, but entry {need} is committed",
+                        name(seat),
+                        name(*sender)
+                    );
+                    return Err(Violation::new("K1", message));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Whether a leader started over with a peer more often than the bounds permit.
@@ -279,6 +313,11 @@ impl History {
         Ok(())
     }
 
+    /// The index of the last entry that was first committed in a term that `matches`; 0 if there is none.
+    fn last_committed(&self, matches: impl Fn(Term) -> bool) -> u8 {
+        self.committed.iter().rfind(|(_, by)| matches(*by)).map_or(0, |(id, _)| id.index.0 as u8)
+    }
+
     /// The same history with the nodes permuted by `order`.
     fn permuted(&self, order: &[u8]) -> Self {
         let who = |one_above: u8| match one_above.checked_sub(1) {
@@ -288,6 +327,7 @@ impl History {
         let mut permuted = Self { leaders: self.leaders.map(who), ..self.clone() };
         for (from, to) in order.iter().enumerate() {
             permuted.sent_terms[usize::from(*to)] = self.sent_terms[from];
+            permuted.reads_need[usize::from(*to)] = self.reads_need[from];
         }
         permuted
     }
@@ -407,7 +447,7 @@ impl SmallWorld for Replication {
                 }
             }
         }
-        Ok(())
+        self.check_reads(state)
     }
 
     fn describe(&self, act: &Act) -> String {

@@ -11,12 +11,14 @@ use quorate_core::{
 };
 use quorate_election::{self as election, Role, Voter};
 use quorate_raft::Elected;
+use quorate_replication::internal::confirmed_read_index;
 use quorate_replication::{
     self as replication, Consensus, ConsensusEffect, Leadership as _, ProposalId, Replicator,
     Unrestricted,
 };
 use quorate_sim_engine::exhaust::{Actor, Fingerprint, fingerprint};
 
+use crate::bounds::TERMS_MAX;
 use crate::election_node::nanoseconds;
 use crate::in_flight::Packets;
 use crate::names;
@@ -94,6 +96,16 @@ pub(crate) struct NodeView {
     /// The entries on its disk.
     pub(crate) disk: Vec<LogId>,
     pub(crate) disk_commit: LogIndex,
+    /// The forwarded reads that it would serve without a probe.
+    pub(crate) unprobed_reads: Vec<UnprobedRead>,
+}
+
+/// A leader serves a read at `index` if `sender` has forwarded it in `term`.
+#[derive(Debug)]
+pub(crate) struct UnprobedRead {
+    pub(crate) sender: u8,
+    pub(crate) term: Term,
+    pub(crate) index: LogIndex,
 }
 
 enum Effect {
@@ -243,6 +255,19 @@ impl ReplicationNodes {
         Fact::Sent(self.packets.number(from, names::seat(to), message))
     }
 
+    /// Tries every term and every sender, even the leader itself, which completes no quorum.
+    fn unprobed_reads(&self, replicator: &Replicator) -> Vec<UnprobedRead> {
+        let mut reads = Vec::new();
+        for (sender, id) in (0..).zip(&self.ids) {
+            for term in (0..TERMS_MAX as u64).map(Term) {
+                if let Some(index) = confirmed_read_index(replicator, id, term) {
+                    reads.push(UnprobedRead { sender, term, index });
+                }
+            }
+        }
+        reads
+    }
+
     /// Stops the process and restarts it from the disk. Of the unsynced records, the first `kept`
     /// are on the disk.
     fn crash(&self, node: &mut ReplicationNode, kept: u8, facts: &mut Vec<Fact>) {
@@ -356,6 +381,7 @@ impl Actor for ReplicationNodes {
             log: log.entries(LogIndex(1)..=log.tip().index).map(says).collect(),
             disk: node.disk.entries.iter().map(|entry| entry.id).collect(),
             disk_commit: node.disk.commit,
+            unprobed_reads: self.unprobed_reads(replicator),
         }
     }
 }

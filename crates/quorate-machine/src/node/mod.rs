@@ -33,6 +33,7 @@ use crate::replica::raft::RaftReplica;
 use crate::replica::session_and_lock_expiry::Expiry;
 use crate::requests::Requests;
 use crate::requests::context::RequestContext;
+use crate::requests::read_confirmation::without_confirmation;
 
 /// A node without I/O of its own: all protocols as one [`Machine`]. Real drivers and the simulator
 /// run the same type.
@@ -111,6 +112,8 @@ impl NodeMachine {
                 }
             }
             PeerMessage::Forward { id, wait_ms, request } => {
+                let counts = counts || mutant!("another-disk-confirms-read");
+                let request = if counts { request } else { without_confirmation(request) };
                 let (requests, mut ctx) = self.requests(now, out);
                 requests.forwarded(from, id, wait_ms, request, &mut ctx);
             }

@@ -16,6 +16,7 @@ use crate::requests::Requests;
 use crate::requests::context::RequestContext;
 use crate::requests::follower_reads::leader_request;
 use crate::requests::pending::Origin;
+use crate::requests::read_confirmation::confirm;
 
 /// The maximum number of queued requests, and also of forwarded ones.
 const WAITING_MAX: usize = 4_096;
@@ -270,7 +271,7 @@ impl Requests {
             Duration::ZERO
         };
         let wait_ms = u32::try_from((wait - margin).as_millis()).unwrap_or(u32::MAX);
-        let request = leader_request(&waiting.request);
+        let request = confirm(leader_request(&waiting.request), &to, ctx.raft);
         let id = self.forwards.sent(ctx.now, ctx.raft.voter().term(), to.clone(), waiting);
         let message = PeerMessage::Forward { id, wait_ms, request };
         ctx.out.push(Effect::Send { to, lane: FORWARD_LANE, message });

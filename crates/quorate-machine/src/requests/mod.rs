@@ -15,6 +15,7 @@ mod key_expiry;
 mod leadership_loss;
 mod pending;
 mod queued_commands;
+pub(crate) mod read_confirmation;
 pub(crate) mod read_view;
 pub(crate) mod rolled_back_writes;
 mod second_copy;
@@ -25,7 +26,8 @@ mod writes;
 use std::time::Duration;
 
 use quorate_core::{ChangeRefused, Instant, LogIndex, RolledBackEntries};
-use quorate_kv::{Answer, Failure, Limits, ReadLevel, Request, Revision};
+use quorate_kv::{Answer, Failure, Limits, Query, ReadLevel, Request, Revision};
+use quorate_replication::internal::confirmed_read_index;
 use quorate_replication::{self as replication, ConsistencyLevel, ProposalId, ReadId};
 
 use crate::cluster::format_activation::activate_next_format;
@@ -42,6 +44,7 @@ use crate::requests::follower_reads::FollowerReads;
 use crate::requests::forwarding::{Forwards, Waiting};
 use crate::requests::key_expiry::KeyExpiry;
 use crate::requests::pending::{Open, Origin, Pending, Stage};
+use crate::requests::read_confirmation::confirmed_term;
 use crate::requests::read_view::ReadView;
 use crate::requests::rolled_back_writes::RolledBackWrites;
 use crate::requests::second_copy::SecondCopies;
@@ -290,13 +293,35 @@ impl Requests {
                 let id = ReadId(self.pending.add(origin, deadline, stage));
                 ctx.raft.replicate(ctx.now, replication::Input::LeaseRead { id });
             }
-            // Session reads are answered by the node that the client asked; a forwarded one is
-            // served as linearizable.
-            Request::Read { query, level: ReadLevel::Linearizable | ReadLevel::Session { .. } } => {
-                let stage = Stage::Reading { query, arrived: ctx.now };
-                let id = ReadId(self.pending.add(origin, deadline, stage));
-                ctx.raft.replicate(ctx.now, replication::Input::Read { id });
+            // The node that the client asked answers session reads, so one that arrives here is a linearizable read
+            // with a confirmation.
+            Request::Read {
+                query,
+                level: level @ (ReadLevel::Linearizable | ReadLevel::Session { .. }),
+            } => {
+                self.read_linearizably(origin, deadline, query, level, ctx);
             }
+        }
+    }
+
+    fn read_linearizably(
+        &mut self,
+        origin: Origin,
+        deadline: Instant,
+        query: Query,
+        level: ReadLevel,
+        ctx: &mut RequestContext<'_>,
+    ) {
+        let index = match (&origin, confirmed_term(level)) {
+            (Origin::Peer { node, .. }, Some(term)) => {
+                confirmed_read_index(ctx.raft.replicator(), node, term)
+            }
+            _ => None,
+        };
+        let number = self.pending.add(origin, deadline, Stage::Reading { query, arrived: ctx.now });
+        match index {
+            Some(index) => self.readable(number, index, ctx),
+            None => ctx.raft.replicate(ctx.now, replication::Input::Read { id: ReadId(number) }),
         }
     }
 

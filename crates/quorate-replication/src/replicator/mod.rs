@@ -14,7 +14,7 @@ mod lease;
 pub(crate) mod log_retention;
 mod membership_change;
 pub(crate) mod peer;
-mod read_index;
+pub(crate) mod read_index;
 pub(crate) mod state_digests;
 pub(crate) mod witness;
 

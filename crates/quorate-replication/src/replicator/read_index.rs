@@ -3,12 +3,14 @@
 //! The reads that arrive in one step share a round of probes, so one round trip serves any number of reads (Ongaro 2014,
 //! section 6.4). Several rounds can be under way, so that a read need not wait for the previous round before its own
 //! begins. A reply also confirms all earlier rounds, because it was sent after they began.
+//!
+//! A read that a follower forwards needs no round if that follower and the leader are a quorum.
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use quorate_core::{Instant, Lane, LogIndex, LogView as _, Outbox, buggify, mutant};
+use quorate_core::{Instant, Lane, LogIndex, LogView as _, NodeId, Outbox, Term, buggify, mutant};
 
 use crate::io::{Output, ReadId};
 use crate::message::Message;
@@ -110,6 +112,23 @@ impl Reads {
         let in_rounds = self.rounds.drain(..).flat_map(|round| round.ids);
         in_rounds.chain(self.waiting.drain(..)).collect()
     }
+}
+
+/// The index for a read that `sender` has forwarded, if that needs no probe. The sender was in `term` after the read
+/// began, so its request proves what its reply to a probe would: it had not helped to elect a later leader.
+#[must_use]
+pub fn confirmed_read_index(
+    replicator: &Replicator,
+    sender: &NodeId,
+    term: Term,
+) -> Option<LogIndex> {
+    let Replicator { me, log, leading, .. } = replicator;
+    let leading = leading.as_ref()?;
+    let is_current = term == leading.proof.term() || mutant!("later-term-confirms-read");
+    let is_quorum = log.configuration().has_quorum(|id| id == me || id == sender)
+        || mutant!("any-sender-confirms-read");
+    let own_committed = log.commit() >= leading.first || mutant!("read-before-own-commit");
+    (is_current && is_quorum && own_committed).then(|| log.commit())
 }
 
 impl Replicator {

@@ -99,7 +99,7 @@ pub(crate) enum NodeAction {
     /// It answered a request twice, or one that was never sent.
     AnsweredTwice(u64),
     /// It served a linearizable read; `confirmed` if a majority confirmed its leadership after the
-    /// read arrived.
+    /// read began.
     ServedRead {
         confirmed: bool,
     },

@@ -1,8 +1,8 @@
 //! X10 for one node: which promises it received from the disks of others, and which messages its
 //! own disk permits.
 //!
-//! The simulator tracks this itself. This catches a node that forgets a promise, or that sends votes
-//! and acknowledgements before its rollback check is complete.
+//! The simulator tracks this itself. This catches a node that forgets a promise, or that sends votes,
+//! acknowledgements or confirmations of reads before its rollback check is complete.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,8 @@ use quorate_election::{Message as Vote, PeerMemory, RollbackCheckMessage};
 use quorate_machine::PeerMessage;
 use quorate_replication::Message as Log;
 use quorate_sim_engine::{Seat, SeatSet};
+
+use crate::node::inspect::term_of_forwarded_read;
 
 /// The promises during one life of a node.
 #[derive(Debug)]
@@ -66,7 +68,10 @@ impl DiskPromises {
     /// The reason why the node must not send `message` to `to`, which is on `disk`.
     pub(crate) fn breach(&self, to: Seat, disk: DiskId, message: &PeerMessage) -> Option<String> {
         match message {
-            PeerMessage::Election(_) | PeerMessage::Replication(_) => {
+            PeerMessage::Forward { .. } if term_of_forwarded_read(message).is_none() => None,
+            PeerMessage::Election(_)
+            | PeerMessage::Replication(_)
+            | PeerMessage::Forward { .. } => {
                 let is_unchecked = self.found.is_some() && !self.answered.contains(to);
                 let what = if self.is_known_old_copy {
                     "is an old copy"

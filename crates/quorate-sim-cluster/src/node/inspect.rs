@@ -1,6 +1,6 @@
 //! Extracts from messages, answers and records the parts that the checks need.
 
-use quorate_core::{ClusterId, DiskId, Payload, Record};
+use quorate_core::{ClusterId, DiskId, Payload, Record, Term};
 use quorate_kv::{Answer, ReadLevel, Request, UnknownOutcome};
 use quorate_machine::PeerMessage;
 use quorate_replication::{ConsistencyLevel, WriteState, WriteStatus};
@@ -61,6 +61,17 @@ pub(crate) fn eventual_ack(answer: &Answer) -> Option<NodeAction> {
 
 pub(crate) const fn is_linearizable(request: &Request) -> bool {
     matches!(request, Request::Read { level: ReadLevel::Linearizable, .. })
+}
+
+/// The term that the sender confirms, if `message` is a linearizable read with a confirmation.
+pub(crate) const fn term_of_forwarded_read(message: &PeerMessage) -> Option<Term> {
+    match message {
+        PeerMessage::Forward {
+            request: Request::Read { level: ReadLevel::Session { seen }, .. },
+            ..
+        } => Some(Term(seen.0)),
+        _ => None,
+    }
 }
 
 /// The message in a stream frame and the disk id of its sender; `None` if it is unreadable.

@@ -111,9 +111,10 @@ fn the_list_of_seeded_bugs_matches_the_code() {
         let member = member.unwrap().path();
         let mut bugs = seeded_bugs(&member.join("src"));
         // Seeded bugs that a crate's own tests must find are listed in those tests. `MUTANTS` lists
-        // the bugs that need the whole node. Services under faults find the others.
+        // the bugs that need the whole node. Services under faults, or the model checker, find the others.
         let hunted = hunted_by_its_own_tests(&member)
             + &hunted_by_its_own_tests(&member.with_file_name("../tests/services"))
+            + &hunted_by_its_own_tests(&member.with_file_name("quorate-sim-models"))
             + &fs::read_to_string(member.with_file_name("quorate-sim-deployment/tests/it.rs"))
                 .unwrap();
         bugs.retain(|name| !hunted.contains(&format!("\"{name}\"")) || is_listed(name));

@@ -54,6 +54,9 @@ fn finds_seeded_bugs_of_the_replication() {
         ("step-down-ignored", "E11", 2),
         ("hold-released-early", "R4", 5),
         ("send-before-durable", "E5", 3),
+        ("any-sender-confirms-read", "K1", 10),
+        ("later-term-confirms-read", "K1", 10),
+        ("read-before-own-commit", "K1", 5),
     ] {
         let small = (Scope::Replication, Bounds::small(Scope::Replication));
         shows(name, small, invariant, actions);

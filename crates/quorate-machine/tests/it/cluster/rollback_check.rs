@@ -5,10 +5,12 @@ use quorate_core::{
     LogId, LogIndex, Payload, Record, Recovered, Term,
 };
 use quorate_election::{PeerMemory, RollbackCheckMessage};
+use quorate_kv::{ReadLevel, Request};
 use quorate_machine::{Effect, PeerMessage};
 use quorate_replication::Message as Log;
 
-use crate::test_node::{DISK, TestNode, id};
+use crate::requests::confirmed_reads::confirming;
+use crate::test_node::{DISK, LATE, TestNode, get, id};
 
 /// A restarted follower in term 3, connected to b and c.
 fn restarted() -> TestNode {
@@ -80,6 +82,20 @@ fn entries_are_acknowledged_after_all_peers_have_reported_their_memory() {
     assert!(!node.acknowledges(3), "c has not reported");
     node.receive_memory("c", PeerMemory { term: Term(3), voted: false, held: LogIndex(1) });
     assert!(node.node.is_disk_trusted() && node.acknowledges(4));
+}
+
+#[test]
+fn x10_a_forwarded_read_confirms_the_term_only_once_the_check_is_passed() {
+    let mut node = restarted();
+    node.follow("b", Term(3));
+    for (number, reporter, expected) in [(1, "b", ReadLevel::Linearizable), (2, "c", confirming(3))]
+    {
+        node.receive_memory(reporter, PeerMemory::default());
+        node.effects.clear();
+        node.ask(number, LATE, get("k"));
+        let [(_, Request::Read { level, .. })] = node.forwards("b")[..] else { panic!("no read") };
+        assert_eq!(*level, expected);
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ use quorate_kv::{Answer, Command, Found, Op, Query, ReadLevel, Request, Revision
 use quorate_machine::{Effect, NodeError, NodeMachine, PeerMessage};
 use quorate_replication::Message as Log;
 
+use crate::requests::confirmed_reads::confirming;
 use crate::test_node::{LATE, TestNode, id};
 
 /// `a` is the witness of `b` and `c`.
@@ -61,9 +62,9 @@ fn k3_a_witness_forwards_every_read_to_the_leader() {
     let levels = [
         (ReadLevel::Local, ReadLevel::Lease),
         (ReadLevel::Bounded { max_age_ms: 60_000, max_entries: 0 }, ReadLevel::Lease),
-        (ReadLevel::Session { seen: Revision(0) }, ReadLevel::Linearizable),
+        (ReadLevel::Session { seen: Revision(0) }, confirming(1)),
         (ReadLevel::Lease, ReadLevel::Lease),
-        (ReadLevel::Linearizable, ReadLevel::Linearizable),
+        (ReadLevel::Linearizable, confirming(1)),
     ];
     for (number, (asked, wanted)) in levels.into_iter().enumerate() {
         let number = number as u64 + 1;

@@ -8,6 +8,7 @@ use quorate_kv::{Answer, Command, Failure, Found, Op, Query, ReadLevel, Request,
 use quorate_machine::PeerMessage;
 use quorate_replication::Message as Log;
 
+use crate::requests::confirmed_reads::confirming;
 use crate::scenarios::leader_of_three;
 use crate::test_node::{LATE, TestNode, set};
 
@@ -42,7 +43,7 @@ impl TestNode {
 
     /// The ids of the requests that `b` received.
     fn questions(&self) -> Vec<u64> {
-        let asked = Request::Read { query: Query::Revision, level: ReadLevel::Linearizable };
+        let asked = Request::Read { query: Query::Revision, level: confirming(1) };
         let forwards = self.forwards("b");
         assert!(forwards.iter().all(|(_, request)| **request == asked), "{forwards:?}");
         forwards.iter().map(|(id, _)| *id).collect()

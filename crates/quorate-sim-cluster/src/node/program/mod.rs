@@ -122,7 +122,8 @@ impl NodeProgram {
     /// Carries out the node's effects in the simulator.
     fn pass_on(&mut self, out: &mut Effects<Answer>) {
         let me = &self.settings.ids[self.seat.index()];
-        self.reads.note_confirmed(me, self.machine.log().configuration());
+        let term = self.machine.voter().term();
+        self.reads.note_confirmed(me, term, self.machine.log().configuration());
         let mut outbox = std::mem::take(&mut self.outbox);
         for effect in outbox.drain() {
             match effect {
@@ -488,9 +489,7 @@ impl NodeProgram {
             if let Some(seat) = self.settings.seat(from) {
                 self.disk_promises.hear(seat, *disk, message, counts);
             }
-            if counts {
-                self.reads.received(from, message, self.now);
-            }
+            self.reads.received(from, message, counts, self.now);
         }
         // A leader that asks for pre-votes in its own term has stepped down, so a vote against it is allowed.
         if let NodeInput::Message { from, message: PeerMessage::Election(message), .. } = input
