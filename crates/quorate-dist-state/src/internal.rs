@@ -10,6 +10,7 @@ pub use crate::running::{
     collection::transact::bytes_tx::BytesTx,
     collection::update_steps::update_bytes,
     compare_and_swap::swap_with_ttl,
+    error::error_at,
     jobs::jobs_as_known_here,
     lifecycle::LifecycleHooks,
     locks::failover_fencing::with_locks_in,

@@ -46,6 +46,12 @@ impl Error {
     }
 }
 
+/// The same error, about `key`.
+#[must_use]
+pub fn error_at(error: Error, key: &[u8]) -> Error {
+    error.at(key)
+}
+
 /// Includes the cause, because most programs log only this text.
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

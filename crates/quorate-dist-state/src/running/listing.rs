@@ -18,8 +18,8 @@ impl<L: Link> State<L> {
     /// All keys that start with `prefix`, in order, as they were at one moment during the call. To follow them,
     /// [watch](Self::changes) from the revision of the listing.
     ///
-    /// The timeout applies to each page of 1,000 keys or 2 MiB. In the process of a witness, or over a custom link that
-    /// cannot watch, each page shows a moment of its own.
+    /// The timeout applies to each page of 1,000 keys or 2 MiB. Over a custom link that cannot watch, each page shows a
+    /// moment of its own.
     ///
     /// # Errors
     ///

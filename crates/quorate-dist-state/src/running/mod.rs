@@ -10,7 +10,7 @@ pub(crate) mod collection;
 pub(crate) mod compare_and_swap;
 mod conformance;
 mod deprecated;
-mod error;
+pub(crate) mod error;
 mod feed;
 pub(crate) mod jobs;
 pub(crate) mod lifecycle;

@@ -8,15 +8,14 @@ use quorate_core::{BootClock, Clock as _, FencingToken, millis};
 use quorate_dist_state::internal::waits_max;
 use quorate_dist_state::running::{LockQueue as _, QueuePlace, TakeLock, Turn, take_lock_for};
 use quorate_dist_state::{
-    Answer, CLAIM, Failure, Found, LockError, LockOp, Revision, TicketState, UnknownOutcome,
-    WaitCall, Watched,
+    Answer, CLAIM, Failure, Found, LockError, LockOp, TicketState, UnknownOutcome, WaitCall,
 };
 use quorate_status::Problem;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use crate::runtime::inner::Inner;
-use crate::runtime::link::{Local, NodeWatch};
+use crate::runtime::link::{Local, NodeWatch, poll_leader};
 
 /// The open waits of one client. They end with its connection.
 #[derive(Default)]
@@ -92,8 +91,14 @@ pub(super) async fn await_turn(inner: Arc<Inner>, place: QueuePlace, wait: Durat
 /// Serves a [`WaitCall`], and responds after `wait` at the latest.
 pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) -> Answer {
     if inner.config.cluster.witness {
+        let polled = match call {
+            WaitCall::Watch { prefix, seen } if wait.is_zero() => {
+                poll_leader(&inner, prefix, seen).await
+            }
+            _ => None,
+        };
         // A witness has no state to wait for, so the client moves on to a node with data.
-        return Answer::Failed(Failure::NoLeader);
+        return polled.unwrap_or(Answer::Failed(Failure::NoLeader));
     }
     let lock = |name, owner: String, call, ttl_ms, wait_ms| {
         let ttl = Duration::from_millis(ttl_ms);
@@ -118,9 +123,7 @@ pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) 
             let Some(changes) = watch.next_some(wait).await else {
                 return Answer::Failed(Failure::Stopping);
             };
-            // The status may be older than the changes.
-            let revision = inner.published.status().revision.max(newest(&changes));
-            Answer::Found { found: Found::Watched { changes, seen: watch.seen() }, revision }
+            watch.response(changes)
         }
     }
 }
@@ -181,15 +184,6 @@ async fn time_to_reconnect(inner: Arc<Inner>) {
 
 fn found(inner: &Inner, found: Found) -> Answer {
     Answer::Found { found, revision: inner.published.status().revision }
-}
-
-/// The revision of the last of `changes`.
-const fn newest(changes: &[Watched]) -> Revision {
-    match changes.last() {
-        Some(Watched::Changed(change)) => change.revision,
-        Some(Watched::Gap { to, .. }) => *to,
-        _ => Revision::ZERO,
-    }
 }
 
 /// The call number on the wire of a lock call that has none.

@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use crate::runtime::clients;
 use crate::runtime::error::StopReason;
 use crate::runtime::inner::Inner;
+use crate::runtime::link::serve_poll;
 
 /// Converts transport events to inputs of the node.
 pub(super) async fn listen(
@@ -110,7 +111,7 @@ impl Listener {
         Some(WithPermit::new(input, MemoryPermit::default()))
     }
 
-    /// Decodes the message of a peer. Returns `None` if it is invalid, or if it belongs to a dry run.
+    /// Decodes the message of a peer. Returns `None` if it is invalid, or if the runtime has handled it.
     fn peer_message(&self, from: &NodeId, bytes: &[u8]) -> Option<PeerMessage> {
         let message = match quorate_wire::decode(bytes) {
             Ok(message) => message,
@@ -123,6 +124,9 @@ impl Listener {
         if let Some(runs) = &self.inner.dry_runs
             && runs.handle(self.inner.network.transport(), from, &message)
         {
+            return None;
+        }
+        if serve_poll(&self.inner, from, &message) {
             return None;
         }
         Some(message)

@@ -17,6 +17,7 @@ use quorate_dist_state::{
 use quorate_replication::ConsistencyLevel;
 
 use super::watches::NodeWatch;
+use super::witness_polls::WitnessWatch;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;
 
@@ -132,11 +133,7 @@ impl Link for Embedded {
             );
         }
         if !self.sees_changes() {
-            return Changes::unsupported(
-                "a witness sees no changes: watch on a data node",
-                &prefix,
-                since,
-            );
+            return Changes::new(WitnessWatch::new(self.inner.clone(), prefix, since), since);
         }
         Changes::new(self.watch(prefix, since), since)
     }

@@ -13,6 +13,7 @@ mod prefix_changes;
 mod read_in_loop;
 mod state_machine;
 mod watches;
+mod witness_polls;
 
 use quorate_dist_state::running;
 
@@ -21,6 +22,7 @@ pub use self::connect::connect;
 pub use self::local::{Local, Watch, adopt};
 pub use self::state_machine::{ApplyError, StateMachineHandle};
 pub(crate) use self::watches::NodeWatch;
+pub(crate) use self::witness_polls::{poll_leader, serve_poll};
 
 /// The shared state: of the [node in this process](crate::Node::state), or of a remote cluster or a PostgreSQL database
 /// that you [`connect`](crate::connect) to.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_dist_state::running::{ChangeSource, Error};
-use quorate_dist_state::{Query, ReadLevel, Revision, Seen, Watched};
+use quorate_dist_state::{Answer, Found, Query, ReadLevel, Revision, Seen, Watched};
 
 use super::local::Local;
 use crate::runtime::inner::{Inner, Reading, change_size};
@@ -54,7 +54,7 @@ impl NodeWatch {
     }
 
     /// Returns the position of the reader, to continue the watch later.
-    pub(crate) fn seen(&self) -> Seen {
+    pub(super) fn seen(&self) -> Seen {
         self.reading.seen(self.seen)
     }
 
@@ -121,13 +121,23 @@ impl NodeWatch {
             // A change may have arrived just now. The client continues after it, so it must be returned.
             Err(_) => Vec::new(),
         };
-        let mut bytes = 0;
-        // A client that doesn't wait is catching up, and needs all changes of a round trip in one response.
-        let (count_max, bytes_max) = if wait.is_zero() {
-            (usize::MAX, CATCH_UP_BYTES_MAX)
+        let known = if wait.is_zero() {
+            self.catch_up()
         } else {
-            (BATCH_MAX, BATCH_BYTES_MAX)
+            self.known(BATCH_MAX - changes.len(), BATCH_BYTES_MAX)
         };
+        changes.extend(known);
+        Some(changes)
+    }
+
+    /// The changes that are known already. A reader that is catching up needs all those of a round trip at once.
+    pub(super) fn catch_up(&mut self) -> Vec<Watched> {
+        self.known(usize::MAX, CATCH_UP_BYTES_MAX)
+    }
+
+    fn known(&mut self, count_max: usize, bytes_max: usize) -> Vec<Watched> {
+        let mut changes = Vec::new();
+        let mut bytes = 0;
         while changes.len() < count_max && bytes < bytes_max {
             let Some(next) = self.reading.after(&mut self.seen) else { break };
             if let Watched::Changed(change) = &next {
@@ -135,11 +145,27 @@ impl NodeWatch {
             }
             changes.push(next);
         }
-        Some(changes)
+        changes
+    }
+
+    /// The response to a poll that has found `changes`.
+    pub(crate) fn response(&self, changes: Vec<Watched>) -> Answer {
+        // The status may be older than the changes.
+        let revision = self.inner.published.status().revision.max(newest(&changes));
+        Answer::Found { found: Found::Watched { changes, seen: self.seen() }, revision }
     }
 }
 
-const CATCH_UP_POLL: Duration = Duration::from_millis(5);
+/// The revision of the last of `changes`.
+const fn newest(changes: &[Watched]) -> Revision {
+    match changes.last() {
+        Some(Watched::Changed(change)) => change.revision,
+        Some(Watched::Gap { to, .. }) => *to,
+        _ => Revision::ZERO,
+    }
+}
+
+pub(super) const CATCH_UP_POLL: Duration = Duration::from_millis(5);
 
 /// The most changes in the response to a long poll.
 const BATCH_MAX: usize = 256;

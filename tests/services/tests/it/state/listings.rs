@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
+use quorate::Config;
 use quorate_dist_state::running::{Link, State};
 use quorate_dist_state::{Item, Revision};
+use quorate_sim::service::SimDisk;
 use tokio::task::coop::unconstrained;
 use tokio::time::{sleep, timeout};
 
 use super::over_both_links;
+use crate::support::scene::{at, client_of, note, play};
 
 const KEYS: usize = 2_100;
 
@@ -86,6 +89,31 @@ async fn check(state: State<impl Link>) -> anyhow::Result<()> {
 #[test]
 fn a_listing_under_steady_writes_has_exactly_the_items_of_its_revision() {
     over_both_links!(&[], check);
+}
+
+#[test]
+fn a_witness_and_a_client_that_knows_only_the_witness_list_one_revision_too() {
+    for process in [2, 1] {
+        let notes = play((1, 40), &[], move |me| async move {
+            let mut config = Config::builder().enable_state().insecure().seeds(me.seeds());
+            config = config.flag("bind", &me.seeds()[me.index()]);
+            config = match me.index() {
+                2 => config.flag("cluster.witness", "true"),
+                _ => config.min_nodes(2),
+            };
+            let name = format!("n{}", me.index());
+            let node = me.pod(config.build()?, &name, &SimDisk::new()).start().await?;
+            at(5_000).await;
+            match me.index() {
+                2 if process == 2 => check(node.state()).await?,
+                1 if process == 1 => check(client_of(&me, 2).await?).await?,
+                _ => return Ok(()),
+            }
+            note(&me, "done");
+            Ok(())
+        });
+        notes.time("done");
+    }
 }
 
 #[test]
