@@ -55,5 +55,5 @@ fn row(lock: &Value) -> [String; 5] {
     [field("name"), field("fencing_token"), expires, field("waiters"), field("owner")]
 }
 
-/// Conflicting transactions take turns with these short-lived locks.
+/// Conflicting updates and transactions take turns with these short-lived locks.
 const CLAIM_PREFIX: &str = "\0quorate-claim/";

@@ -9,6 +9,7 @@
 pub(crate) mod collection;
 pub(crate) mod compare_and_swap;
 mod conformance;
+mod contention;
 mod deprecated;
 pub(crate) mod error;
 mod feed;
@@ -27,7 +28,6 @@ mod session_pool;
 pub(crate) mod sessions;
 pub(crate) mod shutdown_steps;
 mod transactions;
-mod update_pace;
 mod update_queue;
 mod watch;
 mod writes;

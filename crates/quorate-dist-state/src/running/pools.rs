@@ -3,9 +3,9 @@
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, OnceLock};
 
-use super::collection::transact::claims::Claims;
-use super::collection::transact::turns::Turns;
 use super::collection::unknown_fields::warnings::FieldWarnings;
+use super::contention::claims::Claims;
+use super::contention::turns::Turns;
 use super::lifecycle::{Lifecycle, LifecycleHooks, NoHooks};
 use super::outage_checks::NextCheck;
 use super::session_pool::SessionPool;

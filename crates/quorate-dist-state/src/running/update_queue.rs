@@ -3,7 +3,7 @@
 //! The updates of a key run in *rounds*. A round begins with one read. Its callers then take turns: each computes its
 //! value from that of its predecessor, sends a swap that expects exactly this input, and passes the turn on without
 //! waiting for the commit. A swap that has to wait for a session holds back its successors, so that all leave in order.
-//! The next round begins when all swaps have ended.
+//! The next round begins when all swaps have ended. Towards other writers, a round follows the rule for `contention`.
 //!
 //! Each swap is correct by itself, because a change sees nothing but the value. So cancellation, reordering and other
 //! writers only cause retries. A caller that writes nothing has no swap to check its input, and relies on two rules:
@@ -21,9 +21,8 @@ use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_kv::internal::VALUE_BYTES_MAX;
 use quorate_kv::{Expected, Item, Revision};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
-use tokio::time::sleep;
 
-use super::update_pace::Pace;
+use super::contention::{Losses, RightOfWay};
 
 /// The most swaps in a round: a quarter of the session pool, so that a hot key leaves room for other writes.
 pub(super) const SWAPS_MAX: usize = 256;
@@ -54,9 +53,8 @@ struct Queue {
 #[derive(Debug, Default)]
 struct Rounds {
     open: Option<Round>,
-    pace: Pace,
-    /// The next round does not begin before this time.
-    resumes_at: Option<Instant>,
+    /// The rounds in which a swap has lost.
+    losses: Losses,
 }
 
 #[derive(Debug)]
@@ -64,10 +62,18 @@ struct Round {
     /// The arrivals before the read.
     arrivals: u64,
     began: Instant,
+    _right_of_way: RightOfWay,
     /// The input of the next caller.
     next: Input,
     swaps: Vec<Arc<Mutex<Outcome>>>,
     bytes: usize,
+}
+
+/// The read with which a round begins.
+pub(super) struct Read {
+    arrivals: u64,
+    began: Instant,
+    item: Option<Item>,
 }
 
 /// The value on which an update runs its change.
@@ -133,7 +139,7 @@ impl Place<'_> {
         loop {
             let mut rounds = self.queue.rounds.lock().await;
             if rounds.has_room_for(arrival, self.swaps_max) {
-                return self.turn(rounds).await;
+                return Turn { rounds, arrivals: &self.queue.arrivals };
             }
             rounds.end().await;
         }
@@ -146,20 +152,11 @@ impl Place<'_> {
         if !rounds.has_room_for(arrival, self.swaps_max) {
             rounds.end().await;
         }
-        self.turn(rounds).await
+        Turn { rounds, arrivals: &self.queue.arrivals }
     }
 
     fn arrive(&self) -> u64 {
         self.queue.arrivals.fetch_add(1, Ordering::SeqCst)
-    }
-
-    async fn turn<'a>(&'a self, mut rounds: MutexGuard<'a, Rounds>) -> Turn<'a> {
-        let has_paused = rounds.pause().await;
-        Turn { rounds, arrivals: &self.queue.arrivals, has_paused }
-    }
-
-    pub(super) fn is_alone(&self) -> bool {
-        self.queues.0.lock().get(&self.key).is_none_or(|occupied| occupied.callers == 1)
     }
 }
 
@@ -178,7 +175,6 @@ impl Drop for Place<'_> {
 pub(super) struct Turn<'a> {
     rounds: MutexGuard<'a, Rounds>,
     arrivals: &'a AtomicU64,
-    has_paused: bool,
 }
 
 impl Turn<'_> {
@@ -187,31 +183,32 @@ impl Turn<'_> {
         self.rounds.open.as_ref().map(|round| round.next.clone())
     }
 
-    /// Whether the queue has just paused for other processes.
-    pub(super) const fn has_paused(&self) -> bool {
-        self.has_paused
+    pub(super) fn losses(&self) -> Losses {
+        self.rounds.losses
     }
 
-    /// Begins a round with a linearizable `read`, for all callers that wait by now.
-    pub(super) async fn begin<E>(
-        &mut self,
+    /// Runs a linearizable `read`, for all callers that wait by now.
+    pub(super) async fn read<E>(
+        &self,
         read: impl Future<Output = Result<Option<Item>, E>>,
-    ) -> Result<Input, E> {
+    ) -> Result<Read, E> {
         let began = BootClock.now();
         let arrivals = self.arrivals.load(Ordering::SeqCst);
-        let item = read.await?;
-        Ok(self.open(arrivals, began, item))
+        Ok(Read { arrivals, began, item: read.await? })
     }
 
-    /// Begins a round for this caller alone, with the `item` that its last swap has found.
-    pub(super) fn begin_alone(&mut self, item: Option<Item>) -> Input {
-        self.open(0, BootClock.now(), item)
-    }
-
-    fn open(&mut self, arrivals: u64, began: Instant, item: Option<Item>) -> Input {
+    /// Begins a round, which keeps `right_of_way` until it ends.
+    pub(super) fn begin(&mut self, read: Read, right_of_way: RightOfWay) -> Input {
+        let Read { arrivals, began, item } = read;
         let input = Input::from_read(item);
-        let next = input.clone();
-        self.rounds.open = Some(Round { arrivals, began, next, swaps: Vec::new(), bytes: 0 });
+        self.rounds.open = Some(Round {
+            arrivals,
+            began,
+            _right_of_way: right_of_way,
+            next: input.clone(),
+            swaps: Vec::new(),
+            bytes: 0,
+        });
         input
     }
 
@@ -241,31 +238,16 @@ impl Rounds {
     /// Waits until all swaps of the open round have ended, and closes it.
     async fn end(&mut self) {
         let Some(round) = &self.open else { return };
-        let mut has_won = false;
-        let mut has_conflict = false;
+        let mut has_lost = false;
         for swap in &round.swaps {
-            let outcome = *swap.lock().await;
-            has_won |= outcome == Outcome::Swapped;
-            has_conflict |= outcome == Outcome::Conflict;
+            has_lost |= *swap.lock().await == Outcome::Conflict;
         }
-        let now = BootClock.now();
-        let pause = if has_won {
-            self.pace.won(now.since(round.began))
-        } else if has_conflict {
-            self.pace.lost()
+        if has_lost {
+            self.losses.add(BootClock.now().since(round.began));
         } else {
-            None
-        };
-        self.resumes_at = pause.map(|pause| now + pause);
+            self.losses = Losses::default();
+        }
         self.open = None;
-    }
-
-    /// Waits until the next round may begin. Returns whether there was a pause.
-    async fn pause(&mut self) -> bool {
-        let Some(resumes_at) = self.resumes_at else { return false };
-        sleep(resumes_at.since(BootClock.now())).await;
-        self.resumes_at = None;
-        true
     }
 }
 

@@ -69,7 +69,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// # Errors
     ///
     /// [`NotFound`](ErrorKind::NotFound), [`Decode`](ErrorKind::Decode), [`Contended`](ErrorKind::Contended) if other
-    /// writers were faster until the deadline, and as [`set`](Self::set).
+    /// writers kept the key busy until the deadline, and as [`set`](Self::set).
     ///
     /// # Cancel safety
     ///

@@ -6,13 +6,17 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Instant};
+use futures_util::FutureExt as _;
 use quorate_kv::internal::{VALUE_BYTES_MAX, swap_op};
 use quorate_kv::{ErrorKind, Failure, Item, Rejection, Reply};
 use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 use tracing::Span;
 
+use crate::running::contention::RightOfWay;
+use crate::running::contention::claims::claimed_keys;
+use crate::running::contention::deadlines::Deadlines;
+use crate::running::contention::turns::{self, Access};
 use crate::running::error::Error;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::Loan;
@@ -33,7 +37,8 @@ pub async fn update_bytes<L: Link, F: Future<Output = Option<Bytes>>>(
     let mut running = None;
     let compute = |stored: Option<&Bytes>, context: &mut Context<'_>| {
         // A change that hangs must not keep the key's turn.
-        let begin = || Box::pin(timeout(update.patience(), change(stored.cloned())));
+        let begin =
+            || Box::pin(timeout(update.deadlines.until_last_commit(), change(stored.cloned())));
         let changed = ready!(running.get_or_insert_with(begin).as_mut().poll(context));
         running = None;
         Poll::Ready(match changed {
@@ -58,7 +63,9 @@ pub(super) struct Update<'a, L> {
     key: &'a Bytes,
     ttl: Option<Duration>,
     place: Place<'a>,
-    deadline: Instant,
+    /// Lets the process keep its claim between two rounds.
+    _needs_key: turns::Place,
+    deadlines: Deadlines,
 }
 
 /// One run of the change.
@@ -77,8 +84,8 @@ impl Attempt<'_> {
 
 enum Swap {
     Done,
-    /// Nothing was written. The key has this item.
-    Conflict(Option<Item>),
+    /// Nothing was written, because the key has changed.
+    Conflict,
     /// Nothing was written, because the request is too large or the state has no room for the value.
     TooLarge(Error),
 }
@@ -91,7 +98,15 @@ impl<'a, L: Link> Update<'a, L> {
         swaps_max: usize,
     ) -> Self {
         let place = state.pools().updates().join(key, swaps_max);
-        Self { state, key, ttl, place, deadline: BootClock.now() + state.wait }
+        let needs_key = state.pools().turns().join(key);
+        Self {
+            state,
+            key,
+            ttl,
+            place,
+            _needs_key: needs_key,
+            deadlines: Deadlines::new(state.wait),
+        }
     }
 
     /// `compute` is polled with the same value until it is ready. If it returned a future, `E` would have to be `Send`.
@@ -118,7 +133,7 @@ impl<'a, L: Link> Update<'a, L> {
             attempt = match changed {
                 Some((value, new)) => match self.write(&mut attempt, new).await? {
                     Swap::Done => return Ok(Ok(value)),
-                    Swap::Conflict(newer) => self.retry_after_conflict(newer).await?,
+                    Swap::Conflict => self.next_attempt().await?,
                     Swap::TooLarge(error) if is_input_committed => return Err(error),
                     Swap::TooLarge(_) => self.attempt_outside_of_rounds().await?,
                 },
@@ -132,29 +147,42 @@ impl<'a, L: Link> Update<'a, L> {
         self.attempt_in(turn).await
     }
 
-    /// The `newer` item that the conflict has returned saves a lone caller a read.
-    async fn retry_after_conflict(&self, newer: Option<Item>) -> Result<Attempt<'_>, Error> {
-        let mut turn = self.next_turn().await?;
-        if turn.input().is_none() && !turn.has_paused() && self.place.is_alone() {
-            return Ok(Attempt { input: turn.begin_alone(newer), turn: Some(turn) });
-        }
-        self.attempt_in(turn).await
-    }
-
-    async fn next_turn(&self) -> Result<Turn<'_>, Error> {
-        if self.patience().is_zero() {
+    async fn next_attempt(&self) -> Result<Attempt<'_>, Error> {
+        if self.deadlines.until_last_commit().is_zero() {
             return Err(ErrorKind::Contended.into());
         }
-        self.wait_for_others(self.place.next_turn()).await
+        let turn = self.wait_for_others(self.place.next_turn()).await?;
+        self.attempt_in(turn).await
     }
 
     /// Joins the open round, or begins one.
     async fn attempt_in<'t>(&self, mut turn: Turn<'t>) -> Result<Attempt<'t>, Error> {
         let input = match turn.input() {
             Some(input) => input,
-            None => turn.begin(self.read()).await?,
+            // Hides the type, whose depth counts towards the recursion limit of the caller's crate.
+            None => self.begin_round(&mut turn).boxed().await?,
         };
         Ok(Attempt { input, turn: Some(turn) })
+    }
+
+    /// Reads the key once this process has the right of way.
+    async fn begin_round(&self, turn: &mut Turn<'_>) -> Result<Input, Error> {
+        let Self { state, key, .. } = *self;
+        let mut held = RightOfWay::new(state.pools());
+        self.wait_for_others(held.turns.take(&[(key.clone(), Access::Write)].into())).await?;
+        let losses = turn.losses();
+        if !losses.call_for_claim(state.wait) && !held.claims.share(state.pools().claims(), key) {
+            let (read, claimed) = tokio::join!(biased; turn.read(self.read()), claimed_keys(state));
+            let read = read?;
+            if !claimed.contains(key) {
+                return Ok(turn.begin(read, held));
+            }
+        }
+        let keys = [key.clone()].into();
+        let claimed = held.claims.take(state, &keys, losses);
+        self.wait_at_most(self.deadlines.until_last_turn(), claimed).await?;
+        let read = turn.read(self.read()).await?;
+        Ok(turn.begin(read, held))
     }
 
     /// In a full state, each round would give only its first caller a definite result.
@@ -169,8 +197,7 @@ impl<'a, L: Link> Update<'a, L> {
         if self.wait_for_others(input.is_committed()).await? {
             return Ok(Attempt { input, turn: None });
         }
-        let turn = self.next_turn().await?;
-        self.attempt_in(turn).await
+        self.next_attempt().await
     }
 
     /// Passes the turn on, sends the swap behind that of the predecessor, and waits for the result.
@@ -185,12 +212,13 @@ impl<'a, L: Link> Update<'a, L> {
             start_holding(turn, state.borrow_open_session(state.pools().key_sessions())).await;
         let session = session.map_err(L::write_error)?;
         // The order only saves a retry, so a predecessor that is stuck must not keep this session from other writes.
-        let _ = timeout(self.patience().min(self.state.wait / 10), input.sent()).await;
+        let patience = self.deadlines.until_last_commit().min(self.state.wait / 10);
+        let _ = timeout(patience, input.sent()).await;
         let swapped = start_holding(unsent, self.swap(session, input, new)).await?;
         if let Some(mut outcome) = outcome {
             *outcome = match swapped {
                 Swap::Done => Outcome::Swapped,
-                Swap::Conflict(_) => Outcome::Conflict,
+                Swap::Conflict => Outcome::Conflict,
                 Swap::TooLarge(_) => Outcome::Other,
             };
         }
@@ -198,13 +226,13 @@ impl<'a, L: Link> Update<'a, L> {
     }
 
     async fn swap(&self, session: Loan, input: &Input, value: Bytes) -> Result<Swap, Error> {
-        if BootClock.now() >= self.deadline {
+        if self.deadlines.until_end().is_zero() {
             return Err(too_late());
         }
         let op = swap_op(self.key.clone(), input.expected(), value, self.ttl);
         let error = match self.until_deadline().write_with(session, op).await.map(|ran| ran.reply) {
             Ok(Reply::Swapped { swapped: true, .. }) => return Ok(Swap::Done),
-            Ok(Reply::Swapped { current, .. }) => return Ok(Swap::Conflict(current)),
+            Ok(Reply::Swapped { .. }) => return Ok(Swap::Conflict),
             Ok(other) => return Err(unexpected(&other)),
             Err(error) => error,
         };
@@ -219,7 +247,7 @@ impl<'a, L: Link> Update<'a, L> {
             && let Ok(Some(item)) = self.read().await
             && item.mod_revision == input.base()
         {
-            return Ok(Swap::Conflict(Some(item)));
+            return Ok(Swap::Conflict);
         }
         Err(L::write_error(error))
     }
@@ -228,11 +256,19 @@ impl<'a, L: Link> Update<'a, L> {
         self.until_deadline().get(self.key).await.map_err(L::read_error)
     }
 
-    /// Waits for something that depends on other updates of the key.
+    /// Waits for something that depends on other writers of the key.
     async fn wait_for_others<T>(&self, wait: impl Future<Output = T>) -> Result<T, Error> {
+        self.wait_at_most(self.deadlines.until_last_commit(), wait).await
+    }
+
+    async fn wait_at_most<T>(
+        &self,
+        patience: Duration,
+        wait: impl Future<Output = T>,
+    ) -> Result<T, Error> {
         let waited = tokio::select! {
             biased;
-            waited = timeout(self.patience(), wait) => waited,
+            waited = timeout(patience, wait) => waited,
             lost = self.state.fence_lost() => return Err(lost.into()),
         };
         if let Ok(result) = waited {
@@ -243,13 +279,8 @@ impl<'a, L: Link> Update<'a, L> {
         Err(ErrorKind::Contended.into())
     }
 
-    /// How long the update may still wait for others. A write just before the deadline would only end as unknown.
-    fn patience(&self) -> Duration {
-        self.deadline.since(BootClock.now()).saturating_sub(self.state.wait / 10)
-    }
-
     fn until_deadline(&self) -> State<L> {
-        self.state.clone().within(self.deadline.since(BootClock.now()))
+        self.state.clone().within(self.deadlines.until_end())
     }
 }
 

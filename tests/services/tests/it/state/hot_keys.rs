@@ -216,20 +216,6 @@ fn no_process_starves_another() {
     assert_eq!(notes.all("done").len(), 3);
 }
 
-/// The value that came with the conflict is old by then, and a swap that expected it would lose again.
-#[test]
-fn a_lone_caller_reads_again_only_after_it_has_backed_off() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let link = Tricky::new(state.link().clone(), Trick::SetAroundThreeSwaps { written: 0 });
-        let counters = State::over(link).collection::<u32>("n/");
-        let mut inputs = Vec::new();
-        counters.update_or_default("a", |n| inputs.push(*n)).await?;
-        assert_eq!(inputs, [0, 1, 3, 6]);
-        Ok(())
-    }
-    over_both_links!(&[], check);
-}
-
 /// Two processes increment a counter, and every fifth caller gives up. The leader crashes meanwhile.
 #[test]
 fn each_result_is_committed_once_under_cancellation_competition_and_a_crash() {

@@ -25,10 +25,6 @@ pub(crate) enum Trick {
     /// The session ends before the retry.
     LoseResponseAndExpire,
     SetFirst(&'static str),
-    /// Another writer sets the key just before and just after each of the next swaps. It counts from 1 to 6.
-    SetAroundThreeSwaps {
-        written: u32,
-    },
     ExpireFirst,
     /// The state is full: no swap may write more than this many bytes.
     RoomFor(usize),
@@ -136,13 +132,6 @@ impl<L: Link> Link for Tricky<L> {
             let op = Op::Set { key: key.clone(), value: value.to_owned().into() };
             Command { tag: None, op }
         };
-        if let Trick::SetAroundThreeSwaps { written: written @ ..6 } = trick {
-            self.play_again(Trick::SetAroundThreeSwaps { written: written + 2 });
-            write(set(&(written + 1).to_string())).await?;
-            let conflict = write(command).await;
-            write(set(&(written + 2).to_string())).await?;
-            return conflict;
-        }
         let session = command.tag.expect("an update has a session").session;
         let expire = Command { tag: None, op: Op::CloseSession { session } };
         let (before, after) = match trick {

@@ -8,13 +8,13 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_kv::{ErrorKind, Rejection, TXN_MAX, is_reserved};
 use tokio::sync::{mpsc, oneshot};
 
-use super::deadlines::Deadlines;
 use super::interruption::{Interrupter, Interruption};
 use super::misuse::{attempt_has_ended, check_handles};
 use super::safety::SnapshotReader;
-use super::turns::Access;
 use super::workspace::Workspace;
 use crate::running::State;
+use crate::running::contention::deadlines::Deadlines;
+use crate::running::contention::turns::Access;
 use crate::running::error::Error;
 use crate::running::link::Link;
 

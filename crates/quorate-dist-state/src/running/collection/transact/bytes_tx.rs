@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::attempt::Attempt;
-use super::turns::Access;
 use super::tx::Tx;
+use crate::running::contention::turns::Access;
 use crate::running::error::Error;
 use crate::running::link::Link;
 

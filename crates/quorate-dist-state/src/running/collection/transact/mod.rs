@@ -1,18 +1,14 @@
 //! [`State::transact`]: optimistic transactions over collections.
 //!
 //! A call runs its closure in *attempts* until one of them commits. All rules that make this safe are in `safety`.
-//! The rest only helps a retry to win: `turns` order the tasks of a process, `claims` order processes, and the call's
-//! `footprint` says which of them it needs.
+//! The rule for `contention` helps a retry to win, and the call's `footprint` says which turns and claims it needs.
 
 mod attempt;
 pub(crate) mod bytes_tx;
-pub(in crate::running) mod claims;
-mod deadlines;
 mod footprint;
 mod interruption;
 pub(super) mod misuse;
 mod safety;
-pub(in crate::running) mod turns;
 pub(in crate::running) mod tx;
 mod workspace;
 
@@ -20,23 +16,25 @@ use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 
-use futures_util::future::maybe_done;
+use bytes::Bytes;
+use futures_util::future::{join_all, maybe_done};
+use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_kv::{ErrorKind, Query, ReadLevel};
 use tokio::time::timeout;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
 use self::attempt::Attempt;
-use self::claims::{ClaimedKeys, HeldClaims, claimed_keys};
-use self::deadlines::Deadlines;
 use self::footprint::Footprint;
 use self::interruption::{Interruption, interruptions};
 use self::misuse::{inside_closure, reject_nesting};
 use self::safety::commit;
-use self::turns::HeldTurns;
 use self::tx::Tx;
-use self::workspace::Workspace;
+use self::workspace::{Workspace, revision_of};
 use crate::running::State;
+use crate::running::contention::claims::{ClaimedKeys, claimed_keys};
+use crate::running::contention::deadlines::Deadlines;
+use crate::running::contention::{Losses, RightOfWay, SLOW};
 use crate::running::error::Error;
 use crate::running::link::Link;
 
@@ -67,7 +65,7 @@ impl<L: Link> State<L> {
     /// `Ok` means that the writes took effect exactly once, [`Unknown`](ErrorKind::Unknown) at most once, and any other
     /// error not at all. An error of `work` is returned unchanged. The others are:
     ///
-    /// - [`Contended`](ErrorKind::Contended), with a [key](Error::key), if other writers were faster until the deadline.
+    /// - [`Contended`](ErrorKind::Contended), with a [key](Error::key), if other writers kept that busy until the deadline.
     /// - [`Unavailable`](ErrorKind::Unavailable) in an outage, or if `work` is too slow.
     /// - [`LockLost`](ErrorKind::LockLost) if the writes are fenced by a lock that is no longer held.
     /// - [`Rejected`](ErrorKind::Rejected) above 128 reads and writes or 2 MiB, if `work` calls `transact` or a collection
@@ -100,9 +98,8 @@ struct Call<'a, L> {
     state: &'a State<L>,
     deadlines: Deadlines,
     footprint: Footprint,
-    /// Dropped before the turns, so that the next task can't take over a claim whose time slice has ended.
-    claims: HeldClaims,
-    turns: HeldTurns<'a>,
+    losses: Losses,
+    held: RightOfWay,
 }
 
 impl<'a, L: Link> Call<'a, L> {
@@ -111,8 +108,8 @@ impl<'a, L: Link> Call<'a, L> {
             state,
             deadlines: Deadlines::new(state.timeout()),
             footprint: Footprint::default(),
-            claims: HeldClaims::default(),
-            turns: HeldTurns::new(state.pools().turns()),
+            losses: Losses::default(),
+            held: RightOfWay::new(state.pools()),
         }
     }
 
@@ -150,43 +147,62 @@ impl<'a, L: Link> Call<'a, L> {
             waited = self.wait_for_others() => waited?,
             lost = state.fence_lost() => return Err(Interruption::Failed(lost.into())),
         }
+        let began = BootClock.now();
         let mut listing = pin!(maybe_done(claimed_keys(state)));
-        let (value, workspace) = match alongside(self.run_closure(work), listing.as_mut()).await? {
-            Ok(finished) => finished,
-            Err(aborted) => return Ok(Err(aborted)),
+        // An `E` must not live across an await, because it need not be `Send`.
+        let (ended, workspace) = match alongside(self.run_closure(work), listing.as_mut()).await {
+            (Ok(Ok(value)), workspace) => (Ok(value), workspace),
+            (Ok(Err(aborted)), _) => return Ok(Err(aborted)),
+            (Err(why), workspace) => (Err(why), workspace),
         };
-        if workspace.has_writes() {
-            workspace.check_size()?;
-            listing.as_mut().await;
-            self.try_commit(&workspace, &listing.take_output().unwrap_or_default()).await?;
+        let ended = match ended {
+            Ok(value) if workspace.has_writes() => {
+                workspace.check_size()?;
+                if BootClock.now().since(began) > SLOW {
+                    // Another process may have claimed a key meanwhile.
+                    listing.set(maybe_done(claimed_keys(state)));
+                }
+                listing.as_mut().await;
+                let claimed = listing.take_output().unwrap_or_default();
+                self.try_commit(&workspace, &claimed).await.map(|()| value)
+            }
+            ended => ended,
+        };
+        if matches!(ended, Err(Interruption::Conflict)) {
+            self.note_loss(&workspace, began).await;
         }
-        Ok(Ok(value))
+        ended.map(Ok)
+    }
+
+    /// A slow attempt that can't finish in time would only hold up the queue, and make its successors late too. Without room
+    /// for an attempt like its last one, the call therefore holds nothing, and may still be lucky.
+    async fn wait_for_others(&mut self) -> Result<(), Interruption> {
+        let room = self.deadlines.until_last_commit().saturating_sub(self.losses.last());
+        let patience = self.deadlines.until_last_turn().min(room);
+        if !room.is_zero() && timeout(patience, self.take_right_of_way()).await.is_ok() {
+            return Ok(());
+        }
+        self.held = RightOfWay::new(self.state.pools());
+        if patience < room { Err(Interruption::Late) } else { Ok(()) }
     }
 
     /// Takes the turns and claims that the earlier attempts have called for.
-    async fn wait_for_others(&mut self) -> Result<(), Interruption> {
-        let wanted = self.footprint.turns();
-        if let Err(busy) = self.turns.try_take(&wanted) {
+    async fn take_right_of_way(&mut self) {
+        let RightOfWay { claims, turns } = &mut self.held;
+        if let Err(busy) = turns.try_take(self.footprint.turns()) {
             self.footprint.blame(busy);
             // A task that has one of those turns may be waiting for a process that waits for these claims.
-            self.claims.release();
-            if let Err(busy) = self.turns.take(&wanted, &self.deadlines).await {
-                self.footprint.blame(busy);
-                return Err(Interruption::Late);
-            }
+            claims.release();
+            turns.take(self.footprint.turns()).await;
         }
-        let claimed = self.claims.take(self.state, self.footprint.contested());
-        timeout(self.deadlines.until_last_commit(), claimed).await.map_err(|_| Interruption::Late)
+        claims.take(self.state, self.footprint.contested(), self.losses).await;
     }
 
     /// Runs the closure until it returns or is interrupted.
-    async fn run_closure<T, E, F>(
-        &mut self,
+    async fn run_closure<F: Future>(
+        &self,
         work: impl FnOnce(Tx<L>) -> F,
-    ) -> Result<Result<(T, Workspace), E>, Interruption>
-    where
-        F: Future<Output = Result<T, E>>,
-    {
+    ) -> (Result<F::Output, Interruption>, Workspace) {
         let (interrupter, interruptions) = interruptions();
         let (attempt, requests) = Attempt::new(self.state, interrupter.clone());
         let attempt = Arc::new(attempt);
@@ -194,11 +210,7 @@ impl<'a, L: Link> Call<'a, L> {
         let tx = Tx::new(Arc::clone(&attempt));
         let closure = inside_closure(interrupter, async { work(tx).await });
         let ended = interruptions.run(closure, reads, self.deadlines.until_last_commit()).await;
-        let workspace = attempt.take_workspace();
-        if ended.is_err() {
-            self.footprint.add_conflict(&workspace, &self.deadlines);
-        }
-        Ok(ended?.map(|value| (value, workspace)))
+        (ended, attempt.take_workspace())
     }
 
     /// Commits, unless another task or process should write one of the keys first.
@@ -207,23 +219,35 @@ impl<'a, L: Link> Call<'a, L> {
         workspace: &Workspace,
         claimed: &ClaimedKeys,
     ) -> Result<(), Interruption> {
-        let written = workspace.written_keys();
-        let must_claim = self.footprint.contest(written.filter(|key| claimed.contains(key)));
-        if must_claim || self.turns.try_take(&workspace.turns_for_commit()).is_err() {
-            self.footprint.add(workspace);
+        let RightOfWay { claims, turns } = &mut self.held;
+        let is_foreign = |key: &&Bytes| claimed.contains(key) && !claims.contains(key);
+        let foreign: Vec<_> = workspace.written_keys().filter(is_foreign).collect();
+        if !foreign.is_empty() || turns.try_take(&workspace.turns_for_commit()).is_err() {
+            self.footprint.contest(foreign.into_iter());
             return Err(Interruption::Conflict);
         }
-        let committed = commit(self.state, workspace, &self.deadlines).await;
-        if matches!(committed, Err(Interruption::Conflict)) {
-            self.footprint.add_conflict(workspace, &self.deadlines);
+        commit(self.state, workspace, &self.deadlines).await
+    }
+
+    /// The store doesn't say which read was out of date, so a call that needs claims reads its keys again.
+    async fn note_loss(&mut self, attempt: &Workspace, began: Instant) {
+        self.footprint.add(attempt);
+        self.losses.add(BootClock.now().since(began));
+        if !self.losses.call_for_claim(self.state.timeout()) {
+            return;
         }
-        committed
+        let state = &self.state.clone().within(self.deadlines.until_last_commit());
+        let changed = attempt.uses().iter().map(|(key, used)| async move {
+            let before = used.revision?;
+            (revision_of(state.get(key).await.ok()?.as_ref()) != before).then_some(key)
+        });
+        self.footprint.contest(join_all(changed).await.into_iter().flatten());
     }
 
     /// The error of a call that has no time left for a commit.
     async fn explain_lateness(self) -> Error {
-        let Self { state, deadlines, footprint, claims, turns } = self;
-        drop((claims, turns));
+        let Self { state, deadlines, footprint, held, .. } = self;
+        drop(held);
         // This call, or those ahead of it, may have been waiting for the store rather than for other writers.
         let state = state.clone().within(deadlines.until_end());
         if !state.timeout().is_zero()

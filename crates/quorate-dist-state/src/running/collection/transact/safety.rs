@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, mutant};
 use quorate_kv::{Condition, ErrorKind, Item, Op, Reply, Revision};
 
-use super::deadlines::Deadlines;
 use super::interruption::Interruption;
 use super::workspace::{Workspace, unchanged};
+use crate::running::contention::deadlines::Deadlines;
 use crate::running::error::Error;
 use crate::running::link::Link;
 use crate::running::{State, unexpected};

@@ -11,8 +11,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::attempt::Attempt;
-use super::turns::Access;
 use crate::running::collection::{Collection, decode, encode};
+use crate::running::contention::turns::Access;
 use crate::running::error::Error;
 use crate::running::link::Link;
 

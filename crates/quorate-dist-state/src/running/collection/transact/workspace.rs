@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_kv::internal::{set_op, swap_op};
 use quorate_kv::{Condition, ErrorKind, Expected, Item, Op, Revision, TXN_BYTES_MAX, TXN_MAX};
 
-use super::turns::Access;
+use crate::running::contention::turns::Access;
 use crate::running::error::Error;
 
 #[derive(Default)]
@@ -160,7 +160,7 @@ pub(super) fn unchanged(key: &Bytes, item: Option<&Item>) -> Condition {
     Condition::Key { key: key.clone(), expected: Expected::Revision(revision_of(item)) }
 }
 
-fn revision_of(item: Option<&Item>) -> Revision {
+pub(super) fn revision_of(item: Option<&Item>) -> Revision {
     item.map_or(Revision::ZERO, |item| item.mod_revision)
 }
 

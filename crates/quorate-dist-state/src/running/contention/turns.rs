@@ -1,9 +1,7 @@
-//! Turns: a fair read-write lock for each key, which orders the transactions of one process.
+//! Turns: a fair read-write lock for each key, which orders the transactions and updates of one process.
 //!
-//! A commit needs the turns of the keys that it writes. A first attempt only tries to take them, whereas a retry waits
-//! for the turns of all its keys before it reads. No other transaction of the process can then make it fail again.
-//!
-//! Turns are advisory: safety rests on the conditions of the commit.
+//! The first attempt of a transaction only tries to take the turns of the keys that it writes. A retry, like a round of
+//! updates, waits for the turns of all its keys before it reads, so that nobody in the process can make it fail.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,13 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::timeout;
-
-use super::deadlines::Deadlines;
 
 /// Readers share a turn, and a writer has it alone.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Access {
+pub(in crate::running) enum Access {
     #[default]
     Read,
     Write,
@@ -37,9 +32,9 @@ const READERS_MAX: u32 = 1 << 20;
 /// One wait for a hot key, and one for another key that happens to be busy too.
 const EMPTY_HANDED_WAITS: u32 = 2;
 
-/// The queues of all keys whose turn a transaction holds or waits for.
-#[derive(Debug, Default)]
-pub(in crate::running) struct Turns(Mutex<BTreeMap<Bytes, Queue>>);
+/// The queues of all keys whose turn a call holds or waits for.
+#[derive(Debug, Default, Clone)]
+pub(in crate::running) struct Turns(Arc<Mutex<BTreeMap<Bytes, Queue>>>);
 
 #[derive(Debug)]
 struct Queue {
@@ -50,17 +45,12 @@ struct Queue {
 }
 
 impl Turns {
-    /// Returns once no transaction holds or waits for the turn of `key`.
-    pub(super) fn idle(&self, key: &Bytes) -> impl Future<Output = ()> + use<> {
-        let in_use = self.0.lock().get(key).map(|queue| queue.in_use.subscribe());
-        async {
-            if let Some(mut in_use) = in_use {
-                let _ = in_use.changed().await;
-            }
-        }
+    /// A channel that closes when the last call leaves the queue of `key`; `None` if that is empty.
+    pub(super) fn in_use(&self, key: &Bytes) -> Option<watch::Receiver<()>> {
+        self.0.lock().get(key).map(|queue| queue.in_use.subscribe())
     }
 
-    fn join(&self, key: &Bytes) -> Place<'_> {
+    pub(in crate::running) fn join(&self, key: &Bytes) -> Place {
         let mut queues = self.0.lock();
         let queue = queues.entry(key.clone()).or_insert_with(|| Queue {
             permits: Arc::new(Semaphore::new(READERS_MAX as usize)),
@@ -68,18 +58,19 @@ impl Turns {
             in_use: watch::Sender::new(()),
         });
         queue.places += 1;
-        Place { turns: self, key: key.clone(), permits: Arc::clone(&queue.permits) }
+        Place { turns: self.clone(), key: key.clone(), permits: Arc::clone(&queue.permits) }
     }
 }
 
 /// A call in the queue of a key.
-struct Place<'a> {
-    turns: &'a Turns,
+#[derive(Debug)]
+pub(in crate::running) struct Place {
+    turns: Turns,
     key: Bytes,
     permits: Arc<Semaphore>,
 }
 
-impl Drop for Place<'_> {
+impl Drop for Place {
     fn drop(&mut self) {
         let mut queues = self.turns.0.lock();
         let Some(queue) = queues.get_mut(&self.key) else { return };
@@ -90,35 +81,36 @@ impl Drop for Place<'_> {
     }
 }
 
-struct Turn<'a> {
+#[derive(Debug)]
+struct Turn {
     access: Access,
     permit: Option<OwnedSemaphorePermit>,
-    _place: Place<'a>,
+    _place: Place,
 }
 
-/// The turns that one call holds. Its methods fail with the key whose turn is busy.
-pub(super) struct HeldTurns<'a> {
-    turns: &'a Turns,
-    held: BTreeMap<Bytes, Turn<'a>>,
+/// The turns that one call holds.
+#[derive(Debug)]
+pub(in crate::running) struct HeldTurns {
+    turns: Turns,
+    held: BTreeMap<Bytes, Turn>,
 }
 
-impl<'a> HeldTurns<'a> {
-    pub(super) const fn new(turns: &'a Turns) -> Self {
-        Self { turns, held: BTreeMap::new() }
+impl HeldTurns {
+    pub(super) fn new(turns: &Turns) -> Self {
+        Self { turns: turns.clone(), held: BTreeMap::new() }
     }
 
-    /// Takes the `wanted` turns without waiting.
-    pub(super) fn try_take(&mut self, wanted: &BTreeMap<Bytes, Access>) -> Result<(), Bytes> {
+    /// Takes the `wanted` turns without waiting. Fails with a key whose turn is busy.
+    pub(in crate::running) fn try_take(
+        &mut self,
+        wanted: &BTreeMap<Bytes, Access>,
+    ) -> Result<(), Bytes> {
         wanted.iter().try_for_each(|(key, access)| self.try_take_one(key, *access))
     }
 
     /// Waits for the `wanted` turns. At first it holds none while it waits, so that the queue of a hot key doesn't block
     /// other keys. That could starve a call with several busy keys, so it later takes them in key order, which can't deadlock.
-    pub(super) async fn take(
-        &mut self,
-        wanted: &BTreeMap<Bytes, Access>,
-        deadlines: &Deadlines,
-    ) -> Result<(), Bytes> {
+    pub(in crate::running) async fn take(&mut self, wanted: &BTreeMap<Bytes, Access>) {
         let mut waits = 0;
         while let Err(busy) = self.try_take(wanted) {
             waits += 1;
@@ -130,12 +122,9 @@ impl<'a> HeldTurns<'a> {
             let access = wanted[&busy];
             let place = self.turns.join(&busy);
             let acquired = Arc::clone(&place.permits).acquire_many_owned(access.permits());
-            let Ok(Ok(permit)) = timeout(deadlines.until_last_turn(), acquired).await else {
-                return Err(busy);
-            };
+            let permit = acquired.await.expect("the semaphore is never closed");
             self.held.insert(busy, Turn { access, permit: Some(permit), _place: place });
         }
-        Ok(())
     }
 
     fn try_take_one(&mut self, key: &Bytes, access: Access) -> Result<(), Bytes> {
@@ -154,7 +143,7 @@ impl<'a> HeldTurns<'a> {
 
 /// Releases all turns in one step. Otherwise a successor on another thread could get one, find the next still busy, and
 /// lose its place.
-impl Drop for HeldTurns<'_> {
+impl Drop for HeldTurns {
     fn drop(&mut self) {
         let _queues = self.turns.0.lock();
         for turn in self.held.values_mut() {
@@ -166,7 +155,6 @@ impl Drop for HeldTurns<'_> {
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
-    use std::time::Duration;
 
     use futures_util::FutureExt as _;
 
@@ -185,10 +173,10 @@ mod tests {
         assert_eq!(first.try_take(&wanted(&["a"], Access::Write)), Err("a".into()));
         assert_eq!(second.try_take(&wanted(&["a"], Access::Write)), Ok(()));
 
-        let mut idle = pin!(turns.idle(&"a".into()));
-        assert_eq!(idle.as_mut().now_or_never(), None);
+        let in_use = turns.in_use(&"a".into()).unwrap();
+        assert!(in_use.has_changed().is_ok());
         drop(second);
-        assert_eq!(idle.now_or_never(), Some(()));
+        assert!(in_use.has_changed().is_err());
         assert!(turns.0.lock().is_empty());
     }
 
@@ -201,9 +189,8 @@ mod tests {
         };
         let keys = ["a", "b", "c"];
         let all = wanted(&keys, Access::Write);
-        let deadlines = Deadlines::new(Duration::MAX);
         let mut waiter = HeldTurns::new(&turns);
-        let mut waiting = pin!(waiter.take(&all, &deadlines));
+        let mut waiting = pin!(waiter.take(&all));
 
         // No reader may overtake the waiter, so the busy key doesn't count as free either.
         let mut blocker = None;
@@ -216,6 +203,6 @@ mod tests {
             );
         }
         drop(blocker);
-        assert_eq!(waiting.await, Ok(()));
+        assert_eq!(waiting.now_or_never(), Some(()));
     }
 }
