@@ -255,3 +255,17 @@ fn a_read_that_is_no_longer_polled_holds_up_no_other() {
     }
     over_both_links!(&[], check);
 }
+
+/// It compiles only if the future does not keep the closure's error across an await.
+#[test]
+fn a_transaction_can_be_spawned_even_if_its_error_cannot_be_sent() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let aborted = async move {
+            let abort = |_| async { Err::<(), Box<dyn std::error::Error>>("sold out".into()) };
+            state.transact(abort).await.is_err()
+        };
+        assert!(tokio::spawn(aborted).await?);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
