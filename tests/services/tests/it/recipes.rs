@@ -10,7 +10,7 @@ use quorate_sim::service::{Me, Simulation};
 use quorate_testnet::seeds;
 use tokio::time::{Instant, sleep};
 
-use crate::support::scene::now;
+use crate::support::scene::{node, note, now, play};
 
 #[path = "../../../../examples/examples/idempotency_key.rs"]
 #[allow(dead_code, reason = "the simulation replaces `main`")]
@@ -21,6 +21,9 @@ mod outbox;
 #[path = "../../../../examples/examples/rate_limit.rs"]
 #[allow(dead_code, reason = "the simulation replaces `main`")]
 mod rate_limit;
+#[path = "../../../../examples/examples/seat_hold.rs"]
+#[allow(dead_code, reason = "the simulation replaces `main`")]
+mod seat_hold;
 #[path = "../../../../examples/examples/semaphore.rs"]
 #[allow(dead_code, reason = "the simulation replaces `main`")]
 mod semaphore;
@@ -203,4 +206,30 @@ fn the_semaphore_lets_as_many_exports_run_as_it_has_permits() {
         .finally("all permits are used", |exports| exports.most_at_once() == semaphore::PERMITS)
         .seeds(seeds(20));
     assert!(hunt.found.is_none(), "{hunt}");
+}
+
+#[test]
+fn an_expired_hold_frees_its_seat_and_leaves_the_index_but_a_sold_seat_stays() {
+    use seat_hold::{HOLD, buy, hold};
+    let notes = play((1, HOLD.as_secs() + 20), &[], |me| async move {
+        let state = &node(&me).await?.state();
+        if me.index() != 1 {
+            return Ok(());
+        }
+        for seat in ["1", "2", "3", "4"] {
+            hold(state, "ada", seat).await?;
+        }
+        let refusal = async |buyer, seat| hold(state, buyer, seat).await.err().map(|it| it.kind());
+        assert_eq!(refusal("ada", "5").await, Some(ErrorKind::Rejected));
+        assert_eq!(refusal("bob", "2").await, Some(ErrorKind::AlreadyExists));
+        buy(state, "ada", "1").await?;
+
+        sleep(HOLD + PAUSE).await;
+        assert_eq!(hold(state, "bob", "2").await?, ["2"]);
+        assert_eq!(buy(state, "ada", "2").await.map_err(|it| it.kind()), Err(ErrorKind::NotFound));
+        assert_eq!(hold(state, "ada", "5").await?, ["5", "1"]);
+        note(&me, "done");
+        Ok(())
+    });
+    notes.time("done");
 }

@@ -35,8 +35,9 @@ pub(crate) async fn check(state: State, key_bytes_max: usize) -> Result<()> {
     let longest = "k".repeat(key_bytes_max);
     assert!(state.transaction().set_with_ttl(&longest, "", HOUR).commit().await?.succeeded);
     assert!(state.ttl(&longest).await? > Some(HOUR / 2));
-    state.set("code/largest", "1".repeat(1 << 20)).await?;
-    codes(&state, 1).touch("largest").await?;
+    state.set_with_ttl("code/largest", "1".repeat(1 << 20), HOUR).await?;
+    codes(&state, 2).touch("largest").await?;
+    assert!(state.ttl("code/largest").await? > Some(HOUR));
     Ok(())
 }
 
@@ -58,10 +59,13 @@ async fn each_call_starts_keeps_or_removes_the_deadline(state: &State) -> Result
     let updates =
         [(None, 2, 2), (Some(0), 2, 2), (Some(1), 2, 1), (Some(1), 0, 1), (Some(0), 0, 0)];
     let creates = [(None, 2, 2), (None, 0, 0)];
+    let persists = [(Some(0), 2, 0), (Some(1), 2, 0), (Some(1), 0, 0)];
     for (call, rows) in [
         ("set", &replaces[..]),
         ("tx.set", &replaces),
-        ("touch", &replaces[1..3]),
+        ("touch", &[(Some(0), 2, 0), (Some(1), 2, 2), (Some(3), 2, 2)]),
+        ("persist", &persists),
+        ("tx.persist", &persists),
         ("create", &creates),
         ("tx.create", &creates),
         ("update_or_default", &updates),
@@ -86,6 +90,7 @@ async fn make_call(call: &str, state: &State, codes: &Collection<u32>) -> Result
         "set" => codes.set("k", &2).await,
         "create" => codes.create("k", &2).await,
         "touch" => codes.touch("k").await,
+        "persist" => codes.persist("k").await,
         "update" => codes.update("k", |uses| *uses += 1).await.map(drop),
         "update_or_default" => codes.update_or_default("k", |uses| *uses += 1).await.map(drop),
         "compare_and_swap" => {
@@ -104,6 +109,7 @@ async fn in_transaction(state: &State, calls: &[(&str, Collection<u32>)]) -> Res
             match *call {
                 "tx.set" => tx.set(codes, "k", &2).await?,
                 "tx.create" => tx.create(codes, "k", &2).await?,
+                "tx.persist" => tx.persist(codes, "k").await?,
                 "tx.delete" => _ = tx.delete(codes, "k").await?,
                 "tx.update_or_default" => {
                     _ = tx.update_or_default(codes, "k", |uses| *uses += 1).await?;
@@ -124,6 +130,8 @@ async fn a_transaction_combines_its_writes_of_one_key(state: &State) -> Result<(
         ([("tx.delete", 2), (update, 3)], 3),
         ([(update, 2), (update, 0)], 1),
         ([(update, 2), ("tx.set", 0)], 0),
+        ([(update, 2), ("tx.persist", 2)], 0),
+        ([("tx.persist", 2), (update, 0)], 0),
     ] {
         codes(state, 1).set("k", &1).await?;
         in_transaction(state, &calls.map(|(call, hours)| (call, codes(state, hours)))).await?;
@@ -150,7 +158,9 @@ async fn no_call_sees_an_expired_key(state: &State) -> Result<()> {
     let mut events = codes.watch();
     assert_eq!(events.next().await.transpose()?, Some(Event::Reset([].into())));
     let is_not_found = |error: Error| error.kind() == ErrorKind::NotFound;
-    for call in ["get", "lease", "list", "ttl", "delete", "touch", "update", "none", "create"] {
+    for call in
+        ["get", "lease", "list", "ttl", "delete", "touch", "persist", "update", "none", "create"]
+    {
         codes.set("k", &1).await?;
         sleep(2 * ttl).await;
         let is_absent = match call {
@@ -160,6 +170,7 @@ async fn no_call_sees_an_expired_key(state: &State) -> Result<()> {
             "ttl" => codes.ttl("k").await?.is_none(),
             "delete" => !codes.delete("k").await?,
             "touch" => codes.touch("k").await.is_err_and(is_not_found),
+            "persist" => codes.persist("k").await.is_err_and(is_not_found),
             "update" => codes.update("k", |_| ()).await.is_err_and(is_not_found),
             "create" => codes.create("k", &2).await.is_ok(),
             _ => true,

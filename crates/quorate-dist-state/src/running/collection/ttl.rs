@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_kv::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Collection;
 use super::transact::misuse::reject_direct_call;
+use super::transact::tx::Tx;
 use crate::running::error::Error;
 use crate::running::link::Link;
 
@@ -18,7 +21,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// |---|---|---|
     /// | `set`, `create` | starts the TTL | makes the key permanent |
     /// | `update` and its variants | keeps the deadline, or starts the TTL if there is none | keeps the deadline |
-    /// | [`touch`](Self::touch) | restarts the TTL | is rejected |
+    /// | [`touch`](Self::touch) | restarts the TTL, unless the key is permanent | is rejected |
+    /// | [`persist`](Self::persist) | makes the key permanent | makes the key permanent |
     ///
     /// No write or default read that starts after the deadline sees the key. Watches get an ordinary delete, and a
     /// mirror has the key until that arrives. Elections and downtime count towards the TTL. A
@@ -58,8 +62,9 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         self.state.ttl(&key).await.map_err(|error| L::read_error(error).at(&key))
     }
 
-    /// Restarts the TTL of `key`. This is a transaction that writes the same value again, so watches see a change.
-    /// Concurrent touches don't conflict with each other.
+    /// Restarts the TTL of `key`. It leaves a permanent key alone, even if that has only just become permanent.
+    ///
+    /// This is a transaction that writes the same value again, so watches see a change. Concurrent touches may share one.
     ///
     /// # Errors
     ///
@@ -71,10 +76,51 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// If the future is dropped, the TTL is restarted at most once.
     pub async fn touch(&self, key: &str) -> Result<(), Error> {
         reject_direct_call()?;
-        if self.ttl.is_none() {
+        let key = &self.full(key);
+        let Some(ttl) = self.ttl else {
             let why = "`touch` needs a collection with a TTL: call `with_ttl` first";
-            return Err(Error::new(ErrorKind::Rejected, why).at(&self.full(key)));
+            return Err(Error::new(ErrorKind::Rejected, why).at(key));
+        };
+        let began = BootClock.now();
+        self.state.transact(|tx| self.restart_ttl(tx, key, ttl, began)).await
+    }
+
+    /// Reads the deadline after the key, so that the commit fails if the key has become permanent since.
+    async fn restart_ttl(
+        &self,
+        tx: Tx<L>,
+        key: &Bytes,
+        ttl: Duration,
+        began: Instant,
+    ) -> Result<(), Error> {
+        let read_error = |error| L::read_error(error).at(key);
+        let created = tx.create_revision(self, key).await?;
+        let elapsed = BootClock.now().since(began);
+        match self.state.ttl(key).await.map_err(read_error)? {
+            // Another write has restarted the TTL during this call.
+            Some(left) if (ttl.saturating_sub(elapsed)..=ttl).contains(&left) => Ok(()),
+            Some(_) => tx.set_ttl(key, Some(ttl)),
+            // The key is permanent, unless it has just expired.
+            None => match self.state.get(key).await.map_err(read_error)? {
+                Some(item) if item.create_revision == created => Ok(()),
+                _ => Err(Error::from(ErrorKind::NotFound).at(key)),
+            },
         }
-        self.state.transact(|tx| async move { tx.touch(self, key).await }).await
+    }
+
+    /// Removes the deadline of `key`, if it has one, and keeps its value. This is a transaction that writes the same value
+    /// again, so watches see a change.
+    ///
+    /// # Errors
+    ///
+    /// [`NotFound`](ErrorKind::NotFound) if the key has expired or never existed, and as
+    /// [`State::transact`](crate::running::State::transact).
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the key may or may not be permanent.
+    pub async fn persist(&self, key: &str) -> Result<(), Error> {
+        reject_direct_call()?;
+        self.state.transact(|tx| async move { tx.persist(self, key).await }).await
     }
 }

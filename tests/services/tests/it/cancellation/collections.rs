@@ -49,11 +49,6 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
             let _ = call!(t, numbers.try_update("", take));
             assert_eq!(t.writes().await, 2);
         },
-        "Collection::touch" => {
-            let numbers = t.filled().await.with_ttl(TTL);
-            call!(t, numbers.touch(""));
-            t.took_effect(t.writes().await - 1);
-        },
         "Collection::ttl" => {
             t.node.state().set_with_ttl(t.key(), "7", TTL).await.unwrap();
             assert!(call!(t, t.numbers().ttl("")) > Some(TTL / 2));

@@ -3,7 +3,7 @@
 
 use quorate_dist_state::running::{Error, ErrorKind};
 
-use super::rows::{Row, call, rows};
+use super::rows::{Row, TTL, call, rows};
 use super::{Mishap, TestLink};
 
 /// Makes one call of `$tx` with the mishap, after a write that forces a check of the reads. The key had the value 7, and
@@ -45,10 +45,21 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
             t.took_effect(moved);
             assert_eq!(numbers.list().await.unwrap().into_values().collect::<Vec<_>>(), [7 - moved, moved]);
         },
+        "Collection::touch" => {
+            t.node.state().set_with_ttl(t.key(), "7", TTL / 2).await.unwrap();
+            call!(t, t.numbers().with_ttl(TTL).touch(""));
+            t.took_effect(t.writes().await - 1);
+        },
+        "Collection::persist" => {
+            t.node.state().set_with_ttl(t.key(), "7", TTL).await.unwrap();
+            call!(t, t.numbers().persist(""));
+            t.took_effect(t.writes().await - 1);
+        },
         "Tx::get" => in_transaction!(t, |tx, numbers| tx.get(&numbers, ""), Some(7)),
         "Tx::set" => in_transaction!(t, |tx, numbers| tx.set(&numbers, "", &1), Some(1)),
         "Tx::create" => in_transaction!(t, |tx, numbers| tx.create(&numbers, "", &1), Some(7)),
         "Tx::delete" => in_transaction!(t, |tx, numbers| tx.delete(&numbers, ""), None),
+        "Tx::persist" => in_transaction!(t, |tx, numbers| tx.persist(&numbers, ""), Some(7)),
         "Tx::update" => in_transaction!(t, |tx, numbers| tx.update(&numbers, "", |n| *n += 1), Some(8)),
         "Tx::update_or_default" => {
             in_transaction!(t, |tx, numbers| tx.update_or_default(&numbers, "", |n| *n += 1), Some(8));

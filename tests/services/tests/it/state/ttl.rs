@@ -1,5 +1,6 @@
 //! Keys expire on time, whatever happens to the cluster or its clocks.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate::status::Problem;
@@ -180,6 +181,48 @@ fn concurrent_touches_share_their_commits_and_undo_no_update() {
             tokio::try_join!(logins.set("7", &count), logins.touch("7"))?;
             assert_eq!(logins.get("7").await?, Some(count));
         }
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+/// The sale keeps the value, and lands at every point of the touch.
+#[test]
+fn a_touch_that_races_the_sale_leaves_the_key_permanent() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let seats = state.collection::<u32>("seat/");
+        let holds = seats.clone().with_ttl(Duration::from_secs(60));
+        for step in 0..60_u64 {
+            holds.set("7", &1).await?;
+            let touch = async {
+                sleep(Duration::from_millis(step / 2)).await;
+                holds.touch("7").await
+            };
+            let sale = async {
+                sleep(Duration::from_millis(15)).await;
+                if step % 2 == 0 { seats.set("7", &1).await } else { seats.persist("7").await }
+            };
+            tokio::try_join!(touch, sale)?;
+            assert_eq!((seats.get("7").await?, seats.ttl("7").await?), (Some(1), None), "{step}");
+        }
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+/// The key expires at every point of the touch.
+#[test]
+fn a_touch_that_returns_ok_has_kept_the_key() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let holds = state.collection::<u32>("seat/").with_ttl(Duration::from_secs(60));
+        let mut outcomes = BTreeSet::new();
+        for millis in 1..50 {
+            holds.clone().with_ttl(Duration::from_millis(millis)).set("7", &1).await?;
+            let is_ok = holds.touch("7").await.is_ok();
+            assert_eq!(holds.get("7").await?.is_some(), is_ok, "{millis}");
+            outcomes.insert(is_ok);
+        }
+        assert_eq!(outcomes.len(), 2);
         Ok(())
     }
     over_both_links!(&[], check);

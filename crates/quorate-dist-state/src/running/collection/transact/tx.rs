@@ -3,10 +3,10 @@
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_kv::ErrorKind;
-use quorate_kv::internal::VALUE_BYTES_MAX;
+use quorate_kv::{ErrorKind, Revision};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -172,29 +172,42 @@ impl<L: Link> Tx<L> {
         Ok(value)
     }
 
-    /// Sets `key` to the bytes that it has, which restarts its TTL.
-    pub(in crate::running::collection) async fn touch<T>(
-        &self,
-        collection: &Collection<T, L>,
-        key: &str,
-    ) -> Result<(), Error>
+    /// Removes the deadline of `key`, if it has one, and keeps its value.
+    ///
+    /// # Errors
+    ///
+    /// [`NotFound`](ErrorKind::NotFound) if the key has expired or never existed.
+    pub async fn persist<T>(&self, collection: &Collection<T, L>, key: &str) -> Result<(), Error>
     where
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
         let key = collection.full(key);
-        self.load(collection, &key, Access::Read).await?;
+        self.load(collection, &key, Access::Write).await?;
+        self.set_ttl(&key, None)
+    }
+
+    /// Reads `key`, which must exist, and returns the revision that created it.
+    pub(in crate::running::collection) async fn create_revision<T>(
+        &self,
+        collection: &Collection<T, L>,
+        key: &Bytes,
+    ) -> Result<Revision, Error> {
+        self.load(collection, key, Access::Read).await?;
+        let revision = self.attempt.workspace()?.create_revision(key);
+        revision.ok_or_else(|| Error::from(ErrorKind::NotFound).at(key))
+    }
+
+    /// Sets a loaded key to the bytes that it has, with a new `ttl`.
+    pub(in crate::running::collection) fn set_ttl(
+        &self,
+        key: &Bytes,
+        ttl: Option<Duration>,
+    ) -> Result<(), Error> {
         let mut workspace = self.attempt.workspace()?;
-        let Some(json) = workspace.value(&key).cloned() else {
-            return Err(Error::from(ErrorKind::NotFound).at(&key));
+        let Some(json) = workspace.value(key).cloned() else {
+            return Err(Error::from(ErrorKind::NotFound).at(key));
         };
-        if json.len() <= VALUE_BYTES_MAX / 2 {
-            // Concurrent touches then don't conflict, so they share the key's turn like readers.
-            workspace.compare_by_value();
-        } else {
-            // The value might not fit into the commit twice.
-            workspace.note_use(&key, Access::Write)?;
-        }
-        workspace.set(&key, json, collection.ttl);
+        workspace.set(key, json, ttl);
         Ok(())
     }
 

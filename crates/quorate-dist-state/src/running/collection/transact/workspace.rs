@@ -14,7 +14,6 @@ use crate::running::error::Error;
 pub(super) struct Workspace {
     /// The reads that are known to be consistent with each other.
     reads: BTreeMap<Bytes, Option<Item>>,
-    compares_by_value: bool,
     /// `None` deletes the key.
     writes: BTreeMap<Bytes, Option<Put>>,
     /// Every key that the closure has named, even in a call that was interrupted.
@@ -77,6 +76,11 @@ impl Workspace {
         }
     }
 
+    /// The revision that created a key which was read; `None` if it doesn't exist.
+    pub(super) fn create_revision(&self, key: &Bytes) -> Option<Revision> {
+        self.reads[key].as_ref().map(|item| item.create_revision)
+    }
+
     pub(super) fn add_read(&mut self, key: Bytes, item: Option<Item>) {
         let earlier = self.reads.insert(key, item);
         debug_assert!(earlier.is_none(), "the closure may have relied on the earlier read");
@@ -115,20 +119,9 @@ impl Workspace {
         self.written_keys().map(|key| (key.clone(), self.uses[key].access)).collect()
     }
 
-    /// From now on, a read stays true if someone writes the same value again.
-    pub(super) const fn compare_by_value(&mut self) {
-        self.compares_by_value = true;
-    }
-
     /// The conditions under which all reads are still true.
     pub(super) fn conditions(&self) -> Vec<Condition> {
-        let conditions = self.reads.iter().map(|(key, item)| match item {
-            Some(item) if self.compares_by_value => {
-                Condition::Key { key: key.clone(), expected: Expected::Value(item.value.clone()) }
-            }
-            _ => unchanged(key, item.as_ref()),
-        });
-        conditions.collect()
+        self.reads.iter().map(|(key, item)| unchanged(key, item.as_ref())).collect()
     }
 
     pub(super) fn changes(&self) -> Vec<Op> {
