@@ -1,6 +1,6 @@
 """Runs a command as if on production machines: a round trip takes 1 ms, and a sync 2 ms.
 
-Usage: python3 xtask/bench/python/production.py COMMAND...
+Usage: python3 xtask/bench/python/production.py [--round-trip-ms N] COMMAND...
 
 The command runs in a network namespace of its own, where every packet to 127.0.0.1 passes through this script. A seccomp
 filter makes each fsync and fdatasync wait for the script too, and leaves all other system calls alone. Both work for any
@@ -120,14 +120,14 @@ def delay(
                 release(waiting.popleft()[1])
 
 
-def delay_packets(device: int) -> None:
+def delay_packets(device: int, one_way_seconds: float) -> None:
     def take() -> bytes:
         return os.read(device, 1 << 16)
 
     def release(packet: bytes) -> None:
         os.write(device, packet)
 
-    delay(device, ONE_WAY_SECONDS, take, release)
+    delay(device, one_way_seconds, take, release)
 
 
 def delay_syncs(listener: int) -> None:
@@ -139,6 +139,15 @@ def delay_syncs(listener: int) -> None:
         fcntl.ioctl(listener, NOTIF_SEND, struct.pack("QqiI", sync_id, 0, 0, NOTIF_CONTINUE))
 
     delay(listener, SYNC_SECONDS, take, release)
+
+
+def parse(arguments: list[str]) -> tuple[float, list[str]]:
+    """Returns the delay of a packet in seconds, and the command."""
+    if arguments[0] != "--round-trip-ms":
+        return ONE_WAY_SECONDS, arguments
+    if len(arguments) < 3 or not arguments[1].isdigit():
+        sys.exit("--round-trip-ms needs a whole number, and then the command")
+    return int(arguments[1]) / 2_000, arguments[2:]
 
 
 def main(arguments: list[str]) -> int:
@@ -154,11 +163,12 @@ def main(arguments: list[str]) -> int:
             "unshare",
             ["unshare", "--map-root-user", "--net", sys.executable, __file__, INSIDE, *arguments],
         )
+    one_way, command = parse(arguments[1:])
     for cpu in os.sched_getaffinity(0):
         keep_awake(cpu)
-    threading.Thread(target=delay_packets, args=(open_detour(),), daemon=True).start()
+    threading.Thread(target=delay_packets, args=(open_detour(), one_way), daemon=True).start()
     threading.Thread(target=delay_syncs, args=(intercept_syncs(calls),), daemon=True).start()
-    return subprocess.call(arguments[1:])
+    return subprocess.call(command)
 
 
 if __name__ == "__main__":

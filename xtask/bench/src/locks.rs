@@ -8,7 +8,7 @@ use crate::comparison::Comparison;
 use crate::load::{Copies, Work};
 use crate::machine_limits::MachineLimits;
 use crate::report::{self, Cell, Row, describe_load, progress};
-use crate::system::{Load, Protocol};
+use crate::system::{Load, Protocol, Target};
 
 /// Locks, compared with etcd's own locks
 ///
@@ -76,7 +76,7 @@ impl Bench {
                         clients,
                         keys: 1,
                         connections: clients.min(CONNECTIONS_MAX),
-                        spread: false,
+                        target: Target::Leader,
                         warm_up: Duration::from_secs(1),
                         measured: Duration::from_secs(self.seconds),
                     };

@@ -8,6 +8,7 @@ mod comparison;
 mod election;
 mod etcd;
 mod failover;
+mod held_locks;
 mod http;
 mod large;
 mod load;
@@ -57,6 +58,7 @@ struct Cli {
 enum Bench {
     State(state::Bench),
     Locks(locks::Bench),
+    HeldLocks(held_locks::Bench),
     Transfers(transfers::Bench),
     Ttl(ttl::Bench),
     Large(large::Bench),
@@ -73,6 +75,7 @@ impl Bench {
         match self {
             Self::State(bench) => bench.run().await,
             Self::Locks(bench) => bench.run().await,
+            Self::HeldLocks(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Transfers(bench) => bench.run().await,
             Self::Ttl(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Large(bench) => bench.run().await,

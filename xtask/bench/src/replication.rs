@@ -12,7 +12,7 @@ use crate::machine_limits::MachineLimits;
 use crate::redis::Writes;
 use crate::replicated_system::ReplicatedSystem;
 use crate::report::{self, Cell, PausedComparison, Row, describe_load, progress};
-use crate::system::{Load, Protocol};
+use crate::system::{Load, Protocol, Target};
 use crate::{postgres, programs};
 
 /// Writes that wait for copies on other nodes, compared with Redis and PostgreSQL
@@ -242,7 +242,7 @@ impl Bench {
             clients,
             keys: self.keys,
             connections: clients,
-            spread: false,
+            target: Target::Leader,
             warm_up: WARM_UP,
             measured: Duration::from_secs(self.seconds),
         }

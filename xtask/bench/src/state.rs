@@ -8,7 +8,7 @@ use crate::comparison::Comparison;
 use crate::load::{Copies, Work};
 use crate::machine_limits::MachineLimits;
 use crate::report::{self, Cell, Row, describe_load, progress};
-use crate::system::{Load, Protocol, System};
+use crate::system::{Load, Protocol, System, Target};
 use quorate_bench_report::{peak_memory_mib, say};
 
 /// Durable writes, linearizable reads and compare-and-swap, compared with etcd
@@ -63,6 +63,9 @@ pub(crate) struct Bench {
     /// Distribute the clients over the three nodes. By default all connect to the leader.
     #[arg(long)]
     spread: bool,
+    /// Connect all clients to one follower.
+    #[arg(long, conflicts_with = "spread")]
+    follower: bool,
     #[command(flatten)]
     beside: Comparison,
 }
@@ -81,8 +84,13 @@ impl Bench {
         let probe =
             MachineLimits::take().map_err(|error| format!("cannot measure the disk: {error}"))?;
         report::print_machine_limits(&probe);
-        let place =
-            if self.spread { "distributed over three nodes" } else { "connected to the leader" };
+        let (target, place) = if self.spread {
+            (Target::All, "distributed over three nodes")
+        } else if self.follower {
+            (Target::Follower, "connected to a follower")
+        } else {
+            (Target::Leader, "connected to the leader")
+        };
         say(&format!("clients of all systems: {place}; {} keys, values of 256 bytes", self.keys));
         let systems = self.beside.systems().await?;
         let mut contestants = contestants(&systems);
@@ -111,7 +119,7 @@ impl Bench {
                         clients,
                         keys: self.keys,
                         connections: if contestant.shares { 1 } else { clients },
-                        spread: self.spread,
+                        target,
                         warm_up: WARM_UP,
                         measured: Duration::from_secs(self.seconds),
                     };

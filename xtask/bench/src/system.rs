@@ -46,6 +46,14 @@ pub(crate) enum Protocol {
     Grpc,
 }
 
+/// The nodes to which the clients connect.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Target {
+    Leader,
+    Follower,
+    All,
+}
+
 /// The parameters of a measurement.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Load {
@@ -58,8 +66,7 @@ pub(crate) struct Load {
     pub(crate) keys: u64,
     /// The number of shared connections, for protocols with concurrent calls on one connection.
     pub(crate) connections: usize,
-    /// Whether the clients are distributed over all nodes. Otherwise all connect to the leader.
-    pub(crate) spread: bool,
+    pub(crate) target: Target,
     pub(crate) warm_up: Duration,
     pub(crate) measured: Duration,
 }
@@ -118,7 +125,7 @@ impl System {
 
     /// Puts every key once.
     pub(crate) async fn fill(&self, keys: u64, copies: Copies) -> Result<(), String> {
-        let nodes = self.nodes(false).await?;
+        let nodes = self.nodes(Target::Leader).await?;
         match &self.kind {
             Kind::Quorate(_) => load::fill(http(&nodes, 64, copies).await?, keys).await,
             Kind::Etcd(_) => load::fill(etcd(&nodes, 64, 64).await?, keys).await,
@@ -127,7 +134,7 @@ impl System {
 
     /// Runs one load.
     pub(crate) async fn measure(&self, load: Load) -> Result<Measured, String> {
-        self.measure_at(&self.nodes(load.spread).await?, load).await
+        self.measure_at(&self.nodes(load.target).await?, load).await
     }
 
     /// Runs one load on `nodes`, even if other nodes do not answer.
@@ -158,13 +165,13 @@ impl System {
         }
     }
 
-    /// The nodes to which the clients connect: the leader, or all nodes.
-    async fn nodes(&self, spread: bool) -> Result<Vec<String>, String> {
-        let (mut nodes, leader) = self.leader().await?;
-        if !spread {
-            nodes = vec![nodes.swap_remove(leader)];
-        }
-        Ok(nodes)
+    async fn nodes(&self, target: Target) -> Result<Vec<String>, String> {
+        let (nodes, leader) = self.leader().await?;
+        Ok(match target {
+            Target::Leader => vec![nodes[leader].clone()],
+            Target::Follower => vec![nodes[(leader + 1) % nodes.len()].clone()],
+            Target::All => nodes,
+        })
     }
 
     /// The client address of each node, and the position of the leader in this list.

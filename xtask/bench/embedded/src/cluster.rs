@@ -1,5 +1,6 @@
 //! Three node processes of one system.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
 use crate::floor;
-use crate::load::{Load, Sample};
+use crate::load::{Load, Place, Sample};
 use crate::node::Order;
 use crate::system::{Status, System};
 
@@ -142,7 +143,7 @@ impl Cluster {
         floor::lone_write(self.directory.path())
     }
 
-    /// Runs a load in the process of the leader, or of all nodes.
+    /// Runs a load in the processes that it names.
     pub(crate) fn measure(
         &mut self,
         leader: usize,
@@ -150,10 +151,14 @@ impl Cluster {
         measured: Duration,
     ) -> Result<Measured> {
         let before = self.cpu_seconds();
-        let sample = if load.is_spread {
-            self.run_on_all(load, measured)?
-        } else {
-            self.ask(leader, Order::Run(load, measured))?
+        let sample = match load.place {
+            Place::Leader => self.ask(leader, Order::Run(load, measured))?,
+            Place::Follower => self.ask((leader + 1) % NODES, Order::Run(load, measured))?,
+            Place::All => {
+                let shares = std::array::from_fn(|place| load.share(place, NODES));
+                let samples = self.run_each(leader, shares, measured)?;
+                samples.into_iter().reduce(Sample::and).context("no node has run the load")?
+            }
         };
         let spent = self.cpu_seconds().into_iter().zip(before).map(|(now, before)| now - before);
         let per_answer: Vec<f64> =
@@ -163,16 +168,25 @@ impl Cluster {
         Ok(Measured { sample, leader_cpu: per_answer[leader], nodes_cpu: per_answer.iter().sum() })
     }
 
-    fn run_on_all(&mut self, load: Load, measured: Duration) -> Result<Sample> {
-        for (place, process) in self.nodes.iter_mut().flatten().enumerate() {
-            process.order(Order::Run(load.share(place, NODES), measured))?;
+    /// Runs one load in each process at once. The loads and their samples begin with the leader's.
+    pub(crate) fn run_each(
+        &mut self,
+        leader: usize,
+        loads: [Load; NODES],
+        measured: Duration,
+    ) -> Result<Vec<Sample>> {
+        let mut pids = Vec::new();
+        for (node, load) in (leader..).zip(loads) {
+            let process = self.nodes[node % NODES].as_mut().context("the node does not run")?;
+            process.order(Order::Run(load, measured))?;
+            pids.push(process.child.id());
         }
-        let mut samples = Vec::new();
+        let mut samples = BTreeMap::new();
         for _ in 0..NODES {
-            let (_, answer) = self.answers.recv_timeout(PATIENCE)?;
-            samples.push(serde_json::from_str(&answer).context(answer)?);
+            let (pid, answer) = self.answers.recv_timeout(PATIENCE)?;
+            samples.insert(pid, serde_json::from_str(&answer).context(answer)?);
         }
-        samples.into_iter().reduce(Sample::and).context("no node has run the load")
+        pids.iter().map(|pid| samples.remove(pid).context("a node has not answered")).collect()
     }
 
     /// Kills the leader, and returns the time until another node has confirmed a write. If it is to fall `silent`, it

@@ -8,7 +8,6 @@ use anyhow::{Context as _, Result, ensure};
 use quorate::{
     Applied, Collection, Config, Found, Node, NodeBuilder, Query, ReadLevel, State, StateMachine,
 };
-use quorate_tests::PATIENCE;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -44,8 +43,7 @@ pub(crate) struct Quorate {
 impl Quorate {
     pub(crate) async fn start(builder: NodeBuilder) -> Result<Self> {
         let node = builder.start().await?;
-        // With a long timeout, a task that starves shows as a slow request instead of ending the benchmark.
-        let counters = node.state().within(PATIENCE).collection("counter/");
+        let counters = node.state().collection("counter/");
         Ok(Self { state: node.state(), counters, node: node.into() })
     }
 }
@@ -79,6 +77,17 @@ impl Embedded for Quorate {
     async fn increment(&self, key: &'static str) -> Result<()> {
         self.counters.update_or_default(key, |count| *count += 1).await?;
         Ok(())
+    }
+
+    async fn increment_in_transaction(&self, key: &'static str, takes: Duration) -> Result<()> {
+        let added = self.state.transact(|tx| async move {
+            tx.update_or_default(&self.counters, key, |count| *count += 1).await?;
+            if !takes.is_zero() {
+                tokio::time::sleep(takes).await;
+            }
+            Ok(())
+        });
+        added.await
     }
 }
 

@@ -37,6 +37,23 @@ pub(crate) enum Work {
     Lock,
     /// An increment of the same counter by all tasks.
     Update,
+    /// The same in a transaction.
+    #[value(skip)]
+    Transact,
+    /// A transaction that takes 2 s, and then a pause of 0.5 s.
+    #[value(skip)]
+    SlowTransact,
+    /// About 25 updates a second.
+    #[value(skip)]
+    SteadyUpdate,
+}
+
+/// The processes in which the tasks of a load run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Place {
+    Leader,
+    Follower,
+    All,
 }
 
 /// Some tasks with the same kind of requests.
@@ -44,23 +61,23 @@ pub(crate) enum Work {
 pub(crate) struct Load {
     pub(crate) work: Work,
     tasks: u64,
-    /// Whether the tasks are spread over all nodes. Otherwise they run in the process of the leader.
-    pub(crate) is_spread: bool,
+    pub(crate) place: Place,
 }
 
 /// All loads, in the order of the table.
-pub(crate) const LOADS: [Load; 11] = [
+pub(crate) const LOADS: [Load; 12] = [
     Load::at_leader(Work::Put, 1),
     Load::at_leader(Work::Put, 64),
     Load::at_leader(Work::Put, 256),
     Load::at_leader(Work::Get, 1),
     Load::at_leader(Work::Get, 64),
+    Load { work: Work::Get, tasks: 1, place: Place::Follower },
     Load::at_leader(Work::LocalGet, 64),
     Load::at_leader(Work::Lock, 1),
     Load::at_leader(Work::Lock, 8),
     Load::at_leader(Work::Update, 1),
     Load::at_leader(Work::Update, 64),
-    Load { work: Work::Update, tasks: 64, is_spread: true },
+    Load { work: Work::Update, tasks: 192, place: Place::All },
 ];
 
 impl fmt::Display for Load {
@@ -71,9 +88,16 @@ impl fmt::Display for Load {
             Work::LocalGet => "local get",
             Work::Lock => "lock and unlock",
             Work::Update => "update of one key",
+            Work::Transact => "transaction",
+            Work::SlowTransact => "transaction of 2 s",
+            Work::SteadyUpdate => "25 updates a second",
         };
         let tasks = if self.tasks == 1 { "task" } else { "tasks" };
-        let place = if self.is_spread { " on all nodes" } else { "" };
+        let place = match self.place {
+            Place::Leader => "",
+            Place::Follower => " on a follower",
+            Place::All => " on all nodes",
+        };
         write!(f, "{what}, {} {tasks}{place}", self.tasks)
     }
 }
@@ -106,8 +130,8 @@ impl Sample {
 }
 
 impl Load {
-    const fn at_leader(work: Work, tasks: u64) -> Self {
-        Self { work, tasks, is_spread: false }
+    pub(crate) const fn at_leader(work: Work, tasks: u64) -> Self {
+        Self { work, tasks, place: Place::Leader }
     }
 
     pub(crate) fn is_lone_write(self) -> bool {
@@ -176,6 +200,15 @@ impl Work {
             Self::LocalGet => node.get_local(key(n)).await,
             Self::Lock => node.lock("shared").await,
             Self::Update => node.increment("hot").await,
+            Self::Transact => node.increment_in_transaction("hot", Duration::ZERO).await,
+            Self::SlowTransact => {
+                node.increment_in_transaction("hot", Duration::from_secs(2)).await?;
+                sleep(Duration::from_millis(500)).await;
+                Ok(())
+            }
+            Self::SteadyUpdate => {
+                tokio::join!(node.increment("hot"), sleep(Duration::from_millis(39))).0
+            }
         }
     }
 }
@@ -183,6 +216,8 @@ impl Work {
 /// Writes every key, so that every get finds a value.
 pub(crate) async fn fill(node: &impl Embedded) -> Result<()> {
     const WRITERS: u64 = 64;
+    // A new leader of openraft refuses writes until a quorum has responded to it.
+    write_until_confirmed(node).await;
     let mut tasks = JoinSet::new();
     for writer in 0..WRITERS {
         let node = node.clone();

@@ -4,6 +4,7 @@
 //! inside the process of the leader, as in a service that embeds its node.
 
 mod cluster;
+mod contention;
 mod floor;
 mod in_hiqlite;
 mod in_openraft;
@@ -91,6 +92,9 @@ struct Options {
     /// Also measure the first system with this earlier build of the benchmark.
     #[arg(long, value_name = "FILE")]
     beside: Option<PathBuf>,
+    /// Instead, measure how quorate's updates and transactions in three processes share one key.
+    #[arg(long, conflicts_with_all = ["systems", "loads", "beside", "kills", "silent"])]
+    contention: bool,
 }
 
 fn main() -> ExitCode {
@@ -108,6 +112,9 @@ fn main() -> ExitCode {
 
 impl Options {
     fn run(&self) -> Result<()> {
+        if self.contention {
+            return contention::run(self.rounds, Duration::from_secs(self.seconds));
+        }
         let mut rows: Vec<Row> =
             self.systems.iter().map(|system| Row::new(*system, None)).collect();
         if self.beside.is_some() {

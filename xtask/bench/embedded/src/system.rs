@@ -1,6 +1,7 @@
 //! [`Embedded`]: each compared system implements the requests of this benchmark.
 
 use std::fmt;
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::ValueEnum;
@@ -75,7 +76,9 @@ impl System {
             }
             Work::Get => !matches!(self, Self::HiqliteCache),
             Work::Lock => matches!(self, Self::Quorate | Self::QuorateShared | Self::HiqliteCache),
-            Work::Update => matches!(self, Self::Quorate | Self::QuorateShared),
+            Work::Update | Work::Transact | Work::SlowTransact | Work::SteadyUpdate => {
+                matches!(self, Self::Quorate | Self::QuorateShared)
+            }
         }
     }
 }
@@ -129,5 +132,14 @@ pub(crate) trait Embedded: Clone + Send + Sync + 'static {
     /// Adds one to the counter `key` with a read-modify-write.
     fn increment(&self, _key: &'static str) -> impl Future<Output = Result<()>> + Send {
         async { bail!("this system has no read-modify-write") }
+    }
+
+    /// The same in a transaction that `takes` this long between its read and its commit.
+    fn increment_in_transaction(
+        &self,
+        _key: &'static str,
+        _takes: Duration,
+    ) -> impl Future<Output = Result<()>> + Send {
+        async { bail!("this system has no transactions") }
     }
 }

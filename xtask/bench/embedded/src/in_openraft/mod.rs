@@ -10,13 +10,13 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use log_store::LogStore;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{BasicNode, Config, ReadPolicy, SnapshotPolicy};
 use pairs::Pairs;
 use serde::{Deserialize, Serialize};
-use transport::Transport;
+use transport::{ReadClient, Transport};
 
 use crate::system::{Embedded, Status};
 
@@ -48,6 +48,8 @@ impl fmt::Display for Put {
 pub(crate) struct Openraft {
     raft: Raft,
     pairs: Pairs,
+    ports: Arc<[u16]>,
+    to_leader: Arc<ReadClient>,
 }
 
 impl Openraft {
@@ -64,7 +66,7 @@ impl Openraft {
             let members: BTreeMap<u64, BasicNode> = (0..).zip(ports.iter().map(address)).collect();
             raft.initialize(members).await?;
         }
-        Ok(Self { raft, pairs })
+        Ok(Self { raft, pairs, ports: ports.into(), to_leader: Arc::default() })
     }
 }
 
@@ -80,7 +82,13 @@ impl Embedded for Openraft {
     }
 
     async fn get(&self, key: String) -> Result<()> {
-        self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
+        if self.raft.is_leader() {
+            self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
+        } else {
+            let leader = self.raft.current_leader().await.context("there is no leader")?;
+            let index = self.to_leader.read_index(self.ports[usize::try_from(leader)?]).await?;
+            self.raft.wait(None).applied_index_at_least(Some(index), "read").await?;
+        }
         self.get_local(key).await
     }
 

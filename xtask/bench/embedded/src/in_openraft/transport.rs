@@ -1,5 +1,5 @@
-//! A transport over TCP. A connection carries either append requests, many at once, or votes. Each
-//! message begins with its length, and the answers have the order of the requests.
+//! A transport over TCP. A connection carries append requests, many at once, or votes, or the reads of a
+//! follower. Each message begins with its length, and the answers have the order of the requests.
 
 use std::io;
 use std::pin::pin;
@@ -15,12 +15,12 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
-use openraft::{BasicNode, RaftNetworkFactory};
+use openraft::{BasicNode, RaftNetworkFactory, ReadPolicy};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 
 use super::{Raft, Types};
 
@@ -28,6 +28,8 @@ use super::{Raft, Types};
 const APPENDS: u8 = 0;
 /// The first byte of a connection for votes.
 const VOTES: u8 = 1;
+/// The first byte of a connection on which a follower asks for read indexes.
+const READS: u8 = 2;
 
 type Error = RPCError<Types>;
 
@@ -45,7 +47,15 @@ pub(super) async fn listen(port: u16, raft: Raft) -> io::Result<()> {
 
 async fn serve(stream: TcpStream, raft: Raft) -> io::Result<()> {
     let (mut reader, mut writer) = halves(stream)?;
-    if reader.read_u8().await? == APPENDS {
+    let kind = reader.read_u8().await?;
+    if kind == READS {
+        loop {
+            receive::<()>(&mut reader).await?;
+            let linearizer = raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
+            send(&mut writer, &linearizer.map_err(io::Error::other)?.read_log_id().index()).await?;
+        }
+    }
+    if kind == APPENDS {
         let requests = stream::unfold(reader, async |mut reader| {
             let request: AppendEntriesRequest<Types> = receive(&mut reader).await.ok()?;
             Some((request, reader))
@@ -80,6 +90,25 @@ async fn receive<T: DeserializeOwned>(reader: &mut BufReader<OwnedReadHalf>) -> 
     let mut frame = vec![0; reader.read_u32().await? as usize];
     reader.read_exact(&mut frame).await?;
     rmp_serde::from_slice(&frame).map_err(io::Error::other)
+}
+
+/// A follower's connection to the leader, for one read at a time.
+#[derive(Default)]
+pub(super) struct ReadClient(Mutex<Option<(BufReader<OwnedReadHalf>, OwnedWriteHalf)>>);
+
+impl ReadClient {
+    /// The index that a linearizable read must wait for, from the leader at `port`.
+    pub(super) async fn read_index(&self, port: u16) -> io::Result<u64> {
+        let mut open = self.0.lock().await;
+        if open.is_none() {
+            let (reader, mut writer) = halves(TcpStream::connect(("127.0.0.1", port)).await?)?;
+            writer.write_u8(READS).await?;
+            *open = Some((reader, writer));
+        }
+        let (reader, writer) = open.as_mut().ok_or(io::ErrorKind::NotConnected)?;
+        send(writer, &()).await?;
+        receive(reader).await
+    }
 }
 
 /// Creates the clients of the other nodes.
