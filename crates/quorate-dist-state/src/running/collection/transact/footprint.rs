@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use quorate_kv::Revision;
 
 use super::workspace::Workspace;
 use crate::running::contention::turns::Access;
@@ -12,6 +13,8 @@ pub(super) struct Footprint {
     /// The strongest access to each key. That to a contested key is exclusive, so that only one task of a process waits
     /// for its claim.
     turns: BTreeMap<Bytes, Access>,
+    /// The last known revision of each key that was read.
+    revisions: BTreeMap<Bytes, Revision>,
     /// The keys that other processes keep changing, or have claimed.
     contested: BTreeSet<Bytes>,
     /// The key that has last held the call up, if that is known.
@@ -19,11 +22,16 @@ pub(super) struct Footprint {
 }
 
 impl Footprint {
-    /// Adds an attempt that didn't commit.
+    /// Adds an attempt that didn't commit, and blames a key that has changed since the one before.
     pub(super) fn add(&mut self, attempt: &Workspace) {
         for (key, used) in attempt.uses() {
             let access = self.turns.entry(key.clone()).or_default();
             *access = used.access.max(*access);
+            if let Some(now) = used.revision
+                && self.revisions.insert(key.clone(), now).is_some_and(|before| before != now)
+            {
+                self.blame(key.clone());
+            }
         }
     }
 

@@ -168,6 +168,9 @@ impl<'a, L: Link> Call<'a, L> {
             }
             ended => ended,
         };
+        if ended.is_err() {
+            self.footprint.add(&workspace);
+        }
         if matches!(ended, Err(Interruption::Conflict)) {
             self.note_loss(&workspace, began).await;
         }
@@ -231,7 +234,6 @@ impl<'a, L: Link> Call<'a, L> {
 
     /// The store doesn't say which read was out of date, so a call that needs claims reads its keys again.
     async fn note_loss(&mut self, attempt: &Workspace, began: Instant) {
-        self.footprint.add(attempt);
         self.losses.add(BootClock.now().since(began));
         if !self.losses.call_for_claim(self.state.timeout()) {
             return;
