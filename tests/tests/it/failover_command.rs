@@ -125,10 +125,11 @@ fn the_command_ends_if_the_node_and_the_supervisor_are_killed_together() {
     assert_eq!(nodes.lines("stops").len(), 2, "at the start, and at the end");
 }
 
+/// The `sleep` in the trap stands for a cleanup command, which must not get SIGTERM itself.
 #[test]
 fn a_server_below_a_script_that_ignores_sigterm_gets_it_before_sigkill() {
     let script =
-        r#"trap : TERM; sh -c 'trap "touch asked; exit" TERM; touch up; sleep 600 & wait'"#;
+        r#"trap : TERM; sh -c 'trap "sleep 0.05 && : >asked; exit" TERM; sleep 600 & : >up; wait'"#;
     let mut nodes = Supervised::single(script, "stop_timeout = '1s'");
     nodes.wait_for_file("up");
     terminate(&mut nodes.cluster, 0);

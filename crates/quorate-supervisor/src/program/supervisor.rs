@@ -42,6 +42,7 @@ struct Supervisor {
     stop_command: StopCommand,
     /// The processes that have had their SIGTERM. A second one could interrupt their cleanup.
     terminated: Vec<Pid>,
+    has_terminated_all: bool,
     reported: Vec<Report>,
 }
 
@@ -62,6 +63,7 @@ impl Supervisor {
             has_crashed: false,
             stop_command: StopCommand::Absent,
             terminated: Vec::new(),
+            has_terminated_all: false,
             reported: Vec::new(),
         })
     }
@@ -174,13 +176,18 @@ impl Supervisor {
                     StopCommand::Succeeded => self.command.is_some(),
                 };
                 // A server stops its own workers, so they get SIGTERM only as orphans.
-                processes.retain(|process| !is_asked && parent(*process) == Some(getpid()));
+                processes.retain(|process| !is_asked && is_child(*process));
                 self.terminate(processes);
             }
             Step::TerminateAll => {
                 if !self.has_crashed {
                     self.report(Report::Overdue);
                 }
+                // A process that starts later may be the cleanup that this SIGTERM asks for.
+                if self.has_terminated_all {
+                    processes.retain(|process| is_child(*process));
+                }
+                self.has_terminated_all = true;
                 self.terminate(processes);
             }
             Step::Kill => {
@@ -258,6 +265,11 @@ impl Supervisor {
             self.channel.send(&report);
         }
     }
+}
+
+/// Whether `process` is the command or an orphan, which the supervisor adopts.
+fn is_child(process: Pid) -> bool {
+    parent(process) == Some(getpid())
 }
 
 #[expect(
