@@ -115,7 +115,7 @@ pub enum Event {
         /// The member.
         id: NodeId,
     },
-    /// A member's tags or address changed.
+    /// A member's tags or address changed, without a restart.
     Updated {
         /// The member.
         id: NodeId,
@@ -153,7 +153,8 @@ pub enum Event {
         payload: Vec<u8>,
     },
     /// A member was restarted without leaving first: its in-memory state is lost. Its tags and
-    /// address may have changed, too.
+    /// address may have changed, too. If it was unreachable or dead and answers again, [`Reachable`](Self::Reachable)
+    /// follows.
     Restarted {
         /// The member.
         id: NodeId,

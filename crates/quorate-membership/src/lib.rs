@@ -103,6 +103,7 @@ pub use deprecated::*;
 pub use io::{Channel, Event, Input, Output};
 pub use join_leave::seed_list::Seed;
 pub use membership::Membership;
+pub use quorate_core::NodeId;
 #[cfg(feature = "tokio")]
 pub use running::{
     End, Events, Key, Keyring, LeaveError, MemberSnapshot, Members, Metrics, Notification, Options,

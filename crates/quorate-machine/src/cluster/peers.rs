@@ -403,9 +403,7 @@ impl Peers {
         use membership::Event;
         let changes = &mut self.changes;
         let count = match event {
-            Event::Joined { .. } | Event::Reachable { .. } | Event::Restarted { .. } => {
-                &mut changes.alive
-            }
+            Event::Joined { .. } | Event::Reachable { .. } => &mut changes.alive,
             Event::Unreachable { .. } => &mut changes.unreachable,
             Event::Dead { .. } => &mut changes.dead,
             Event::Left { .. } => &mut changes.left,
