@@ -13,14 +13,13 @@
 //! ```toml
 //! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
-//! quorate-core = { git = "REPOSITORY" }
 //! quorate-election = { git = "REPOSITORY", features = ["tokio"] }
 //! tempfile = "3"
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!
 //! ```
-//! use quorate_core::NodeId;
+//! use quorate_election::NodeId;
 //! # #[cfg(feature = "tokio")]
 //! use quorate_election::{Election, Options};
 //!
@@ -125,6 +124,7 @@ pub use config::{Config, ConfigError};
 pub use deprecated::*;
 pub use message::Message;
 pub use peer_memory::PeerMemory;
+pub use quorate_core::{NodeId, Term};
 pub use rollback_check::{
     RollbackCheck, RollbackCheckInput, RollbackCheckMessage, RollbackCheckOutput,
 };

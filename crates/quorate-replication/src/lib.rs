@@ -8,8 +8,7 @@
 //! lead one term, which lapses when the node's [`CurrentTerm`](quorate_core::CurrentTerm) moves past that term. For
 //! complete Raft, use `quorate-raft` or `quorate`. Depend on this crate directly to drive the log ([`Replicator`])
 //! yourself, or when something outside the cluster, such as an operator or a lock service, names the leader. For the
-//! latter, `Replicated::start` (feature `tokio`) runs the log with its own sockets and journal; the `NodeId`,
-//! `RawStateMachine` and `FixedMaster` that you need for it are in `quorate-core`.
+//! latter, `Replicated::start` (feature `tokio`) runs the log with its own sockets and journal.
 //!
 //! # Example
 //!
@@ -19,14 +18,13 @@
 //! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
 //! bytes = "1"
-//! quorate-core = { git = "REPOSITORY" }
 //! quorate-replication = { git = "REPOSITORY", features = ["tokio"] }
 //! quorate-tokio = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!
 //! ```no_run
-//! use quorate_core::{Applied, FixedMaster, NodeId, RawStateMachine, RestoreError};
+//! use quorate_replication::{Applied, FixedMaster, NodeId, RawStateMachine, RestoreError};
 //! # #[cfg(feature = "tokio")]
 //! use quorate_replication::{Options, Replicated};
 //!
@@ -147,7 +145,9 @@ pub use log::Log;
 pub use message::{EpochTable, Message, SnapshotHead};
 pub use named_master::{Mastership, MastershipInput, MastershipMessage, MastershipOutput, Stance};
 pub use quorate_core::{
-    ConsistencyLevel, Lag, PeerState, Position, Replica, WriteState, WriteStatus,
+    Applied, Change, ConsistencyLevel, DiskId, FixedMaster, Lag, MasterNomination, MasterSource,
+    Member, MemberKind, NamedMaster, NodeId, PeerState, Position, RawStateMachine, Replica,
+    RestoreError, WriteState, WriteStatus,
 };
 pub use replicated::io::{ReplicatedInput, ReplicatedMessage, ReplicatedOutput};
 pub use replicated::{Replicated, ReplicatedSetup};

@@ -4,6 +4,7 @@
 pub use quorate_storage::internal::set_flag;
 
 pub use crate::blocking::simulated_disk;
+pub use crate::driver::{Admission, MemberEvent, MemberEvents, Newcomer, Origin};
 pub use crate::driver::{EndGuard, Listeners, MainLoop, Requests, StopHandle, next_identity};
 pub use crate::histogram::DurationHistogram;
 pub use crate::storage_thread::{run_on_journal, sync_durations};

@@ -50,17 +50,22 @@ pub enum StartError {
 }
 
 /// Why an election ended on this node. The other voters continue while they are a majority.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum End {
     /// The election was stopped, or its last handle was dropped.
+    #[error("the election was stopped")]
     Asked,
     /// The vote could not be written, so this node can no longer vote.
+    #[error("the vote could not be written, so the election has ended on this node: {0}")]
     Disk(String),
     /// Another process uses the same node name.
+    #[error("another process uses the name of this node: stop one of them")]
     DuplicateId,
     /// A bug, described in the log. Port and data directory become free soon.
+    #[error("the election has panicked; the log shows where")]
     Panicked,
     /// The tokio runtime has ended. Port and data directory become free soon.
+    #[error("the tokio runtime of the election has shut down")]
     RuntimeEnded,
 }

@@ -2,13 +2,16 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{Clock as _, DiskId, Instant, Lane, NodeId, Outbox, Rng, Term, Token};
-use quorate_tokio::internal::{EndGuard, Listeners, MainLoop, StopHandle};
+use quorate_tokio::internal::{
+    EndGuard, Listeners, MainLoop, MemberEvent, MemberEvents, Newcomer, Origin, StopHandle,
+};
 use quorate_tokio::{
-    BootClock, BoxedFuture, Ended, MemoryPermit, PeerEvent, PeerEvents, Perform, Pulse, Transport,
+    BootClock, BoxedFuture, Ended, MemoryPermit, PeerEvent, Perform, Pulse, StateDir, Transport,
     TransportConfig, WithPermit, drive, entropy,
 };
 use tokio::sync::{broadcast, mpsc, watch};
@@ -25,6 +28,7 @@ mod options;
 pub use error::{End, StartError};
 pub use options::Options;
 
+use ballot_file::BallotFile;
 use elector::{Effect, Elector, ElectorInput};
 
 /// A leader and its term. A term has at most one leader.
@@ -116,18 +120,21 @@ impl Election {
         }
         let path = options.data_dir;
         let id = me.clone();
-        let opened = tokio::task::spawn_blocking(move || ballot_file::open(&path, id)).await;
-        let (data_dir, saved) = opened.map_err(std::io::Error::other)??;
+        let opened = tokio::task::spawn_blocking(move || open_data_dir(&path, id)).await;
+        let (data_dir, saved, origin) = opened.map_err(std::io::Error::other)??;
         let seed = entropy();
-        let (transport, heard) = Transport::bind(TransportConfig {
+        let config = TransportConfig {
             boot: saved.boot,
             // This election counts votes by node name only.
             disk: DiskId::NONE,
             datagrams: false,
             seed,
             ..TransportConfig::new(me.clone(), options.cluster_name, options.bind)
-        })
-        .await?;
+        };
+        origin.set_members(voters.members.keys());
+        let listed = voters.members.iter().map(|(id, member)| (id.clone(), member.address.clone()));
+        let (transport, heard) =
+            origin.bind(config, Newcomer::FixedVoter, listed.collect()).await?;
         for (id, member) in voters.members.iter().filter(|(id, _)| **id != me) {
             transport.set_peer(id.clone(), member.address.clone());
         }
@@ -144,16 +151,17 @@ impl Election {
         let ballot_writer =
             ballot_file::keep(data_dir, saved, written, inputs.clone(), failed.clone());
         let ballot_writer = tokio::spawn(ballot_writer);
+        let listening =
+            tokio::spawn(listen(me.clone(), heard, inputs.clone(), failed)).abort_handle();
         let shared = Arc::new(Shared {
             me,
             local: transport.local_addr(),
-            inputs: inputs.clone(),
+            inputs,
             leader: watch::Sender::new(None),
             events: Listeners::new(EVENTS_MAX),
             ended: Ended::new(),
         });
-        let listening = tokio::spawn(listen(PeerEvents::new(heard), inputs, failed)).abort_handle();
-        let performer = Performer { shared: shared.clone(), transport, ballots };
+        let performer = Performer { shared: shared.clone(), transport, origin, ballots };
         let ended = shared.clone();
         let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| ended.finish(end));
         tokio::spawn(async move {
@@ -265,27 +273,44 @@ fn is_leader(leader: Option<&Leader>, node: &NodeId) -> bool {
     leader.is_some_and(|leader| leader.node == *node)
 }
 
-/// Turns transport events into inputs.
+/// Opens and locks the data directory. Blocks on the disk.
+fn open_data_dir(path: &Path, me: NodeId) -> Result<(StateDir, BallotFile, Origin), StartError> {
+    let (data_dir, saved) = ballot_file::open(path, me)?;
+    let term = saved.ballot.term;
+    let origin = Origin::open(path, (term > Term(0)).then_some(term))?;
+    Ok((data_dir, saved, origin))
+}
+
+/// Turns transport events into inputs. An error of `failed` means that the election is ending already.
 async fn listen(
-    mut events: PeerEvents<Message>,
+    me: NodeId,
+    mut events: MemberEvents<Message>,
     inputs: mpsc::Sender<WithPermit<ElectorInput>>,
     failed: mpsc::Sender<End>,
 ) {
     while let Some(event) = events.next().await {
         let (input, room) = match event {
-            PeerEvent::Message { from, message, room, .. } => {
+            MemberEvent::Peer(PeerEvent::Message { from, message, room, .. }) => {
                 (Input::Received { from, message }, room)
             }
             // The host reports that the process is gone, so there is no need for the timeout.
-            PeerEvent::Lost { peer, refused: true } => {
+            MemberEvent::Peer(PeerEvent::Lost { peer, refused: true }) => {
                 (Input::LeaderLost { leader: peer }, MemoryPermit::default())
             }
-            PeerEvent::DuplicateId => {
-                // An error means that the election is ending already.
+            MemberEvent::Peer(PeerEvent::Connected(_) | PeerEvent::Lost { .. }) => continue,
+            MemberEvent::Peer(PeerEvent::DuplicateId) => {
                 let _ = failed.try_send(End::DuplicateId);
                 continue;
             }
-            PeerEvent::Connected(_) | PeerEvent::Lost { .. } => continue,
+            // New voters may be a majority, and must not elect a leader for a term that has had one.
+            MemberEvent::Admitted(admission) => (
+                Input::TermSeen { term: admission.term, from: me.clone() },
+                MemoryPermit::default(),
+            ),
+            MemberEvent::DiskFailed(error) => {
+                let _ = failed.try_send(End::Disk(error.to_string()));
+                continue;
+            }
         };
         if inputs.send(WithPermit::new(ElectorInput::Election(input), room)).await.is_err() {
             return;
@@ -336,6 +361,8 @@ async fn run(
 struct Performer {
     shared: Arc<Shared>,
     transport: Transport,
+    /// Dropped before `ballots`, whose end releases the data directory.
+    origin: Origin,
     ballots: watch::Sender<(Token, quorate_core::Ballot)>,
 }
 
@@ -345,6 +372,7 @@ impl Perform<Elector> for Performer {
     fn perform(&mut self, _: Instant, effect: Effect) -> Result<(), Self::Error> {
         match effect {
             Effect::Persist(token, ballot) => {
+                self.origin.raise_term(ballot.term);
                 self.ballots.send_replace((token, ballot));
             }
             Effect::Send(to, message) => {

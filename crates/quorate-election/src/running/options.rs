@@ -49,8 +49,8 @@ impl Options {
 
     /// All voters, including this node, with their addresses (`host:port`).
     ///
-    /// The list must be the same on all voters and can never change. Use an odd number: four voters
-    /// survive no more failures than three.
+    /// The list must be the same on all voters. Use an odd number: four voters survive no more failures than three. To add
+    /// a voter, restart every existing one with the longer list, and add only one at a time. The new voter waits for that.
     pub fn voters<A: Into<String>>(
         mut self,
         voters: impl IntoIterator<Item = (NodeId, A)>,

@@ -137,3 +137,56 @@ fn a_node_does_not_start_with_an_unreadable_vote() {
         assert!(matches!(Election::start(stranger).await, Err(StartError::NoVoter { .. })));
     });
 }
+
+/// Long enough for empty voters to meet and to elect a leader.
+const CHANCE: Duration = Duration::from_secs(5);
+
+async fn start(at: usize, voters: &[(NodeId, String)], data_dir: &Path) -> Election {
+    Election::start(options(&voters[at], voters, data_dir)).await.unwrap()
+}
+
+#[test]
+fn new_voters_wait_until_the_old_one_lists_them_and_then_continue_its_terms() {
+    without_stalls(async {
+        let data_dir = tempfile::tempdir().unwrap();
+        let voters = addresses(&["a", "b", "c"]);
+        let old = start(0, &voters[..1], data_dir.path()).await;
+        let first = wait_for_leader(&old, |_| true).await;
+        let b = start(1, &voters, data_dir.path()).await;
+        let c = start(2, &voters, data_dir.path()).await;
+        assert!(tokio::time::timeout(CHANCE, b.changed(None)).await.is_err());
+        assert_eq!((old.leads(), c.leader()), (Some(first.term), None));
+
+        within_limit(old.stop()).await;
+        assert!(tokio::time::timeout(CHANCE, b.changed(None)).await.is_err(), "a slow restart");
+        let old = start(0, &voters, data_dir.path()).await;
+        let next = wait_for_leader(&b, |_| true).await;
+        assert!(next.term > first.term, "{next:?}");
+        wait_for_leader(&old, |leader| leader.term >= next.term).await;
+    });
+}
+
+#[test]
+fn a_voter_does_not_follow_an_election_that_began_while_it_was_down() {
+    without_stalls(async {
+        let data_dir = tempfile::tempdir().unwrap();
+        let voters = addresses(&["a", "b", "c"]);
+        let old = start(0, &voters[..1], data_dir.path()).await;
+        wait_for_leader(&old, |_| true).await;
+        within_limit(old.stop()).await;
+        let b = start(1, &voters, data_dir.path()).await;
+        let _c = start(2, &voters, data_dir.path()).await;
+        wait_for_leader(&b, |_| true).await;
+        let old = start(0, &voters, data_dir.path()).await;
+        assert!(tokio::time::timeout(CHANCE, old.changed(None)).await.is_err());
+    });
+}
+
+#[tokio::test]
+async fn the_end_of_an_election_is_an_error_for_the_question_mark() {
+    let data_dir = tempfile::tempdir().unwrap();
+    let node = start(0, &addresses(&["a"]), data_dir.path()).await;
+    node.clone().stop().await;
+    let next = async { Ok::<_, Box<dyn std::error::Error>>(node.changed(None).await?) };
+    assert_eq!(next.await.unwrap_err().to_string(), "the election was stopped");
+}

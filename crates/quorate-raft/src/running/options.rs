@@ -46,6 +46,9 @@ impl Options {
     /// `host:port`. Give the same members to all of them. Used only as long as the data directory
     /// holds no log.
     ///
+    /// A majority of them is enough, but nothing is created while one of them answers that it has a cluster. A longer list
+    /// therefore doesn't grow a cluster: use [`join`](Self::join) for that.
+    ///
     /// A member that lost its data directory must not start under its name with an empty directory
     /// or an older copy: it would vote and acknowledge twice. Remove the member first. Then start it under a
     /// new name with [`join`](Self::join), and add it.

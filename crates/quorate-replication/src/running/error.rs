@@ -117,29 +117,38 @@ pub enum ReadError {
 }
 
 /// Why a replicated state stopped.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum End {
     /// It was stopped, or its last handle was dropped.
+    #[error("the node was stopped")]
     Asked,
     /// The disk failed or is full. Acknowledged writes are on other disks. Repair the disk and
     /// start the node again.
+    #[error("the node has stopped, because its disk failed: {0}")]
     Disk(String),
     /// The leader's snapshot could not be restored: the nodes run different state machines.
+    #[error("the node has stopped, because it cannot restore the leader's snapshot: {0}")]
     Snapshot(String),
     /// Its state differs from the state that a quorum computed from the same log. Its memory or
     /// disk is damaged, or the state machine is not deterministic. Replace it like a node that lost
     /// its data directory.
+    #[error(
+        "the node has stopped, because its state differs from the others' at index {at}: replace it"
+    )]
     Diverged {
         /// The index at which the difference was found.
         at: LogIndex,
     },
     /// Another process uses the same node name.
+    #[error("another process uses the name of this node: stop one of them")]
     DuplicateId,
     /// The state machine or the source of masters panicked, or quorate has a bug. The log shows
     /// where. The port and the data directory are released shortly.
+    #[error("the node has panicked; the log shows where")]
     Panicked,
     /// The tokio runtime on which it was started has shut down. The port and the data directory are
     /// released shortly.
+    #[error("the tokio runtime of the node has shut down")]
     RuntimeEnded,
 }

@@ -11,11 +11,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{Change, ChangeRefused, DiskId, Instant, LogId, MemberKind, NodeId};
+use quorate_tokio::Ended;
 use quorate_tokio::internal::{Requests, StopHandle};
-use quorate_tokio::{Ended, WithPermit};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
+use super::member::MemberInput;
 use super::{End, ProposeError, ReadError};
 use crate::consensus::leadership::Leadership;
 use crate::io::{ProposalId, ReadId};
@@ -44,19 +45,14 @@ pub(super) struct Reply {
 /// Inspects the machine after each turn until it returns `true`.
 pub(super) type Watch<S, L> = Box<dyn FnMut(&Replicated<S, L>, Instant) -> bool + Send>;
 
-/// An event for the machine, with its share of the transport's memory.
-pub(super) type HeldInput<L> =
-    WithPermit<ReplicatedInput<<L as Leadership>::Nomination, <L as Leadership>::Message>>;
-
 /// Reads the state once the read is confirmed.
 pub(super) type PendingRead<S> = Box<dyn FnOnce(&S) + Send>;
 
 pub(super) struct Shared<S, L: Leadership> {
     pub(super) me: NodeId,
     disk: DiskId,
-    pub(super) inputs: mpsc::Sender<HeldInput<L>>,
-    /// Ends the node for a reason.
-    pub(super) failed: mpsc::Sender<End>,
+    pub(super) inputs: mpsc::Sender<MemberInput<L>>,
+    failed: mpsc::Sender<End>,
     local: SocketAddr,
     next: AtomicU64,
     /// The peers to which this node is connected.
@@ -72,7 +68,7 @@ impl<S, L: Leadership> Shared<S, L> {
     pub(super) fn new(
         me: NodeId,
         disk: DiskId,
-        inputs: mpsc::Sender<HeldInput<L>>,
+        inputs: mpsc::Sender<MemberInput<L>>,
         failed: mpsc::Sender<End>,
         local: SocketAddr,
     ) -> Self {
@@ -90,6 +86,11 @@ impl<S, L: Leadership> Shared<S, L> {
             leader: watch::Sender::new(None),
             ended: Ended::new(),
         }
+    }
+
+    /// Ends the node for this reason, unless it is ending already.
+    pub(super) fn fail(&self, why: End) {
+        let _ = self.failed.try_send(why);
     }
 
     /// Drops all open requests and forgets the leader, since another node may lead soon.

@@ -6,13 +6,15 @@
 use std::sync::Arc;
 
 use quorate_core::{
-    Ballot, Clock as _, Durability, Identity, Instant, MasterSource, NodeId, Outbox,
+    Ballot, Clock as _, Configuration, Durability, Identity, Instant, MasterSource, NodeId,
     RawStateMachine, Record, Recovered, Rng,
 };
-use quorate_tokio::internal::{EndGuard, MainLoop, next_identity};
+use quorate_tokio::internal::{
+    EndGuard, MainLoop, MemberEvent, MemberEvents, Origin, next_identity,
+};
 use quorate_tokio::{
-    BootClock, FileDisk, Journal, JournalOptions, MemoryPermit, PeerEvent, PeerEvents,
-    Perform as _, StorageThread, Transport, TransportConfig, WithPermit, entropy,
+    BootClock, FileDisk, Journal, JournalOptions, PeerEvent, StorageThread, TransportConfig,
+    WithPermit, entropy,
 };
 use tokio::sync::mpsc;
 
@@ -20,12 +22,13 @@ use crate::config::Config;
 use crate::consensus::leadership::Leadership;
 use crate::named_master::Mastership;
 use crate::replicated::Replicated;
-use crate::replicated::io::{ReplicatedInput, ReplicatedMessage, ReplicatedOutput};
+use crate::replicated::io::{ReplicatedInput, ReplicatedMessage};
 
 mod consistency_level;
 mod error;
 mod handle;
 mod joining_mark;
+mod member;
 mod options;
 mod peer_addresses;
 mod perform;
@@ -35,8 +38,9 @@ pub use error::{End, ProposeError, ReadError, StartError};
 pub use handle::Running;
 pub use options::Options;
 
-use handle::{HeldInput, Shared};
+use handle::Shared;
 use joining_mark::JoiningMark;
+use member::{Member, MemberInput};
 use peer_addresses::PeerAddresses;
 use perform::Performer;
 
@@ -97,17 +101,18 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         let opening = tokio::task::spawn_blocking(move || (open_journal(&options), options));
         let joined = opening.await.map_err(|error| StartError::Disk(error.to_string()));
         let (opened, options) = joined?;
-        let Opened { journal, recovered, identity, joining } = opened?;
+        let Opened { journal, recovered, identity, joining, origin } = opened?;
         let first_members = options.first_configuration();
-        let (transport, events) = Transport::bind(TransportConfig {
+        let newcomer = options.newcomer();
+        let config = TransportConfig {
             boot: identity.boot,
             disk: identity.disk,
             datagrams: false,
             seed: entropy(),
             advertise: options.members.get(&options.me).cloned().unwrap_or_default(),
             ..TransportConfig::new(options.me.clone(), options.cluster_name, options.bind)
-        })
-        .await?;
+        };
+        let (transport, events) = origin.bind(config, newcomer, options.members.clone()).await?;
         let now = BootClock.now();
         let me = options.me;
         let rng = Rng::stream(entropy(), me.as_str());
@@ -118,8 +123,6 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         if joining.is_some() {
             machine.set_joining();
         }
-        let mut first = Outbox::new();
-        machine.bootstrap(now, first_members, &mut first);
 
         let (main, inputs, stop) = MainLoop::new(INPUTS_MAX);
         let failed = main.failed.clone();
@@ -134,15 +137,16 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         let local = transport.local_addr();
         let shared = Arc::new(Shared::new(identity.node, identity.disk, inputs, failed, local));
         let receiving =
-            tokio::spawn(receive_events(PeerEvents::new(events), shared.clone())).abort_handle();
+            tokio::spawn(receive_events(events, first_members, shared.clone())).abort_handle();
         let addresses = PeerAddresses::new(shared.me.clone(), options.members, &transport);
-        let performer = Performer::new(shared.clone(), transport, addresses, storage, joining);
+        let performer =
+            Performer::new(shared.clone(), transport, addresses, storage, joining, origin);
         let ended = shared.clone();
         let ending = EndGuard::new(End::Panicked, End::RuntimeEnded, move |end| {
             ended.retire();
             ended.ended.set(end);
         });
-        let running = tokio::spawn(run(ending, machine, performer, first, main));
+        let running = tokio::spawn(run(ending, Member(machine), performer, main));
         tokio::spawn(async move {
             // An error is a panic, for example in the state machine.
             let _ = running.await;
@@ -167,6 +171,7 @@ struct Opened {
     recovered: Recovered,
     identity: Identity,
     joining: Option<JoiningMark>,
+    origin: Origin,
 }
 
 /// Opens the journal and writes this node's identity and the number of this start.
@@ -179,7 +184,10 @@ fn open_journal(options: &Options) -> Result<Opened, StartError> {
     written.map_err(|error| StartError::Disk(error.to_string()))?;
     let joining = JoiningMark::open(options, &mut journal, &recovered)
         .map_err(|error| StartError::Disk(error.to_string()))?;
-    Ok(Opened { journal, recovered, identity, joining })
+    let has_log = recovered.snapshot.is_some() || !recovered.entries.is_empty();
+    let origin = Origin::open(&options.data_dir, has_log.then_some(recovered.ballot.term))
+        .map_err(|error| StartError::Disk(error.to_string()))?;
+    Ok(Opened { journal, recovered, identity, joining, origin })
 }
 
 /// Passes the source's nominations to the machine until the node ends.
@@ -195,7 +203,7 @@ async fn follow<S: RawStateMachine + 'static>(
         ended = &mut forwarding => {
             // Without the source the last named master would stay forever.
             if ended.is_err_and(|error| error.is_panic()) {
-                let _ = shared.failed.try_send(End::Panicked);
+                shared.fail(End::Panicked);
             }
         }
     }
@@ -203,7 +211,7 @@ async fn follow<S: RawStateMachine + 'static>(
 
 async fn forward_named_masters(
     mut source: impl MasterSource,
-    inputs: mpsc::Sender<HeldInput<Mastership>>,
+    inputs: mpsc::Sender<MemberInput<Mastership>>,
 ) {
     loop {
         let nomination = source.named().await;
@@ -216,50 +224,62 @@ async fn forward_named_masters(
 
 /// Turns transport events into inputs.
 async fn receive_events<S, L: Leadership>(
-    mut events: PeerEvents<ReplicatedMessage<L::Message>>,
+    mut events: MemberEvents<ReplicatedMessage<L::Message>>,
+    first_members: Configuration,
     shared: Arc<Shared<S, L>>,
 ) {
     while let Some(event) = events.next().await {
-        let mut held = MemoryPermit::default();
         let input = match event {
-            PeerEvent::Message { from, disk, message, room } => {
-                held = room;
-                ReplicatedInput::Received { from, disk, message }
+            MemberEvent::Peer(event) => peer_input(event, &shared),
+            MemberEvent::Admitted(admission) => {
+                admission.is_first_member.then(|| MemberInput::Bootstrap(first_members.clone()))
             }
-            PeerEvent::Connected(peer) => {
-                shared.connected.lock().insert(peer.clone());
-                ReplicatedInput::PeerConnected(peer)
-            }
-            PeerEvent::Lost { peer, .. } => {
-                shared.connected.lock().remove(&peer);
-                ReplicatedInput::PeerLost(peer)
-            }
-            PeerEvent::DuplicateId => {
-                // An error means that the node is stopping already.
-                let _ = shared.failed.try_send(End::DuplicateId);
-                continue;
+            MemberEvent::DiskFailed(error) => {
+                shared.fail(End::Disk(error.to_string()));
+                None
             }
         };
-        if shared.inputs.send(WithPermit::new(input, held)).await.is_err() {
+        if let Some(input) = input
+            && shared.inputs.send(input).await.is_err()
+        {
             return;
         }
     }
+}
+
+fn peer_input<S, L: Leadership>(
+    event: PeerEvent<ReplicatedMessage<L::Message>>,
+    shared: &Shared<S, L>,
+) -> Option<MemberInput<L>> {
+    Some(match event {
+        PeerEvent::Message { from, disk, message, room } => {
+            let input = ReplicatedInput::Received { from, disk, message };
+            MemberInput::Event(WithPermit::new(input, room))
+        }
+        PeerEvent::Connected(peer) => {
+            shared.connected.lock().insert(peer.clone());
+            ReplicatedInput::PeerConnected(peer).into()
+        }
+        PeerEvent::Lost { peer, .. } => {
+            shared.connected.lock().remove(&peer);
+            ReplicatedInput::PeerLost(peer).into()
+        }
+        PeerEvent::DuplicateId => {
+            shared.fail(End::DuplicateId);
+            return None;
+        }
+    })
 }
 
 /// Runs the machine until it is stopped or fails. `ending` is the first argument so that it is
 /// dropped last, after a turn that may still publish results.
 async fn run<S: RawStateMachine, L: Leadership>(
     ending: EndGuard<End>,
-    mut machine: Replicated<S, L>,
+    mut machine: Member<S, L>,
     mut performer: Performer<S, L>,
-    mut first: Outbox<ReplicatedOutput<L::Message>>,
-    mut main: MainLoop<HeldInput<L>, End>,
+    mut main: MainLoop<MemberInput<L>, End>,
 ) {
-    let ended = match perform_bootstrap(&mut performer, &mut first) {
-        Err(end) => Err(end),
-        Ok(()) => main.run(&mut machine, &mut performer).await,
-    };
-    let end = ended.err().unwrap_or(End::Asked);
+    let end = main.run(&mut machine, &mut performer).await.err().unwrap_or(End::Asked);
     // No further request can arrive, and the storage thread does not wait for this loop.
     drop(main.inputs);
     performer.finish().await;
@@ -268,17 +288,6 @@ async fn run<S: RawStateMachine, L: Leadership>(
         (End::Asked, Ok(why @ End::Disk(_))) => why,
         (end, _) => end,
     });
-}
-
-/// Performs the outputs of the bootstrap, which precede the first iteration of the main loop.
-fn perform_bootstrap<S: RawStateMachine, L: Leadership>(
-    performer: &mut Performer<S, L>,
-    outputs: &mut Outbox<ReplicatedOutput<L::Message>>,
-) -> Result<(), End> {
-    for output in outputs.drain() {
-        performer.perform(Instant::ZERO, output)?;
-    }
-    Ok(())
 }
 
 impl<N, M> From<WithPermit<Self>> for ReplicatedInput<N, M> {

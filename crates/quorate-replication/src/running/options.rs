@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_core::{Configuration, DiskId, Member, MemberKind, NodeId};
+use quorate_tokio::internal::Newcomer;
 
 use crate::config::Config;
 
@@ -52,6 +53,9 @@ impl Options {
     /// `host:port`. Give the same members to all of them. Once the data directory holds a log, the
     /// members come from there, and these addresses are tried when those in the log don't work.
     ///
+    /// A majority of them is enough, but nothing is created while one of them answers that it has a cluster. A longer list
+    /// therefore doesn't grow a cluster: use [`join`](Self::join) for that.
+    ///
     /// A member that lost its data directory must not start under its name with an empty directory
     /// or an older copy: it would promise and confirm the same terms and indexes twice. Remove the
     /// member first. Then start it under a new name with [`join`](Self::join), and add it.
@@ -75,7 +79,12 @@ impl Options {
         self
     }
 
-    /// Empty if the node joins a cluster.
+    pub(super) fn newcomer(&self) -> Newcomer {
+        let is_first = self.bootstraps && self.members.contains_key(&self.me);
+        if is_first { Newcomer::FirstMember } else { Newcomer::Joiner }
+    }
+
+    /// The listed members, as the voters of a new cluster.
     pub(super) fn first_configuration(&self) -> Configuration {
         let voter = |address: &String| Member {
             kind: MemberKind::Voter,
@@ -83,13 +92,8 @@ impl Options {
             address: address.clone(),
             disk: DiskId::NONE,
         };
-        let mut voters = BTreeMap::new();
-        if self.bootstraps {
-            for (id, address) in &self.members {
-                voters.insert(id.clone(), voter(address));
-            }
-        }
-        Configuration::of_members(voters)
+        let voters = self.members.iter().map(|(id, address)| (id.clone(), voter(address)));
+        Configuration::of_members(voters.collect::<BTreeMap<_, _>>())
     }
 
     /// The limits of the log. Default [`Config::default`], with a comparison of all states every 10 s.

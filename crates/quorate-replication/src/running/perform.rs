@@ -2,13 +2,16 @@
 
 use std::mem::take;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Instant, LogId, LogView as _, NodeId, RawStateMachine};
+use quorate_tokio::internal::Origin;
 use quorate_tokio::{Perform, StorageThread, Transport};
 
 use super::handle::{PendingRead, Shared};
 use super::joining_mark::JoiningMark;
+use super::member::Member;
 use super::peer_addresses::PeerAddresses;
 use super::{End, ProposeError};
 use crate::consensus::leadership::Leadership;
@@ -20,12 +23,15 @@ pub(super) struct Performer<S, L: Leadership> {
     shared: Arc<Shared<S, L>>,
     transport: Transport,
     addresses: PeerAddresses,
+    origin: Origin,
     storage: StorageThread,
     joining: Option<JoiningMark>,
     /// The reads that may run in this turn.
     ready_reads: Vec<PendingRead<S>>,
     /// The number of configuration changes at the last look-up of the members' addresses.
     members_seen: Option<u64>,
+    /// When to warn next that this member has no log.
+    warn_at: Option<Instant>,
 }
 
 impl<S: RawStateMachine, L: Leadership> Performer<S, L> {
@@ -35,15 +41,18 @@ impl<S: RawStateMachine, L: Leadership> Performer<S, L> {
         addresses: PeerAddresses,
         storage: StorageThread,
         joining: Option<JoiningMark>,
+        origin: Origin,
     ) -> Self {
         Self {
             shared,
             transport,
             addresses,
+            origin,
             storage,
             joining,
             ready_reads: Vec::new(),
             members_seen: None,
+            warn_at: None,
         }
     }
 
@@ -58,10 +67,27 @@ impl<S: RawStateMachine, L: Leadership> Performer<S, L> {
         let changes = Some(machine.log().configuration_changes());
         if self.members_seen != changes {
             self.members_seen = changes;
-            self.addresses.follow(machine.log().configuration(), &self.transport);
+            let configuration = machine.log().configuration();
+            self.addresses.follow(configuration, &self.transport);
+            if !configuration.is_empty() {
+                self.origin.set_members(configuration.members.keys());
+            }
         }
         let is_connected = |id: &NodeId| self.shared.connected.lock().contains(id);
         self.addresses.alternate(now, is_connected, &self.transport);
+    }
+
+    fn warn_without_log(&mut self, now: Instant) {
+        if !self.origin.is_waiting_for_log() || now < *self.warn_at.get_or_insert(now + WARN_AFTER)
+        {
+            return;
+        }
+        self.warn_at = Some(now + WARN_EVERY);
+        tracing::warn!(
+            "a listed member already has a cluster, so this member creates none, and can't lead until a leader sends it \
+             the log. To grow that cluster, start this member with `Options::join`, and add it with `Running::change` on \
+             the leader. If it is a member already, name another one as the master first"
+        );
     }
 
     /// Releases the data directory and the port.
@@ -70,11 +96,15 @@ impl<S: RawStateMachine, L: Leadership> Performer<S, L> {
         self.transport.close(Transport::CLOSE_MAX).await;
         // Joining the thread waits for the disk, so it must not block the runtime. An error is a
         // panic that was reported already.
-        let _ = tokio::task::spawn_blocking(move || drop(self.storage.stop())).await;
+        let release = move || {
+            drop(self.origin);
+            drop(self.storage.stop());
+        };
+        let _ = tokio::task::spawn_blocking(release).await;
     }
 }
 
-impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<S, L> {
+impl<S: RawStateMachine, L: Leadership> Perform<Member<S, L>> for Performer<S, L> {
     type Error = End;
 
     fn perform(&mut self, _: Instant, output: ReplicatedOutput<L::Message>) -> Result<(), End> {
@@ -119,8 +149,10 @@ impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<
         Ok(())
     }
 
-    fn turned(&mut self, now: Instant, machine: &Replicated<S, L>) -> Result<(), End> {
+    fn turned(&mut self, now: Instant, Member(machine): &Member<S, L>) -> Result<(), End> {
+        self.origin.raise_term(machine.leadership().current_term().current());
         self.connect_members(now, machine);
+        self.warn_without_log(now);
         if let Some(mark) = self.joining.take_if(|_| !machine.log().is_joining()) {
             mark.remove();
         }
@@ -138,3 +170,6 @@ impl<S: RawStateMachine, L: Leadership> Perform<Replicated<S, L>> for Performer<
         Ok(())
     }
 }
+
+const WARN_AFTER: Duration = Duration::from_secs(2);
+const WARN_EVERY: Duration = Duration::from_secs(60);

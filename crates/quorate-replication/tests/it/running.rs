@@ -368,3 +368,33 @@ fn members_that_have_both_moved_find_each_other_through_their_options() {
         }
     });
 }
+
+#[test]
+fn a_first_member_that_starts_late_can_be_the_master() {
+    without_stalls(async {
+        let folder = tempfile::tempdir().unwrap();
+        let members = addresses(&["a", "b", "c"]);
+        let begin = async |at: usize, master| {
+            let options = options(&members[at], &members, folder.path());
+            Replicated::start(options, Ledger::default(), FixedMaster::new(id(master)))
+                .await
+                .unwrap()
+        };
+        let nodes = vec![begin(0, "a").await, begin(1, "a").await];
+        assert!(patiently(nodes[0].wait_for_leader(&id("a"))).await);
+        add(&nodes[0], 1).await.unwrap();
+        stop(nodes).await;
+        // At first, `c` meets only one of the two.
+        let _b = begin(1, "c").await;
+        let c = begin(2, "c").await;
+        patiently(async {
+            while !folder.path().join("c/origin").exists() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        })
+        .await;
+        let _a = begin(0, "c").await;
+        assert!(patiently(c.wait_for_leader(&id("c"))).await);
+        assert_eq!(commands(&c).await, Ok(vec![1]));
+    });
+}

@@ -1,6 +1,7 @@
 //! The parts that the tokio drivers of the protocol crates have in common.
 
 mod main_loop;
+mod origin;
 mod waiters;
 
 use quorate_core::{BootEpoch, ClusterId, DiskId, Identity, LeaseTiming, NodeId, entropy};
@@ -8,6 +9,8 @@ use quorate_core::{BootEpoch, ClusterId, DiskId, Identity, LeaseTiming, NodeId, 
 use crate::boot_epoch::boot_by_clock;
 
 pub use main_loop::{EndGuard, MainLoop, StopHandle};
+pub(crate) use origin::RELEASED_ORIGIN;
+pub use origin::{Admission, MemberEvent, MemberEvents, Newcomer, Origin};
 pub use waiters::{Listeners, Requests};
 
 /// The identity of the node `me` for this start. `known` is the identity in its journal.

@@ -112,14 +112,18 @@ impl Transport {
     pub async fn bind(
         config: TransportConfig,
     ) -> Result<(Self, mpsc::Receiver<TransportEvent>), BindError> {
-        Self::binding(config).await
+        Self::bind_reporting(config, Reporter::default()).await
     }
 
-    fn binding(config: TransportConfig) -> BoxedFuture<Result<Bound, BindError>> {
-        Box::pin(Self::launch(config))
+    /// As [`bind`](Self::bind), for a node whose response to even the first query must have a report.
+    pub(crate) fn bind_reporting(
+        config: TransportConfig,
+        reporter: Reporter,
+    ) -> BoxedFuture<Result<Bound, BindError>> {
+        Box::pin(Self::launch(config, reporter))
     }
 
-    async fn launch(config: TransportConfig) -> Result<Bound, BindError> {
+    async fn launch(config: TransportConfig, reporter: Reporter) -> Result<Bound, BindError> {
         if config.cluster_name.len() + config.advertise.len() > NAMES_BYTES_MAX {
             return Err(BindError::NamesTooLong);
         }
@@ -135,7 +139,7 @@ impl Transport {
             source,
         })?;
         let (events, received) = mpsc::channel(config.limits.events_max.max(1));
-        let shared = Arc::new(Shared::new(config, local, events));
+        let shared = Arc::new(Shared { reporter, ..Shared::new(config, local, events) });
         let supervisor = Supervisor::default();
         supervisor.on_panic(|panic| tracing::error!(name: "task.panic", "{panic}"));
         let mut listening = JoinSet::new();

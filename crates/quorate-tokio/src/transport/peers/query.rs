@@ -4,7 +4,7 @@
 //! respond too, but without a report.
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -57,6 +57,44 @@ pub async fn query_node(
 /// Sets what this node adds to its response to a query: at most 1 KiB. Only the first call counts.
 pub fn report_with(transport: &Transport, report: impl Fn() -> Bytes + Send + Sync + 'static) {
     transport.shared.reporter.0.get_or_init(|| Box::new(report));
+}
+
+/// Queries other nodes for a task that doesn't own the [`Transport`].
+#[derive(Clone)]
+pub(crate) struct Querier(Arc<Shared>);
+
+impl Querier {
+    pub(crate) fn of(transport: &Transport) -> Self {
+        Self(Arc::clone(&transport.shared))
+    }
+
+    /// Queries `member` at `address` (`host:port`). Returns `None` if it doesn't respond there.
+    pub(crate) async fn query_member(
+        &self,
+        member: &NodeId,
+        address: &str,
+    ) -> Result<Option<QueryResponse>, QueryError> {
+        let resolved = timeout(self.0.limits.dial_max, self.0.resolver.resolve(address)).await;
+        let Ok(Ok(candidates)) = resolved else { return Ok(None) };
+        for candidate in candidates {
+            match self.0.query(candidate).await {
+                Ok(Some(response)) if response.node == *member => return Ok(Some(response)),
+                Ok(_) | Err(QueryError::Stranger) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+
+    /// As [`callers_of`](crate::transport::callers_of).
+    pub(crate) fn callers(&self) -> Vec<(NodeId, String)> {
+        self.0.inbound.lock().addresses()
+    }
+
+    /// As [`Transport::set_cluster`].
+    pub(crate) fn set_cluster(&self, cluster: ClusterId) {
+        *self.0.cluster.lock() = cluster;
+    }
 }
 
 impl Shared {
@@ -127,6 +165,10 @@ pub(crate) fn is_query(hello: &Hello) -> bool {
 pub(crate) struct Reporter(OnceLock<Box<dyn Fn() -> Bytes + Send + Sync>>);
 
 impl Reporter {
+    pub(crate) fn of(report: impl Fn() -> Bytes + Send + Sync + 'static) -> Self {
+        Self(OnceLock::from(Box::new(report) as Box<_>))
+    }
+
     pub(crate) fn report(&self) -> Bytes {
         self.0.get().map_or_else(Bytes::new, |report| report())
     }
