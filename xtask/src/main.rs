@@ -18,6 +18,7 @@ mod python;
 mod release_check;
 mod releases;
 mod searches;
+mod simulator;
 mod skips;
 mod workspaces;
 
@@ -26,7 +27,6 @@ use std::process::ExitCode;
 use xtask::{USAGE, say};
 
 use crate::cargo::{exit_code, rules};
-use crate::searches::Tools;
 use crate::skips::Allowed;
 
 const HELP: &str = "\
@@ -71,10 +71,7 @@ fn dispatch(task: &str, options: &[String]) -> ExitCode {
         "release-check" => release_check::run(options),
         "dist" => dist::run(options),
         "python" => python::run(options),
-        "sim" | "lin" => match Tools::checked() {
-            Some(tools) => exit_code(tools.command().arg(task).args(options)),
-            None => ExitCode::FAILURE,
-        },
+        "sim" | "lin" => simulator::run(task, options),
         "outside" if options == ["--programs"] => {
             ExitCode::from(u8::from(!example_programs::check()))
         }

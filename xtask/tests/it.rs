@@ -52,6 +52,21 @@ fn the_test_alias_fails_if_it_selects_nothing() {
 }
 
 #[test]
+fn the_simulator_explains_itself_without_a_build() {
+    for (words, usage) in
+        [("sim --help", "sim ["), ("sim replay -h", "sim replay "), ("lin -h", "lin ")]
+    {
+        let output =
+            xtask(&Vec::from_iter(words.split(' '))).env("CARGO", "false").output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(
+            output.status.success() && text.contains(&format!("Usage: cargo xtask {usage}")),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn asking_for_help_starts_no_campaign() {
     let output = xtask(&["campaign", "seeds", "--help"]).env("CARGO", "false").output().unwrap();
     assert!(output.status.success() && output.stdout.starts_with(b"Usage: "), "{output:?}");

@@ -80,7 +80,7 @@ fn random_scenarios_inject_all_faults_of_their_kind() {
 #[test]
 fn the_documentation_lists_every_scenario_and_its_plan_passes() {
     const PAGE: &str = include_str!("../../README.md");
-    const PAGE_WITH_PLAN: &str = include_str!("../../../quorate-sim-engine/README.md");
+    const PAGE_WITH_PLAN: &str = include_str!("../../../../docs/guides/simulations.md");
     for scenario in scenarios() {
         assert!(PAGE.contains(&format!("`{}`", scenario.name)), "{}", scenario.name);
     }

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::nanos::nanos;
 use super::{CrashPoint, Direction, DiskLoss, Latency, PartitionShape, Target};
 use crate::fault_kind::FaultKind;
 use crate::seat::SeatSet;
@@ -12,34 +13,83 @@ use crate::seat::SeatSet;
 #[allow(missing_docs, reason = "each variant's sentence names its arguments")]
 pub enum Fault {
     /// Messages from `from` to `to` are lost.
-    #[serde(rename = "N1")]
-    Loss { from: SeatSet, to: SeatSet, chance: u32, lasting: u64 },
+    #[serde(rename = "N1", alias = "loss")]
+    Loss {
+        from: SeatSet,
+        to: SeatSet,
+        chance: u32,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// Messages from `from` to `to` have this latency.
     #[serde(rename = "N2")]
-    Delay { from: SeatSet, to: SeatSet, latency: Latency, lasting: u64 },
+    Delay {
+        from: SeatSet,
+        to: SeatSet,
+        latency: Latency,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// Messages are delayed by up to `by`, so that later messages overtake them.
     #[serde(rename = "N3")]
-    Reorder { chance: u32, by: u64, lasting: u64 },
+    Reorder {
+        chance: u32,
+        #[serde(deserialize_with = "nanos")]
+        by: u64,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// Messages arrive again, up to `by` later. Messages with at-most-once delivery are not
     /// duplicated.
     #[serde(rename = "N4")]
-    Copies { chance: u32, by: u64, lasting: u64 },
+    Copies {
+        chance: u32,
+        #[serde(deserialize_with = "nanos")]
+        by: u64,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// Nodes cannot reach each other. With `hold`, messages sent during the partition arrive after
     /// it.
-    #[serde(rename = "N5")]
-    Partition { shape: PartitionShape, way: Direction, hold: bool, lasting: u64 },
+    #[serde(rename = "N5", alias = "partition")]
+    Partition {
+        shape: PartitionShape,
+        #[serde(default)]
+        way: Direction,
+        #[serde(default)]
+        hold: bool,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// All messages to or from the target are held back until the end. No stream breaks.
     #[serde(rename = "N6")]
-    Clog { target: Target, way: Direction, lasting: u64 },
+    Clog {
+        target: Target,
+        #[serde(default)]
+        way: Direction,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// Messages from `from` to `to` have this latency for the rest of the run.
     #[serde(rename = "N7")]
     SlowLink { from: SeatSet, to: SeatSet, latency: Latency },
     /// Messages are corrupted.
     #[serde(rename = "N8")]
-    Corrupt { chance: u32, harm: Corruption, lasting: u64 },
+    Corrupt {
+        chance: u32,
+        harm: Corruption,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// Each link from `from` to `to` has room for `room` messages in flight and drops the others.
     #[serde(rename = "N9")]
-    Overflow { from: SeatSet, to: SeatSet, room: u32, lasting: u64 },
+    Overflow {
+        from: SeatSet,
+        to: SeatSet,
+        room: u32,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// The streams to and from `target` break. With `half`, only the receivers notice; the senders
     /// go on until a timeout.
     #[serde(rename = "N10")]
@@ -50,36 +100,80 @@ pub enum Fault {
     },
     /// The process crashes and restarts at another address.
     #[serde(rename = "N11")]
-    Move { target: Target, down: u64 },
+    Move {
+        target: Target,
+        #[serde(deserialize_with = "nanos")]
+        down: u64,
+    },
     /// The process crashes.
-    #[serde(rename = "P1")]
-    Crash { target: Target, disk: DiskLoss, down: u64 },
+    #[serde(rename = "P1", alias = "crash")]
+    Crash {
+        target: Target,
+        #[serde(default)]
+        disk: DiskLoss,
+        #[serde(deserialize_with = "nanos")]
+        down: u64,
+    },
     /// The process crashes at a chosen point of its next work.
     #[serde(rename = "P2")]
-    Cut { target: Target, point: CrashPoint, disk: DiskLoss, down: u64 },
+    Cut {
+        target: Target,
+        point: CrashPoint,
+        #[serde(default)]
+        disk: DiskLoss,
+        #[serde(deserialize_with = "nanos")]
+        down: u64,
+    },
     /// The process is paused.
-    #[serde(rename = "P3")]
-    Pause { target: Target, lasting: u64 },
+    #[serde(rename = "P3", alias = "pause")]
+    Pause {
+        target: Target,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// Each step of the process takes `cost`.
     #[serde(rename = "P4")]
-    Busy { target: Target, cost: u64, lasting: u64 },
+    Busy {
+        target: Target,
+        #[serde(deserialize_with = "nanos")]
+        cost: u64,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// The process handles only its timers, or with `timers` everything except its timers.
     #[serde(rename = "P5")]
-    Starve { target: Target, timers: bool, lasting: u64 },
+    Starve {
+        target: Target,
+        timers: bool,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// The process is asked to shut down, is stopped 200 ms later, and restarts.
-    #[serde(rename = "P6")]
-    Restart { target: Target, down: u64 },
+    #[serde(rename = "P6", alias = "restart")]
+    Restart {
+        target: Target,
+        #[serde(deserialize_with = "nanos")]
+        down: u64,
+    },
     /// As [`Self::Restart`], but with the newer release, or with the `older` release.
     #[serde(rename = "O3")]
     Release {
         target: Target,
         #[serde(default, skip_serializing_if = "is_false")]
         older: bool,
+        #[serde(deserialize_with = "nanos")]
         down: u64,
     },
     /// All processes crash, one every `gap`.
     #[serde(rename = "P7")]
-    CrashAll { gap: u64, disk: DiskLoss, down: u64 },
+    CrashAll {
+        #[serde(deserialize_with = "nanos")]
+        gap: u64,
+        #[serde(default)]
+        disk: DiskLoss,
+        #[serde(deserialize_with = "nanos")]
+        down: u64,
+    },
     /// `bits` random bits on the disk flip.
     #[serde(rename = "D3")]
     Rot { target: Target, bits: u32 },
@@ -97,10 +191,19 @@ pub enum Fault {
     IoFails { target: Target, reading: bool },
     /// The disk has room for only `room` more bytes.
     #[serde(rename = "D8")]
-    Full { target: Target, room: u64, lasting: u64 },
+    Full {
+        target: Target,
+        room: u64,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// The disk hangs: no write or sync finishes.
-    #[serde(rename = "D9")]
-    Stall { target: Target, lasting: u64 },
+    #[serde(rename = "D9", alias = "stall")]
+    Stall {
+        target: Target,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// The next fsync of the directory fails.
     #[serde(rename = "D10")]
     NamesFail { target: Target },
@@ -109,21 +212,40 @@ pub enum Fault {
     Astray { target: Target },
     /// The clock is `by` ahead.
     #[serde(rename = "C1")]
-    Skew { target: Target, by: u64 },
+    Skew {
+        target: Target,
+        #[serde(deserialize_with = "nanos")]
+        by: u64,
+    },
     /// The clock runs `millionths` too fast for the rest of the run.
     #[serde(rename = "C2")]
     Drift { target: Target, millionths: i32 },
     /// The clock jumps forward.
     #[serde(rename = "C3")]
-    Jump { target: Target, by: u64 },
+    Jump {
+        target: Target,
+        #[serde(deserialize_with = "nanos")]
+        by: u64,
+    },
     /// The clock freezes. If `strobe` is not zero, the clock catches up each time that `strobe` has
     /// passed.
     #[serde(rename = "C4")]
-    Freeze { target: Target, strobe: u64, lasting: u64 },
+    Freeze {
+        target: Target,
+        #[serde(deserialize_with = "nanos")]
+        strobe: u64,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// The process is suspended. Its clock stops, too, unless the clock is `counted` during a
     /// suspend.
     #[serde(rename = "C5")]
-    Suspend { target: Target, counted: bool, lasting: u64 },
+    Suspend {
+        target: Target,
+        counted: bool,
+        #[serde(deserialize_with = "nanos")]
+        lasting: u64,
+    },
     /// An operator changes the membership. The world carries out the change.
     #[serde(rename = "O1")]
     Members { act: MemberAct, target: Target },

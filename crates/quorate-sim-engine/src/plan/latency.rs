@@ -3,15 +3,28 @@
 use quorate_core::Rng;
 use serde::{Deserialize, Serialize};
 
+use super::nanos::nanos;
+
 /// A distribution of delays, in nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 #[allow(missing_docs, reason = "each variant's sentence names its arguments")]
 pub enum Latency {
     /// `low` plus an exponentially distributed time with the mean `mean`.
-    Exponential { low: u64, mean: u64 },
+    Exponential {
+        #[serde(deserialize_with = "nanos")]
+        low: u64,
+        #[serde(deserialize_with = "nanos")]
+        mean: u64,
+    },
     /// Near `slow` with the probability `chance` (in millionths), otherwise near `fast`.
-    Bimodal { fast: u64, slow: u64, chance: u32 },
+    Bimodal {
+        #[serde(deserialize_with = "nanos")]
+        fast: u64,
+        #[serde(deserialize_with = "nanos")]
+        slow: u64,
+        chance: u32,
+    },
 }
 
 impl Latency {

@@ -2,6 +2,7 @@
 
 mod fault;
 mod latency;
+mod nanos;
 mod target;
 
 use serde::de::DeserializeOwned;
@@ -10,9 +11,11 @@ use serde::{Deserialize, Serialize};
 use crate::seat::Seat;
 pub use fault::{Corruption, Fault, MemberAct, STOP_LASTING};
 pub use latency::Latency;
+use nanos::nanos;
 pub use target::{CrashPoint, Direction, DiskLoss, PartitionShape, Target};
 
-/// Everything that determines a run. Times are in nanoseconds since its start.
+/// Everything that determines a run. Times are in nanoseconds since its start. A file may also give them as
+/// durations, such as `"200ms"`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan<O> {
@@ -33,12 +36,16 @@ pub struct Plan<O> {
     /// The number of nodes, 1 to 64.
     pub nodes: u8,
     /// When the calm phase begins: faults end and the cluster must make progress.
+    #[serde(deserialize_with = "nanos")]
     pub calm_at: u64,
-    /// How long the progress may take.
+    /// How long the progress may take. Default 30 s.
+    #[serde(deserialize_with = "nanos", default = "calm_lasting")]
     pub calm_lasting: u64,
-    /// The latency of messages without a fault.
+    /// The latency of messages without a fault. Default: about 1 ms.
+    #[serde(default = "about_a_millisecond")]
     pub latency: Latency,
-    /// The time from a write to its sync, and from the sync to the notification of the node.
+    /// The time from a write to its sync, and from the sync to the notification of the node. Default: about 1 ms.
+    #[serde(default = "about_a_millisecond")]
     pub disk: Latency,
     /// The faults, in order of time.
     #[serde(default = "Vec::new", skip_serializing_if = "Vec::is_empty")]
@@ -141,6 +148,14 @@ const fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
+const fn calm_lasting() -> u64 {
+    30_000_000_000
+}
+
+const fn about_a_millisecond() -> Latency {
+    Latency::Exponential { low: 200_000, mean: 800_000 }
+}
+
 const fn yes() -> bool {
     true
 }
@@ -154,6 +169,7 @@ const fn is_yes(flag: &bool) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedFault {
     /// When the fault begins.
+    #[serde(deserialize_with = "nanos")]
     pub at: u64,
     /// The fault.
     #[serde(flatten)]
@@ -164,6 +180,7 @@ pub struct PlannedFault {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedOperation<O> {
     /// The earliest start.
+    #[serde(deserialize_with = "nanos")]
     pub at: u64,
     /// The operation.
     #[serde(flatten)]
@@ -173,6 +190,36 @@ pub struct PlannedOperation<O> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const SCENARIO: &str = r#"
+        seed = 1
+        nodes = 3
+        calm_at = "1m 5s"
+        disk = { kind = "bimodal", fast = "50us", slow = 7, chance = 1 }
+        faults = [
+            { at = "1.5s", fault = "crash", target = "leader", down = "200ms" },
+            { at = "2s", fault = "partition", shape = { kind = "ring" }, lasting = "3s" },
+        ]"#;
+
+    #[test]
+    fn a_plan_by_hand_has_durations_names_and_defaults() {
+        let plan = Plan::<()>::from_toml(SCENARIO).unwrap();
+        assert_eq!((plan.calm_at, plan.calm_lasting), (65_000_000_000, 30_000_000_000));
+        assert_eq!(plan.disk, Latency::Bimodal { fast: 50_000, slow: 7, chance: 1 });
+        let crash =
+            Fault::Crash { target: Target::Leader, disk: DiskLoss::Nothing, down: 200_000_000 };
+        assert_eq!(plan.faults[0], PlannedFault { at: 1_500_000_000, fault: crash });
+        assert_eq!(plan.faults[1].fault.lasting(), Some(3_000_000_000));
+        assert_eq!(Plan::from_toml(&plan.to_toml().unwrap()), Ok(plan));
+    }
+
+    #[test]
+    fn a_time_that_cannot_be_read_shows_the_right_form() {
+        for wrong in [r#""200""#, r#""soon""#, "-1", "0.2", r#""400years""#] {
+            let error = Plan::<()>::from_toml(&SCENARIO.replace(r#""200ms""#, wrong)).unwrap_err();
+            assert!(error.to_string().contains(r#"a duration such as "200ms""#), "{error}");
+        }
+    }
 
     #[test]
     fn invalid_plans_are_rejected_with_a_clear_message() {

@@ -37,10 +37,11 @@ pub enum PartitionShape {
 }
 
 /// In which direction messages are blocked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Direction {
     /// In both directions.
+    #[default]
     Both,
     /// Messages to the target (or to `left`, or to `cut`).
     In,
@@ -49,10 +50,11 @@ pub enum Direction {
 }
 
 /// The effect of a crash on the disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskLoss {
     /// Only the process ends; the disk keeps all writes.
+    #[default]
     Nothing,
     /// Power failure: all unsynced writes are lost.
     All,

@@ -380,6 +380,19 @@ impl<S: Debug + 'static> Simulation<S> {
             false,
         )
     }
+
+    /// Runs the service once, as [`plan`](Self::plan) does, and returns the run as a page for the browser, whether or not
+    /// it violates a condition.
+    ///
+    /// # Panics
+    ///
+    /// As [`plan`](Self::plan).
+    #[must_use]
+    pub fn timeline(self, plan: &Plan<()>) -> String {
+        assert_eq!(plan.nodes, self.0.shape.seats(), "the plan is for another number of processes");
+        let report = hunt::run_once(self.0, plan.clone(), true);
+        quorate_sim_engine::Timeline::new(plan, &report.trace).to_html()
+    }
 }
 
 impl<S> Debug for Simulation<S> {

@@ -108,6 +108,21 @@ fn a_stored_plan_repeats_its_failure_until_the_service_is_mended() {
 }
 
 #[test]
+fn a_plan_that_passes_has_a_timeline() {
+    let plan = Plan::from_toml(
+        r#"seed = 1
+        nodes = 1
+        calm_at = "3s"
+        faults = [{ at = "1s", fault = "pause", target = "n0", lasting = "200ms" }]"#,
+    );
+    let pay = |me: service::Me<Bank>| async move {
+        me.outside().call(|bank| bank.pay_once("march")).await;
+    };
+    let page = service(1, Bank::default, pay).timeline(&plan.expect("a plan"));
+    assert!(page.contains("paused for 200 ms") && page.contains("march"), "{page}");
+}
+
+#[test]
 fn a_crash_between_a_payment_and_its_record_is_found() {
     let hunt = service(1, Bank::default, |me| async move {
         let bank = me.outside();
