@@ -6,7 +6,6 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate-core = { git = "REPOSITORY" }
 //! quorate-election = { git = "REPOSITORY", features = ["tokio"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
@@ -14,8 +13,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, anyhow};
-use quorate_core::{NodeId, Term};
-use quorate_election::{Election, Leader, Options};
+use quorate_election::{Election, Leader, NodeId, Options, Term};
 
 const VOTERS: [(&str, &str); 3] =
     [("anna", "127.0.0.1:7181"), ("bert", "127.0.0.1:7182"), ("cleo", "127.0.0.1:7183")];

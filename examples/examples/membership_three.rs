@@ -6,13 +6,11 @@
 //! ```toml
 //! [dependencies]
 //! anyhow = "1"
-//! quorate-core = { git = "REPOSITORY" }
 //! quorate-membership = { git = "REPOSITORY", features = ["tokio"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 
-use quorate_core::NodeId;
-use quorate_membership::{Membership, Options};
+use quorate_membership::{Membership, NodeId, Options};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {

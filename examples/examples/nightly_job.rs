@@ -41,7 +41,7 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 pub(crate) async fn run(node: Node) -> anyhow::Result<()> {
     let state = node.state();
     let job = state.job("report").every(Duration::from_secs(10));
-    let reports = job.try_run(async |lock| Ok(report(&lock).await?));
+    let runner = state.runner().job(job, async |lock| report(&lock).await);
     // At SIGTERM or Ctrl-C the job finishes, and then the node stops.
-    Ok(state.runner().task("report", reports).run_until_signal().await?)
+    Ok(runner.run_until_signal().await?)
 }

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use quorate::{BoxError, Error, State};
+use quorate::{BoxError, Error, Runner, State};
 
 /// Stores the order and its message, or neither.
 pub(crate) async fn place_order(state: &State, id: &str, product: String) -> Result<(), Error> {
@@ -23,21 +23,20 @@ pub(crate) async fn place_order(state: &State, id: &str, product: String) -> Res
 }
 
 /// Runs on every instance. One at a time calls `send` with the ID and the text of each message.
-pub(crate) async fn relay<S, F>(state: State, send: S) -> Result<(), Error>
+pub(crate) fn relay<S, F>(state: &State, send: S) -> Runner
 where
-    S: Fn(String, String) -> F + Sync,
-    F: Future<Output = Result<(), BoxError>> + Send,
+    S: Fn(String, String) -> F + Clone + Send + Sync + 'static,
+    F: Future<Output = Result<(), BoxError>> + Send + 'static,
 {
+    let outbox = state.collection::<String>("outbox/");
     let job = state.job("outbox").every(Duration::from_secs(1));
-    let relaying = job.try_run(async |lock| {
-        let outbox = lock.state().collection::<String>("outbox/");
+    state.runner().job(job, async move |lock| {
         for (id, message) in outbox.list().await? {
             send(id.clone(), message).await?;
-            outbox.delete(&id).await?;
+            outbox.under(&lock).delete(&id).await?;
         }
-        Ok(())
-    });
-    Ok(relaying.await?)
+        Ok::<_, BoxError>(())
+    })
 }
 
 #[tokio::main]
@@ -49,5 +48,5 @@ async fn main() -> Result<(), BoxError> {
         println!("{id}: {message}");
         Ok(())
     };
-    Ok(state.runner().task("outbox", relay(state.clone(), print)).run_until_signal().await?)
+    Ok(relay(&state, print).run_until_signal().await?)
 }

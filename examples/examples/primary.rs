@@ -29,9 +29,9 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 
 /// Runs the program of the primary while this node is the primary.
 pub(crate) async fn run(node: Node) -> anyhow::Result<()> {
-    let primary = node.failover().try_run(async |lock| Ok(serve(&lock).await?));
+    let runner = node.state().runner().job(node.failover(), async |lock| serve(&lock).await);
     // At SIGTERM or Ctrl-C the program finishes, and then the node stops.
-    Ok(node.state().runner().task("primary", primary).run_until_signal().await?)
+    Ok(runner.run_until_signal().await?)
 }
 
 /// Writes once a second, until it is time to hand over the role.

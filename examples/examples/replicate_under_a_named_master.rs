@@ -7,7 +7,6 @@
 //! [dependencies]
 //! anyhow = "1"
 //! bytes = "1"
-//! quorate-core = { git = "REPOSITORY" }
 //! quorate-replication = { git = "REPOSITORY", features = ["tokio"] }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
@@ -17,11 +16,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use quorate_core::{
-    Applied, FixedMaster, MasterNomination, MasterSource, NamedMaster, NodeId, RawStateMachine,
-    RestoreError,
+use quorate_replication::{
+    Applied, FixedMaster, MasterNomination, MasterSource, NamedMaster, NodeId, Options,
+    RawStateMachine, Replicated, RestoreError, Running,
 };
-use quorate_replication::{Options, Replicated, Running};
 
 /// A sum; commands are numbers to add, as text.
 #[derive(Default)]

@@ -47,9 +47,8 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 
 /// Opens the desk while this node is the primary.
 pub(crate) async fn run(node: Node, desk: Desk) -> anyhow::Result<()> {
-    let runner = node.state().runner().task("orders", async move {
-        node.failover().try_run(async |lock| Ok(serve(&desk, &lock).await?)).await
-    });
+    let runner =
+        node.state().runner().job(node.failover(), async move |lock| serve(&desk, &lock).await);
     // At SIGTERM or Ctrl-C the program finishes, and then the node stops.
     Ok(runner.run_until_signal().await?)
 }

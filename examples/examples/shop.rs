@@ -141,7 +141,7 @@ pub(crate) async fn run<L: Listener<Addr = SocketAddr>>(
         .runner()
         .server("http", |stop| axum::serve(listener, app).with_graceful_shutdown(stop))
         .task("registration", instances.register(name, &address))
-        .task("inventory", nightly.try_run(async |lock| Ok(take_inventory(&lock).await?)))
+        .job(nightly, async |lock| take_inventory(&lock).await)
         .run_until_signal()
         .await?;
     Ok(())

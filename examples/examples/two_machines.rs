@@ -34,10 +34,10 @@ async fn main() -> anyhow::Result<()> {
         .failover_over(store)
         .start()
         .await?;
-    let primary = node.failover().try_run(async |lock| {
+    let runner = node.state().runner().job(node.failover(), async |lock| {
         println!("this process is the primary, with token {}", lock.token());
         lock.ends().await;
-        Ok(())
+        anyhow::Ok(())
     });
-    Ok(node.state().runner().task("primary", primary).run_until_signal().await?)
+    Ok(runner.run_until_signal().await?)
 }

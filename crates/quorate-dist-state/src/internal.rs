@@ -19,4 +19,5 @@ pub use crate::running::{
     pools_of,
     sessions::retries::{open_command_session, write_command},
     shutdown_steps::{InUse, ShutdownSteps},
+    watch_buffer::{Reading, WatchBuffer, change_size},
 };

@@ -1,8 +1,8 @@
 //! quorate's shared state: a linearizable key-value store with transactions, watches, sessions and locks.
 //!
 //! The `running` module (feature `tokio`) is the async API that applications call. Applications normally get it through
-//! `quorate` or `quorate-client`. Depend on this crate directly to write code that works with both, or to implement a
-//! `Link`.
+//! `quorate` or `quorate-client`. Depend on this crate directly to write code that works with both, to test it on a
+//! `MemoryStore`, or to implement a `Link`.
 //!
 //! The crate's root re-exports [`quorate_kv`], which has the deterministic [`Store`] that every replica runs, its
 //! commands and its invariants.
@@ -40,7 +40,7 @@
 //!
 //! # Out of scope
 //!
-//! This crate opens no connection and stores nothing. A `Link` does that: a node, a remote client or PostgreSQL.
+//! This crate opens no connection and no file. A `Link` does that: a node, a remote client or PostgreSQL.
 
 #[cfg(feature = "tokio")]
 mod deprecated;

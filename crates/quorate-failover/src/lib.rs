@@ -13,14 +13,13 @@
 //! ```toml
 //! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
-//! quorate-core = { git = "REPOSITORY" }
 //! quorate-failover = { git = "REPOSITORY", features = ["tokio"] }
 //! quorate-lock = { git = "REPOSITORY" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!
 //! ```
-//! use quorate_core::NodeId;
+//! use quorate_failover::NodeId;
 //! # #[cfg(feature = "tokio")]
 //! use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 //! use quorate_lock::MemoryLocks;
@@ -95,6 +94,7 @@ mod view;
 pub use agent::Agent;
 pub use config::{AgentConfig, FailoverMode, FailoverPolicy, FailoverRole, HANDOVER, PolicyError};
 pub use io::{Input, Lock, Output, Reply};
+pub use quorate_core::NodeId;
 pub use record::{Candidate, Change, ChangeKind, Order, PrimaryFailure, Record};
 #[cfg(feature = "tokio")]
 pub use running::{Failover, FailoverOptions, MoveError};

@@ -5,6 +5,7 @@ pub use crate::change_hints::ChangeHints;
 pub use crate::guard::lend;
 pub use crate::job::problems::JobJudge;
 pub use crate::job::when_ready;
+pub use crate::paused_time::{check_interval, follow_tokio_clock};
 pub use crate::renewal::extend_lock;
 pub use crate::store_id::STORE_ID_PREFIX;
 pub use crate::work::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};

@@ -76,7 +76,9 @@ mod job;
 mod leader_nomination;
 mod memory;
 mod node_discovery;
+mod paused_time;
 mod renewal;
+mod runnable;
 mod store_id;
 mod work;
 
@@ -93,5 +95,6 @@ pub use memory::MemoryLocks;
 pub use node_discovery::Registry;
 pub use quorate_core::{Lease, certain};
 pub use renewal::{reached, refresh, renew, repeat};
+pub use runnable::{BoxedWork, Runnable};
 pub use store_id::store_id;
 pub use work::RunError;

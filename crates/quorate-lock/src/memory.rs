@@ -8,9 +8,12 @@ use parking_lot::Mutex;
 use quorate_core::{Asked, BootClock, Clock as _, Fenced, FencingToken, Instant, LockService};
 use tokio::sync::watch;
 
+use crate::paused_time::follow_tokio_clock;
+
 /// Locks for the tasks of one process. Clones share them.
 ///
-/// Use it in tests, and in programs that can also run as a single instance.
+/// Use it in tests, and in programs that can also run as a single instance. In a test with tokio's paused clock,
+/// its locks, and the jobs and the primary on it, run on that clock.
 #[derive(Debug, Clone)]
 pub struct MemoryLocks {
     tables: Arc<Mutex<Tables>>,
@@ -42,6 +45,7 @@ impl MemoryLocks {
     /// A service without locks.
     #[must_use]
     pub fn new() -> Self {
+        follow_tokio_clock();
         Self { tables: Arc::default(), changes: watch::Sender::new(1) }
     }
 

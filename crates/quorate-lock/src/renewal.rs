@@ -12,6 +12,8 @@ use quorate_core::{
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::paused_time::check_interval;
+
 /// Sends one renewal of a lock with the TTL `ttl`. Its response counts for as long as the lease that it would grant
 /// lasts, so that is how long this waits. If the future is dropped, the lock may or may not be extended.
 ///
@@ -170,7 +172,7 @@ pub async fn reached<T>(mut leased: watch::Receiver<T>, until: impl Fn(&T) -> In
             biased;
             () = has_passed => {}
             // Tokio's timers stop in suspend, so read the clock often.
-            () = sleep(left.min(SLEEP_MAX)) => {}
+            () = sleep(left.min(check_interval(SLEEP_MAX))) => {}
             Ok(()) = leased.changed() => {}
         }
     }

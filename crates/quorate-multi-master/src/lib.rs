@@ -21,14 +21,13 @@
 //! ```toml
 //! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
-//! quorate-core = { git = "REPOSITORY" }
 //! quorate-multi-master = { git = "REPOSITORY", features = ["tokio"] }
 //! tempfile = "3"
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!
 //! ```
-//! use quorate_core::NodeId;
+//! use quorate_multi_master::NodeId;
 //! # #[cfg(feature = "tokio")]
 //! use quorate_multi_master::{MultiMaster, Options};
 //!
@@ -120,6 +119,7 @@ pub use limits::{DATA_BYTES_MAX, NAME_BYTES_MAX, VALUE_BYTES_MAX};
 pub use lww_cell::{Cell, Conflict, Key, Value};
 pub use master::MultiMaster;
 pub use message::{Body, Message, Ticket};
+pub use quorate_core::NodeId;
 #[cfg(feature = "tokio")]
 pub use running::{End, Link, Merged, Options, StartError};
 pub use version_vector::{Actor, VersionVector, WriteId};

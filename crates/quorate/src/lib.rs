@@ -51,8 +51,9 @@
 //! | change several keys atomically | `state.transact(..)` passes a [`Tx`] to your closure |
 //! | watch or cache | a collection's `watch` yields each [`Event`], and `mirror` keeps a local [`Mirror`] |
 //! | lock | `state.lock(name, ttl)` returns a [`Lock`] that renews itself and carries a [`FencingToken`] |
-//! | run on one node | `state.job(name)` returns a [`Job`]; add `every` or `cron` for a schedule, then call `try_run` |
-//! | stop | `state.runner()` runs your servers and tasks until SIGTERM; scripts and tests call `node.shutdown()` |
+//! | run on one node | `state.job(name)` returns a [`Job`]; add `every` or `cron` for a schedule, and pass it to `runner.job(..)` |
+//! | stop | `state.runner()` runs your servers, jobs and tasks until SIGTERM; scripts and tests call `node.shutdown()` |
+//! | test | `connect("memory://")` needs no port or disk, and follows tokio's paused clock |
 //!
 //! A node also offers `failover()`, which makes one node the primary ([`Failover`]), `machine()` for your own replicated
 //! [`StateMachine`], and `cluster()`, which lists and changes the members.
@@ -156,7 +157,8 @@ pub mod machine;
 #[cfg(feature = "tokio")]
 pub mod jobs {
     pub use quorate_lock::{
-        CurrentRun, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, RunError,
+        BoxedWork, CurrentRun, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun,
+        RunError, Runnable,
     };
     #[cfg(feature = "cron")]
     pub use quorate_lock::{Missed, Run, Scheduled};

@@ -6,8 +6,8 @@ pub use quorate_core::{
     FixedMaster, LockService, MasterNomination, MasterSource, NamedMaster, PeerSource,
 };
 pub use quorate_dist_state::running::{
-    ChangeSource, Lifecycle, Link, LockQueue, Pools, QueuePlace, State, TakeLock, TakenLock, Turn,
-    WriteFailure, check_link, poll_turn, take_lock,
+    ChangeSource, Lifecycle, Link, LockQueue, MemoryLink, MemoryStore, Pools, QueuePlace, State,
+    TakeLock, TakenLock, Turn, WriteFailure, check_link, poll_turn, take_lock,
 };
 pub use quorate_dist_state::{
     Command, Found, LockOp, LockReply, NotDone, Query, Ran, ReadLevel, TicketState,

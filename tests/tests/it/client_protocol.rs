@@ -140,7 +140,7 @@ async fn no_write_is_lost_or_misreported_when_the_leader_is_killed() {
 async fn a_client_leaves_a_leader_that_hangs() {
     let (mut cluster, leader) = three_nodes(&[]);
     let client = client_at(&cluster, leader, &[0, 1, 2]).await;
-    client.clone().within(PATIENCE).set("k", "before").await.expect("written");
+    client.within(PATIENCE).set("k", "before").await.expect("written");
     cluster.daemon(leader).expect("the process runs").signal("STOP").expect("it is there");
     let patience = tokio::time::timeout(PATIENCE, async {
         // The outcome of the first write is unknown, because it went to the hanging node.

@@ -25,7 +25,7 @@ pub(crate) async fn show(cluster: &mut Cluster, report: &Report, kills: u32) -> 
     report.found(&format!("three nodes found each other, and {} leads", cluster.nodes[leader].id));
 
     // A call with a named owner can be repeated if an election leaves its outcome unknown.
-    let owner = reader.clone().owner("demo");
+    let owner = reader.owner("demo");
     let acquire = || owner.acquire_lock("demo", Duration::from_secs(600), Duration::ZERO);
     let lock = until("a lock", async || acquire().await.ok()).await?;
     let lock = lock.ok_or("the lock is not free")?;

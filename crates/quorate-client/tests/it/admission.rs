@@ -16,7 +16,7 @@ async fn a5_a_client_without_the_token_learns_nothing() {
         .connect([&address])
         .await
         .expect("the node accepts the client");
-    client.clone().within(crate::WAIT_MAX).set("k", "v").await.expect("written");
+    client.within(crate::WAIT_MAX).set("k", "v").await.expect("written");
     for wrong in ["", "correct horse battery stapl", "correct horse battery staplE"] {
         // A client without the token must not learn the cluster name either.
         let stranger = Client::builder().cluster_name("guess").token(wrong);

@@ -45,7 +45,7 @@ async fn a_waiting_client_gets_the_lock_when_its_holder_releases_it() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
     let lock = client.lock("x", TTL).await.expect("it is free");
-    let refused = client.clone().within(Duration::ZERO).lock("x", TTL).await;
+    let refused = client.within(Duration::ZERO).lock("x", TTL).await;
     assert!(matches!(refused, Err(LockError::Held { .. })), "{refused:?}");
     assert_eq!(client.acquire_lock("x", TTL, Duration::ZERO).await, Ok(None));
     let waiting = client.clone();
@@ -142,7 +142,7 @@ async fn a_cancelled_call_leaves_its_lock_to_the_next_call_of_its_owner() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
     let holder = client.lock("x", TTL).await.expect("it is free");
-    let owner = client.clone().owner("job-7");
+    let owner = client.owner("job-7");
     let first = owner.acquire_lock("x", TTL * 5, WAIT_MAX);
     assert!(tokio::time::timeout(Duration::from_millis(300), first).await.is_err());
     let next = tokio::spawn(async move { owner.acquire_lock("x", TTL * 5, WAIT_MAX).await });

@@ -25,6 +25,8 @@ pub use crate::storage::large_state::{
 pub use crate::storage::snapshot_source::{LazyState, SnapshotSource};
 #[cfg(feature = "boot-clock")]
 pub use crate::system::host_name::host_name;
+#[cfg(feature = "boot-clock")]
+pub use crate::system::paused_clock::{follow_paused_clock, is_clock_paused};
 
 /// Whether this thread is running a simulated process.
 #[inline]

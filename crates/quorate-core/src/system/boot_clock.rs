@@ -26,6 +26,9 @@ impl Clock for BootClock {
         if let Some(now) = crate::system::simulated::of_machine(|machine| machine.now) {
             return now;
         }
+        if let Some(paused) = crate::system::paused_clock::read() {
+            return paused.now;
+        }
         Instant::from_nanos(crate::system::platform_clock::nanos_since_boot())
     }
 }

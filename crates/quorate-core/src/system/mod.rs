@@ -6,6 +6,8 @@ pub(crate) mod boot_clock;
 #[cfg(feature = "boot-clock")]
 pub(crate) mod host_name;
 #[cfg(feature = "boot-clock")]
+pub(crate) mod paused_clock;
+#[cfg(feature = "boot-clock")]
 pub(crate) mod platform_clock;
 #[cfg(feature = "simulated")]
 pub(crate) mod simulated;

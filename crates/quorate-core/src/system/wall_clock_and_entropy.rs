@@ -12,6 +12,10 @@ pub fn since_1970() -> Duration {
     if let Some(date) = crate::system::simulated::of_machine(|machine| machine.since_1970) {
         return date;
     }
+    crate::system::paused_clock::read().map_or_else(real_since_1970, |paused| paused.since_1970)
+}
+
+pub(crate) fn real_since_1970() -> Duration {
     #[expect(clippy::disallowed_methods, reason = "a driver may read the clock")]
     let now = std::time::SystemTime::now();
     now.duration_since(std::time::UNIX_EPOCH).unwrap_or_default()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_core::Unanswered;
 use quorate_kv::internal::summary_of;
 use quorate_kv::{ErrorKind, LockError, NotDone};
+use quorate_lock::JobError;
 
 /// Why a call did not succeed. A write may have taken effect only if the kind is [`ErrorKind::Unknown`].
 ///
@@ -96,6 +97,18 @@ impl From<LockError> for Error {
     }
 }
 
+impl From<JobError> for Error {
+    fn from(error: JobError) -> Self {
+        let kind = match error {
+            JobError::Unanswered(unanswered) => return unanswered.into(),
+            JobError::NotFound(_) => ErrorKind::NotFound,
+            // The job's state forbids the command, which the HTTP API reports as a conflict too.
+            _ => ErrorKind::Contended,
+        };
+        Self { summary: "the call for a job failed", ..Self::new(kind, error) }
+    }
+}
+
 impl From<Unanswered> for Error {
     fn from(error: Unanswered) -> Self {
         if matches!(error, Unanswered::Unknown(_)) {
@@ -150,6 +163,9 @@ mod tests {
             (ErrorKind::AlreadyExists.into(), 409),
             (LockError::TimedOut.into(), 409),
             (rejected(Rejection::LockLost), 409),
+            (JobError::NotFound("a".to_owned()).into(), 404),
+            (JobError::NoRun("a".to_owned()).into(), 409),
+            (JobError::Unanswered(Unanswered::Unknown(String::new())).into(), 504),
             (ErrorKind::Decode.into(), 500),
             (rejected(Rejection::NoKey), 500),
             (rejected(Rejection::Full { limit: 1 }), 503),

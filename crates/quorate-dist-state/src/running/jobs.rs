@@ -1,10 +1,18 @@
-//! The entry points for jobs, which `quorate-lock` runs over the locks and keys of a [`State`].
+//! The entry points for jobs, which `quorate-lock` runs over the locks and keys of a [`State`], and for their shutdown.
 
+use std::sync::Arc;
+
+use quorate_core::BoxFuture;
 use quorate_lock::{Job, Jobs};
 
 use super::State;
+use super::deprecated::LinkHooks;
+use super::lifecycle::Lifecycle;
 use super::link::Link;
+use super::pools::PoolSource;
+use super::runner::Runner;
 
+/// # Jobs and shutdown
 impl<L: Link> State<L> {
     /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/jobs.md` has
     /// examples.
@@ -19,6 +27,28 @@ impl<L: Link> State<L> {
     /// Lists and controls the jobs of the cluster.
     pub fn jobs(&self) -> Jobs<Self> {
         Jobs::new(Self { under: None, ..self.clone() })
+    }
+
+    /// Creates a runner, to which you add the servers, jobs and tasks of this service.
+    pub fn runner(&self) -> Runner<L> {
+        Runner::new(self.delaying_stop(false))
+    }
+
+    /// Returns when the shutdown begins, or the node or connection has failed. This is cancel safe.
+    pub fn stopping(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.lifecycle().stopping().await })
+    }
+
+    /// The health and the shutdown of this process, and of its node or connection.
+    #[must_use]
+    pub fn lifecycle(&self) -> Lifecycle {
+        match self.pools {
+            PoolSource::OwnLink | PoolSource::Mapped(_) => self.pools().lifecycle().clone(),
+            PoolSource::AnyLink(_) => Lifecycle::new(
+                self.shutdown_steps().clone(),
+                Arc::new(LinkHooks(self.link.clone())),
+            ),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use super::feed::{Feed, FeedItem};
 use super::link::Link;
 use super::watch::Changes;
 
+/// # Listing raw keys
 impl<L: Link> State<L> {
     /// All keys that start with `prefix`, in order, as they were at one moment during the call. To follow them,
     /// [watch](Self::changes) from the revision of the listing.

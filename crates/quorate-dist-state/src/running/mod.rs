@@ -3,34 +3,41 @@
 //! `quorate::State` works over every backend. `quorate_client::Client` and `quorate_postgres::State` are the same handle
 //! over one link each.
 //!
-//! This file defines the handle and its options. Most of its methods are in the file of their topic, such as `reads`,
+//! This file defines the handle. Most of its methods are in the file of their topic, such as `reads`,
 //! `writes`, `transactions` or `locks`.
 
+// rustdoc lists the methods of `State` in the order of these modules, so the recommended ones come first.
 pub(crate) mod collection;
+pub(crate) mod jobs;
+pub(crate) mod locks;
+mod options;
+mod reads;
+mod writes;
+
 pub(crate) mod compare_and_swap;
+mod listing;
+mod transactions;
+mod watch;
+
 mod conformance;
 mod contention;
 mod deprecated;
 pub(crate) mod error;
 mod feed;
-pub(crate) mod jobs;
 pub(crate) mod lifecycle;
 mod link;
-mod listing;
-pub(crate) mod locks;
+mod lock_tokens;
+mod memory;
 mod outage_checks;
 mod platform;
 pub(crate) mod pools;
-mod reads;
 mod remote_client;
 mod runner;
 mod session_pool;
 pub(crate) mod sessions;
 pub(crate) mod shutdown_steps;
-mod transactions;
 mod update_queue;
-mod watch;
-mod writes;
+pub(crate) mod watch_buffer;
 
 use std::fmt;
 use std::sync::Arc;
@@ -46,7 +53,6 @@ pub use self::collection::events::{Event, Events};
 pub use self::collection::mirror::Mirror;
 pub use self::collection::transact::tx::Tx;
 pub use self::conformance::check_link;
-use self::deprecated::LinkHooks;
 pub use self::error::Error;
 pub use self::lifecycle::Lifecycle;
 pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
@@ -56,6 +62,7 @@ use self::locks::fencing::Fence;
 pub use self::locks::take_lock::{
     LockQueue, QueuePlace, Turn, poll_turn, take_lock, take_lock_for,
 };
+pub use self::memory::{MemoryLink, MemoryStore, MemoryWatch};
 pub use self::pools::Pools;
 use self::pools::{PoolSource, SparePools};
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
@@ -65,6 +72,16 @@ use self::shutdown_steps::{InUse, ShutdownSteps};
 pub use self::watch::{ChangeSource, Changes};
 
 /// A handle to the shared state. It is cheap to clone.
+///
+/// Most services need only the first rows:
+///
+/// | to | call |
+/// |---|---|
+/// | store typed values | [`collection`](Self::collection), and [`transact`](Self::transact) for several keys |
+/// | run work on one instance | [`job`](Self::job) in a [`runner`](Self::runner) |
+/// | lock | [`lock`](Self::lock) or [`exclusively`](Self::exclusively) |
+/// | change the timeout or the level | [`within`](Self::within), [`at_level`](Self::at_level) |
+/// | store bytes, without a collection | [`get`](Self::get), [`set`](Self::set), [`list`](Self::list), [`changes`](Self::changes), [`transaction`](Self::transaction) |
 ///
 /// Any node accepts any call and forwards it to the leader. Every call ends by its deadline.
 ///
@@ -100,6 +117,9 @@ impl<L: fmt::Debug> fmt::Debug for State<L> {
     }
 }
 
+/// # Links, revisions and sessions
+///
+/// Collections take care of these.
 impl<L: Link> State<L> {
     /// A handle over `link`. To wrap the link of an existing handle, use [`map_link`](Self::map_link).
     pub const fn over(link: L) -> Self {
@@ -144,18 +164,6 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// The health and the shutdown of this process, and of its node or connection.
-    #[must_use]
-    pub fn lifecycle(&self) -> Lifecycle {
-        match self.pools {
-            PoolSource::OwnLink | PoolSource::Mapped(_) => self.pools().lifecycle().clone(),
-            PoolSource::AnyLink(_) => Lifecycle::new(
-                self.shutdown_steps().clone(),
-                Arc::new(LinkHooks(self.link.clone())),
-            ),
-        }
-    }
-
     fn pools(&self) -> &Pools {
         match &self.pools {
             PoolSource::OwnLink => self.link.pools().expect("quorate's own links have pools"),
@@ -178,34 +186,6 @@ impl<L: Link> State<L> {
     /// The link through which this handle reaches the cluster.
     pub const fn link(&self) -> &L {
         &self.link
-    }
-
-    /// The timeout of the calls.
-    #[must_use]
-    pub const fn timeout(&self) -> Duration {
-        self.wait
-    }
-
-    /// The same handle with another timeout for its calls. Default 5 s. A remote client limits each call except
-    /// [`lock`](Self::lock) to one minute.
-    #[must_use]
-    pub const fn within(mut self, wait: Duration) -> Self {
-        self.wait = wait;
-        self
-    }
-
-    /// The same handle with another consistency level for its writes. Default: the option `replication.consistency` of
-    /// the queried node, which is [`Quorum`](ConsistencyLevel::Quorum) unless configured.
-    ///
-    /// [`Eventual`](ConsistencyLevel::Eventual) applies to [`set`](Self::set) only. Writes that
-    /// return a result, and writes in a session, then use `Quorum`.
-    ///
-    /// A write that does not reach its level in time ends as `Unknown` with
-    /// [`Indeterminate`](UnknownOutcome::Indeterminate). You can keep waiting for the level with `await_level`.
-    #[must_use]
-    pub const fn at_level(mut self, level: ConsistencyLevel) -> Self {
-        self.level = Some(level);
-        self
     }
 
     /// The highest revision in any response to a handle of this node or client. Pass it to
@@ -255,6 +235,7 @@ pub fn pools_of<L: Link>(state: &State<L>) -> Pools {
     state.pools().clone().with_lifecycle(state.lifecycle())
 }
 
+/// # Backups
 impl<L: CopyState> State<L> {
     /// A backup of the shared state, with its locks and sessions, as it was at one moment. It contains every write
     /// acknowledged before the call. Writes continue meanwhile.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use parking_lot::Mutex;
 use quorate_kv::{Query, ReadLevel};
+use quorate_lock::internal::check_interval;
 use tokio::sync::{mpsc, oneshot};
 
 use super::error::Error;
@@ -50,7 +51,7 @@ impl<L: Link> State<L> {
 }
 
 async fn check<L: Link>(link: L, first: Waiter, mut others: mpsc::UnboundedReceiver<Waiter>) {
-    tokio::time::sleep(CHECK_EVERY).await;
+    tokio::time::sleep(check_interval(CHECK_EVERY)).await;
     others.close();
     let mut waiters = vec![first];
     while let Some(waiter) = others.recv().await {

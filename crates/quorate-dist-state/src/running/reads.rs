@@ -14,6 +14,9 @@ use super::State;
 use super::link::Link;
 use super::writes::{key_field, record_value};
 
+/// # Reading raw keys
+///
+/// These calls and the following ones work on bytes. Prefer a [`collection`](Self::collection).
 impl<L: Link> State<L> {
     /// The item of `key`. Includes every write acknowledged before the call.
     ///

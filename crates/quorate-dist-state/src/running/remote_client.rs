@@ -7,6 +7,7 @@ use quorate_core::{ConsistencyLevel, LogId, NodeId, WriteStatus};
 use super::State;
 use super::link::Dial;
 
+/// # Remote clients
 impl<L: Dial> State<L> {
     /// Builds a client with a token, or for a cluster whose name is not `quorate`.
     #[must_use]

@@ -7,7 +7,9 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use quorate_core::{BoxFuture, Unanswered};
+use quorate_lock::{BoxedWork, Runnable};
 use tokio::sync::oneshot;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{sleep, timeout};
@@ -96,24 +98,47 @@ pub enum RunnerError {
     Signals(#[from] io::Error),
 }
 
-impl<L: Link> State<L> {
-    /// Creates a runner, to which you add the servers and tasks of this service.
-    pub fn runner(&self) -> Runner<L> {
-        let state = self.delaying_stop(false);
-        Runner {
-            state,
-            tasks: Vec::new(),
-            servers: Vec::new(),
-            grace: None,
-            timeout: DRAIN_TIMEOUT,
-        }
-    }
-}
-
 impl<L: Link> Runner<L> {
-    /// Adds a task, such as a job, the program of the primary or a registration. These three end by themselves at a
-    /// shutdown; a loop of your own should end with [`stopping`](quorate_core::LockService::stopping). A task may
-    /// return `Ok` at any time.
+    pub(super) fn new(state: State<L>) -> Self {
+        Self { state, tasks: Vec::new(), servers: Vec::new(), grace: None, timeout: DRAIN_TIMEOUT }
+    }
+
+    /// Adds a [job](State::job), with or without a schedule, or the primary's work for a `Failover`. `work` is called with
+    /// the lock whenever it is this instance's turn, under the contract of [`Job::try_run`](quorate_lock::Job::try_run).
+    ///
+    /// ```
+    /// # use quorate_dist_state::running::{Error, Link, Runner, State};
+    /// # fn add<L: Link>(state: State<L>) -> Runner<L> {
+    /// let carts = state.collection::<u32>("cart/");
+    /// state.runner().job(state.job("sweeper"), async move |lock| {
+    ///     carts.under(&lock).delete("abandoned").await?;
+    ///     Ok::<_, Error>(())
+    /// })
+    /// # }
+    /// ```
+    ///
+    /// `work` owns what it captures, and is cloned for each attempt, like a handler of axum. Put whatever must last from one
+    /// attempt to the next, or can't be cloned, into an `Arc`.
+    ///
+    /// It may return any error. If the compiler can't infer which, end it with `anyhow::Ok(())` or `Ok::<_, Error>(())`.
+    #[doc(alias = "primary")]
+    pub fn job<J, F, W, E>(self, job: J, work: F) -> Self
+    where
+        J: Runnable,
+        F: FnOnce(J::Argument) -> W + Clone + Send + 'static,
+        W: Future<Output = Result<(), E>> + Send + 'static,
+        E: Into<BoxError>,
+    {
+        let name = job.task_name().to_owned();
+        let work: BoxedWork<J::Argument> = Box::new(move |argument| {
+            let attempt = work.clone()(argument);
+            Box::pin(attempt.map(|result| result.map_err(Into::into)))
+        });
+        self.task(name, job.into_task(work))
+    }
+
+    /// Adds a task, such as a registration, which ends by itself at a shutdown. A loop of your own should end with
+    /// [`State::stopping`]. A task may return `Ok` at any time.
     pub fn task<E: Into<BoxError>>(
         self,
         name: impl Into<String>,
@@ -224,6 +249,12 @@ impl<L: Link> Runner<L> {
             () = lifecycle.stopping() => {}
         }
         tracing::info!(?grace, "shutting down");
+        if steps.has_several_runners() && !lifecycle.is_stopping() {
+            tracing::warn!(
+                "this shutdown also stops the other runners of this node or connection. To stop one instance of a \
+                 test, give each its own `MemoryStore::connect`"
+            );
+        }
         lifecycle.begin_stop();
         running.serve_for(grace).await;
         drop(servers);

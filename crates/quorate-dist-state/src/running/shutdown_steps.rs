@@ -137,6 +137,10 @@ impl ShutdownSteps {
         InUse { _counted: self.0.runners.subscribe() }
     }
 
+    pub(super) fn has_several_runners(&self) -> bool {
+        self.0.runners.receiver_count() > 1
+    }
+
     /// Whether a runner will take the steps of the shutdown.
     #[must_use]
     pub fn has_runner(&self) -> bool {

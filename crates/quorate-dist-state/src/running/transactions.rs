@@ -6,6 +6,7 @@ use quorate_kv::{Command, Commands, Found, Op, Query, ReadLevel, Reply, Transact
 use super::link::Link;
 use super::{State, unexpected};
 
+/// # Transactions on raw keys
 impl<L: Link> State<L> {
     /// Begins a transaction on raw keys: up to 128 conditions and changes, 2 MiB in all, and each key changed at most
     /// once. All changes have one revision. For the values of collections, use [`transact`](Self::transact).

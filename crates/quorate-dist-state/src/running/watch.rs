@@ -61,6 +61,7 @@ pub(super) enum Progress {
     Quiet,
 }
 
+/// # Watching raw keys
 impl<L: Link> State<L> {
     /// The changes of all keys that begin with `prefix`, as a stream. `since` is a revision, such as that of a
     /// [listing](Self::list), or the position of an earlier stream at any node.

@@ -13,6 +13,7 @@ use super::link::{Link, WriteFailure};
 use super::session_pool::Loan;
 use super::{State, unexpected};
 
+/// # Writing raw keys
 impl<L: Link> State<L> {
     /// Sets `key` to `value`, and removes any TTL that it had.
     ///

@@ -123,8 +123,11 @@ impl<S: LockService + Clone + 'static> Task<S> {
         let lease = self.agent.config().policy.lease();
         // If the process exited before the release, the next primary would have to wait for the lease to expire.
         let delay = service.delay_stop(self.agent.handover() + lease);
-        let sleep_max =
-            if self.host.is_some() { SLEEP_MAX.min(lease / ASSESSMENTS) } else { SLEEP_MAX };
+        let sleep_max = if self.host.is_some() {
+            SLEEP_MAX.min(lease / ASSESSMENTS)
+        } else {
+            quorate_lock::internal::check_interval(SLEEP_MAX)
+        };
         while !self.is_stopping || self.program.is_some() {
             let left = self.agent.deadline().map(|at| at.since(BootClock.now()));
             tokio::select! {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_core::internal::Backoff;
-use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
+use quorate_core::{Asked, FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
 use quorate_lock::internal::{Ending, FORGIVE_AFTER, described, run_attempt};
-use quorate_lock::{Lock, RunError, repeat};
+use quorate_lock::{BoxedWork, Lock, RunError, Runnable, repeat};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
@@ -95,6 +95,18 @@ impl<S: LockService + Clone + 'static> Failover<S> {
             () = sleep_until(restart) => {}
             () = self.released() => {}
         }
+    }
+}
+
+impl<S: LockService + Clone + 'static> Runnable for Failover<S> {
+    type Argument = Arc<Lock<S>>;
+
+    fn task_name(&self) -> &'static str {
+        "primary"
+    }
+
+    fn into_task(self, work: BoxedWork<Self::Argument>) -> Asked<'static, ()> {
+        Box::pin(self.try_run(work))
     }
 }
 

@@ -20,6 +20,9 @@ pub const TXN_BYTES_MAX: u64 = 2 << 20;
 /// The default of [`Limits::value_bytes_max`].
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
 
+/// The cap on the size of a shared state that stores no other. Older releases have the same, so it never changes.
+pub const STATE_BYTES_DEFAULT: u64 = 512 << 20;
+
 /// The largest number of sessions in one [`Op::ExpireSessions`], and of keys in one [`Op::ExpireKeys`].
 pub const EXPIRE_MAX: usize = 1_024;
 

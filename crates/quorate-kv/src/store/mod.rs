@@ -5,6 +5,7 @@
 //! and dispatches each command.
 
 pub(crate) mod applied_commands;
+pub(crate) mod changes;
 pub(crate) mod deduplication;
 mod fencing;
 pub(crate) mod image_items;
@@ -14,6 +15,7 @@ mod key_expiry;
 mod key_writes;
 pub(crate) mod keys;
 pub(crate) mod locks;
+pub(crate) mod queries;
 pub(crate) mod rows;
 mod session_expiry;
 pub(crate) mod session_keys;

@@ -10,6 +10,7 @@ use super::commands::Commands;
 use super::record::Record;
 use super::rules::{Doubt, Now, Rules};
 use super::store_retries::RetryingStore;
+use crate::paused_time::check_interval;
 
 pub(super) struct Clocks {
     /// When the last attempt began, or else the takeover.
@@ -72,7 +73,7 @@ impl Clocks {
     pub(super) async fn sleep(&mut self, wait: Duration) {
         // Tokio's timers stop in suspend, so the boot clock decides.
         let now = BootClock.now();
-        let mut end = now + wait.min(MINUTE);
+        let mut end = now + wait.min(check_interval(MINUTE));
         // The holder may yield again then, even if something has woken it in between.
         if let Some(yielded_at) = self.yielded_at
             && yielded_at + MINUTE > now
@@ -84,7 +85,7 @@ impl Clocks {
             if self.last_jump >= JUMP_MIN {
                 return;
             }
-            tokio::time::sleep(end.since(BootClock.now()).min(LOOK_AGAIN)).await;
+            tokio::time::sleep(end.since(BootClock.now()).min(check_interval(LOOK_AGAIN))).await;
         }
     }
 
@@ -128,7 +129,7 @@ pub(super) async fn warn_of_fast_holder(store: &RetryingStore<impl LockService>)
     let mut pause = FIRST_COMPARISON_AFTER;
     loop {
         tokio::time::sleep(pause).await;
-        pause = MINUTE;
+        pause = check_interval(MINUTE);
         // The wait for the lock reports the errors of the store, and the holder an unreadable record.
         let Ok(Some((text, _))) = store.service.get(&key).await else { continue };
         let Ok(Record { holder_clock: Some(reading), .. }) = Record::parse(&text) else { continue };

@@ -22,6 +22,7 @@ use super::store_retries::{RetryingStore, edit, parse_or_default};
 use super::{Job, Readiness};
 use crate::change_hints::ChangeHints;
 use crate::guard::Lock;
+use crate::paused_time::check_interval;
 use crate::work::{Ending, FORGIVE_AFTER, run_attempt};
 
 /// What the work of a job gets for one attempt.
@@ -260,7 +261,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         let hints = ChangeHints::default();
         let mut seen = 0;
         loop {
-            seen = hints.wait(&store.service, &key, seen, WATCH_FOR).await?;
+            seen = hints.wait(&store.service, &key, seen, check_interval(WATCH_FOR)).await?;
             self.commands_changed.notify_one();
         }
     }

@@ -28,7 +28,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::internal::host_name;
-use quorate_core::{BoxFuture, LockService, Unanswered};
+use quorate_core::{Asked, BoxFuture, LockService, Unanswered};
 
 #[cfg(feature = "cron")]
 pub use self::cron::scheduled::{Scheduled, check_schedule};
@@ -43,11 +43,13 @@ pub use self::rules::missed_runs::Missed;
 use self::rules::{Rules, Schedule};
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
 use crate::guard::Lock;
+use crate::paused_time::check_interval;
+use crate::runnable::{BoxedWork, Runnable};
 use crate::work::{RunError, described};
 
 /// A job that several nodes offer to run, and that runs on one of them at a time. If that node dies, another one takes
 /// over within the TTL of the job's lock.
-#[must_use = "a job runs only after `try_run` was called"]
+#[must_use = "a job runs only in `Runner::job` or `try_run`"]
 pub struct Job<S> {
     service: S,
     name: String,
@@ -83,7 +85,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
             service,
             name: name.as_ref().to_owned(),
             node: host_name(),
-            ttl: TTL,
+            ttl: check_interval(TTL),
             every: None,
             timeout: None,
             attempts: None,
@@ -108,6 +110,9 @@ impl<S: LockService + Clone + 'static> Job<S> {
 
     /// The time after which another node takes over from a node that died. Default 10 s, and at least 10 ms. A cluster
     /// needs 100 ms.
+    ///
+    /// In memory under tokio's paused clock, the default is an hour, which saves the test most renewals. A job that is
+    /// dropped or aborted still releases its lock at once.
     pub const fn takeover(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
@@ -186,6 +191,18 @@ impl<S: LockService + Clone + 'static> Job<S> {
         let _offered = OfferedName::new(&self.name, self.node.as_deref());
         let rules = Rules { schedule, attempts: self.attempts };
         main_loop::offer(self, rules, work).await
+    }
+}
+
+impl<S: LockService + Clone + 'static> Runnable for Job<S> {
+    type Argument = Arc<Lock<S>>;
+
+    fn task_name(&self) -> &str {
+        &self.name
+    }
+
+    fn into_task(self, work: BoxedWork<Self::Argument>) -> Asked<'static, ()> {
+        Box::pin(self.try_run(work))
     }
 }
 

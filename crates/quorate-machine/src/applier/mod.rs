@@ -1,6 +1,6 @@
 //! [`Applier`]: applies committed entries to the shared state, each exactly once and in order.
 //!
-//! The other modules answer queries from that state, encode and decode its snapshots, and package the work that is too
+//! The other modules encode and decode the snapshots of that state, and package the work that is too
 //! slow for the node's loop.
 //!
 //! The replicated state must never depend on `buggify`, or replicas would diverge in simulations.
@@ -12,7 +12,6 @@ pub(crate) mod first_state;
 pub(crate) mod journal_size;
 pub(crate) mod lazy_snapshot;
 pub(crate) mod loaded_state;
-mod queries;
 pub(crate) mod snapshot_format;
 pub(crate) mod split_snapshot;
 
@@ -22,7 +21,8 @@ use quorate_core::{
     Term, should_diverge,
 };
 use quorate_kv::internal::{ImageItems, flip_a_byte, replace_items, take_items};
-use quorate_kv::{Command, KeyChange, Limits, Op, Reply, StateMachineOp, Store};
+use quorate_kv::internal::{all_changes, answer_query};
+use quorate_kv::{Command, Found, KeyChange, Limits, Op, Query, Reply, StateMachineOp, Store};
 
 pub(crate) use self::batch::Batch;
 use self::batch::Mode;
@@ -85,6 +85,10 @@ impl Applier {
     /// The digest of the whole state.
     pub(crate) fn digest(&self) -> u64 {
         self.store.digest() ^ self.active_own().map_or(0, |own| own.digest(self.applied))
+    }
+
+    pub(crate) fn query(&self, query: &Query, now: ClusterTime) -> Found {
+        answer_query(&self.store, query, now)
     }
 
     /// Takes the key changes that the last applied entry made; `None` if it did not raise the revision.
@@ -210,12 +214,7 @@ impl Applier {
         let revision = self.store.revision();
         debug_assert!(revision >= before, "the revision never decreases");
         if revision != before {
-            let delete = |key| KeyChange { revision, key, value: None };
-            let mut changes = KeyChange::of(&op, &reply, revision);
-            changes.splice(..0, self.store.expired_keys().iter().cloned().map(delete));
-            let deleted = session_keys.into_iter().filter(|key| self.store.get(key).is_none());
-            changes.extend(deleted.map(delete));
-            self.changes = Some(changes);
+            self.changes = Some(all_changes(&self.store, &op, &reply, session_keys));
         }
         Ok(Some(reply))
     }

@@ -8,16 +8,13 @@ use std::time::Duration;
 
 use quorate_core::internal::reserved_names;
 use quorate_core::{Instant, MemberKind, NodeId};
+use quorate_kv::internal::STATE_BYTES_DEFAULT;
 use quorate_kv::{Command, Op, Store};
 use quorate_membership::{MemberView, Tags};
 
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
 use crate::replica::raft::RaftReplica;
-
-/// The cap in bytes, until the members agree on another one. Older releases always use it, so unlike the default of the
-/// option, it can never change.
-const DEFAULT_BYTES: u64 = 512 << 20;
 
 /// The gossip tag with a node's cap in bytes.
 const TAG: &str = "cap";
@@ -27,7 +24,7 @@ const PROPOSE_EVERY: Duration = Duration::from_secs(1);
 
 /// Publishes `bytes` as the cap that this node is configured with.
 pub fn publish_state_cap(tags: &mut Tags, bytes: u64) {
-    if bytes != DEFAULT_BYTES {
+    if bytes != STATE_BYTES_DEFAULT {
         tags.extra.insert(TAG.to_owned(), bytes.to_string());
     }
 }
@@ -35,7 +32,9 @@ pub fn publish_state_cap(tags: &mut Tags, bytes: u64) {
 /// The cap in force, in bytes.
 pub(crate) fn state_cap(store: &Store) -> u64 {
     let stored = store.get(reserved_names::STATE_CAP.as_bytes());
-    stored.and_then(|item| str::from_utf8(&item.value).ok()?.parse().ok()).unwrap_or(DEFAULT_BYTES)
+    stored
+        .and_then(|item| str::from_utf8(&item.value).ok()?.parse().ok())
+        .unwrap_or(STATE_BYTES_DEFAULT)
 }
 
 /// The leader's part of the agreement.
@@ -86,5 +85,5 @@ fn data_members(members: Members<'_>) -> impl Iterator<Item = &NodeId> {
 /// The cap that `id` publishes; `None` unless it is live.
 fn live_cap(members: Members<'_>, id: &NodeId) -> Option<u64> {
     let MemberView { info, .. } = members.gossiped(id).filter(|member| member.state.is_live())?;
-    info.tags.extra.get(TAG).map_or(Some(DEFAULT_BYTES), |bytes| bytes.parse().ok())
+    info.tags.extra.get(TAG).map_or(Some(STATE_BYTES_DEFAULT), |bytes| bytes.parse().ok())
 }

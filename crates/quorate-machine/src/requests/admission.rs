@@ -1,7 +1,7 @@
 //! Admission: the checks that a request must pass before the node serves or forwards it, and the consistency level that
 //! a write gets.
 
-use quorate_kv::internal::ttl_subject;
+use quorate_kv::internal::check_query;
 use quorate_kv::{Command, Failure, Limits, LockOp, Op, Query};
 use quorate_replication::ConsistencyLevel;
 
@@ -11,16 +11,7 @@ use crate::requests::context::RequestContext;
 
 /// Checks the keys of `query` against the limits.
 pub(super) fn may_read(query: &Query, limits: &Limits) -> Result<(), Failure> {
-    let checked = match query {
-        Query::Get { key } => limits.check_key(ttl_subject(key).unwrap_or(key)),
-        Query::Ticket { name, .. } => limits.check_key(name),
-        Query::Range { prefix, after, .. } | Query::Locks { prefix, after } => {
-            let after = after.as_ref().map_or(Ok(()), |after| limits.check_key(after));
-            limits.check_key(prefix).and(after)
-        }
-        Query::Revision => Ok(()),
-    };
-    checked.map_err(Failure::Rejected)
+    check_query(query, limits).map_err(Failure::Rejected)
 }
 
 /// Checks that `command` is within the limits for keys and values, and that the cluster can read it.

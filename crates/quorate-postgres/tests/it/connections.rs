@@ -23,7 +23,7 @@ fn callers_that_give_up_neither_replace_the_connection_nor_fill_it() {
         until("the sweeper connects", async || proxy.calls("quorate_sweep_sessions") > 0).await;
         proxy.traffic().request_delay = Duration::from_millis(400);
 
-        let impatient = state.clone().within(Duration::from_millis(300));
+        let impatient = state.within(Duration::from_millis(300));
         for _ in 0..3 {
             assert!(impatient.get("a").await.is_err());
         }

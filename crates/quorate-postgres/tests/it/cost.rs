@@ -128,7 +128,7 @@ async fn use_everything(state: &State) {
     session.run(1, 0, keep).await.expect("the session is open");
     session.close().await.expect("the server runs");
     assert_eq!(state.extend_lock("own", lock.token()).await, Ok(true));
-    let waiter = state.clone().within(Duration::from_millis(300)).lock("own", HOUR).await;
+    let waiter = state.within(Duration::from_millis(300)).lock("own", HOUR).await;
     assert!(waiter.is_err());
     lock.release().await.expect("the server runs");
     state.jobs().list().await.expect("the server runs");

@@ -35,7 +35,7 @@ async fn calls_wait_for_a_rotated_password_file() {
     database.disconnect().await;
 
     // A refusal would end a job.
-    let failed = state.clone().within(Duration::from_secs(1)).holder("x").await;
+    let failed = state.within(Duration::from_secs(1)).holder("x").await;
     assert!(matches!(failed, Err(Unanswered::Unknown(_))), "{failed:?}");
     let rotate = async { fs::write(&file, "*:*:*:shop:second").unwrap() };
     let patient = state.within(PATIENCE);
@@ -63,7 +63,7 @@ async fn each_connection_asks_for_a_token_and_survives_a_failing_source() {
     for (failure, cause) in [("error", "no token today"), ("panic", "a bug in the source")] {
         *token.lock() = failure;
         database.disconnect().await;
-        let impatient = state.clone().within(Duration::from_millis(500));
+        let impatient = state.within(Duration::from_millis(500));
         let names_it =
             async || impatient.get("a").await.is_err_and(|error| error.to_string().contains(cause));
         until(cause, names_it).await;

@@ -36,7 +36,7 @@ async fn b5_a_commit_stays_invisible_while_it_waits_for_its_standby() {
             matches!(written, Err(NotDone::Unknown(_)))
         };
         until("an unknown outcome", waits).await;
-        let other = state.clone().within(Duration::from_secs(5));
+        let other = state.within(Duration::from_secs(5));
         let names_the_cause = async || match other.set("other", "").await.unwrap_err() {
             NotDone::Failed(error) => error.to_string().contains("synchronous standby"),
             NotDone::Unknown(_) => false,

@@ -40,7 +40,7 @@ async fn b4_a_write_that_misses_its_deadline_is_failed_only_if_it_has_no_effect(
     let state = database.state().await;
     state.set("connected", "").await.unwrap();
     let blocker = database.connect().await;
-    let impatient = state.clone().within(Duration::from_millis(300));
+    let impatient = state.within(Duration::from_millis(300));
     let write_while_locked = async |table: &str, key: &str| {
         blocker.batch_execute(&format!("BEGIN; LOCK TABLE {table}")).await.unwrap();
         let late = impatient.set(key.to_owned(), "").await.unwrap_err();
@@ -126,7 +126,7 @@ const FILL_DISK: &str = "
     CREATE TRIGGER fill BEFORE INSERT ON quorate_keys EXECUTE FUNCTION fill()";
 
 async fn cause(state: &State) -> Option<String> {
-    match state.clone().within(Duration::from_secs(1)).set("a", "").await {
+    match state.within(Duration::from_secs(1)).set("a", "").await {
         Err(NotDone::Failed(Failure::Store(text))) => Some(text),
         _ => None,
     }

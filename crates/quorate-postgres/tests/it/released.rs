@@ -110,7 +110,7 @@ async fn check_lock(dump: &str, earlier: FencingToken, holder: FencingToken) {
     let fence = async |token: FencingToken| {
         client.execute(FENCE, &[&"held", &token.0.cast_signed()]).await.map_err(FenceError::from)
     };
-    let refused = state.clone().within(Duration::ZERO).lock("held", HOUR).await;
+    let refused = state.within(Duration::ZERO).lock("held", HOUR).await;
     assert!(
         matches!(&refused, Err(LockError::Held { owner, .. }) if owner == "job-7"),
         "{refused:?}"

@@ -226,7 +226,7 @@ async fn a_cancelled_call_leaves_no_lock_behind() {
             timeout(Duration::from_micros(micros), state.lock("x", Duration::from_secs(3_600)))
                 .await,
         );
-        state.clone().within(PATIENCE).lock("x", PATIENCE).await.unwrap().release().await.unwrap();
+        state.within(PATIENCE).lock("x", PATIENCE).await.unwrap().release().await.unwrap();
     }
 }
 
@@ -351,7 +351,7 @@ async fn listings_that_are_no_longer_polled_do_not_block_others() {
 async fn the_options_of_a_handle_do_not_break_its_locks_and_jobs() {
     let Some(database) = Database::start() else { return };
     let state = database.state().await.with_retries().at_level(ConsistencyLevel::Strong);
-    let lock = state.clone().within(Duration::MAX).lock("l", PATIENCE).await.unwrap();
+    let lock = state.within(Duration::MAX).lock("l", PATIENCE).await.unwrap();
     assert!(state.extend_lock("l", lock.token()).await.unwrap());
 
     let (report, mut runs) = mpsc::unbounded_channel();

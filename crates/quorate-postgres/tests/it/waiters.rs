@@ -33,7 +33,7 @@ async fn a_holder_that_returns_at_once_lets_a_waiting_process_go_first() {
         let waiter = wait();
         turns(1).await;
         lock.release().await.unwrap();
-        let again = greedy.clone().within(Duration::ZERO).lock("stock", HOUR).await;
+        let again = greedy.within(Duration::ZERO).lock("stock", HOUR).await;
         assert!(matches!(again, Err(LockError::Held { .. })), "{again:?}");
         waiter.await.unwrap().unwrap().release().await.unwrap();
     }

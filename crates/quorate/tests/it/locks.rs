@@ -62,7 +62,7 @@ async fn work_under_one_lock_never_overlaps() {
 async fn a_guard_holds_its_lock_and_gives_it_back_when_dropped() {
     let (_node, state) = start().await;
     let lock = state.lock("x", TTL).await.expect("it is free");
-    let refused = state.clone().within(Duration::from_millis(50)).lock("x", TTL).await;
+    let refused = state.within(Duration::from_millis(50)).lock("x", TTL).await;
     let Err(LockError::Held { owner, expires_in }) = refused else {
         panic!("it is held: {refused:?}")
     };
@@ -88,7 +88,7 @@ async fn a_lock_without_a_guard_can_be_tried_without_waiting() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_owner_gets_its_lock_again_without_waiting() {
     let (_node, state) = start().await;
-    let owner = state.clone().owner("job-7");
+    let owner = state.owner("job-7");
     let acquire = || owner.acquire_lock("x", TTL, Duration::ZERO);
     let id = acquire().await.expect("an answer").expect("it is free");
     for _ in 0..50 {
@@ -99,7 +99,7 @@ async fn an_owner_gets_its_lock_again_without_waiting() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_lock_of_an_owner_is_free_when_its_last_guard_is_released() {
     let (_node, state) = start().await;
-    let owner = state.clone().owner("job-7");
+    let owner = state.owner("job-7");
     let first = owner.lock("x", TTL).await;
     let second = owner.lock("x", TTL).await;
     let try_lock = || state.acquire_lock("x", TTL, Duration::ZERO);
@@ -239,8 +239,8 @@ async fn users_neither_list_watch_nor_write_the_keys_of_quorate_itself() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deadlock_is_refused_with_its_owners() {
     let (_node, state) = start().await;
-    let a = state.clone().owner("a");
-    let b = state.clone().owner("b");
+    let a = state.owner("a");
+    let b = state.owner("b");
     let _x = a.lock("x", TTL).await.expect("it is free");
     let y = b.lock("y", TTL).await.expect("it is free");
     let waits = tokio::spawn(async move { a.lock("y", TTL).await.map(drop) });
@@ -306,7 +306,7 @@ async fn a_job_without_the_shared_state_says_so() {
 async fn an_abandoned_call_releases_no_lock_of_a_later_call_with_its_owner() {
     let (node, state) = start().await;
     let other = state.lock("x", TTL).await.expect("it is free");
-    let owner = state.clone().owner("job-7");
+    let owner = state.owner("job-7");
     let call = || {
         let owner = owner.clone();
         tokio::spawn(async move { owner.lock("x", TTL).await })
@@ -317,7 +317,7 @@ async fn an_abandoned_call_releases_no_lock_of_a_later_call_with_its_owner() {
     }
     let second = call();
     // A third caller shows that the second one has been served.
-    let _ = state.clone().within(Duration::ZERO).lock("x", TTL).await;
+    let _ = state.within(Duration::ZERO).lock("x", TTL).await;
     first.abort();
     assert!(first.await.is_err(), "the first call was abandoned");
     other.release().await.expect("released");

@@ -11,6 +11,8 @@ mod faulty_memory;
 mod health;
 mod large_states;
 mod locks;
+#[cfg(feature = "cron")]
+mod memory;
 #[cfg(feature = "multi-master")]
 mod multi_master;
 mod one_node_down;

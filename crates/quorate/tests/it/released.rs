@@ -169,7 +169,7 @@ async fn session_keys_and_locks_of_fda78c76_go_on() {
         ]
     };
     assert_eq!(values().await, ["early", "late", "write"].map(|text| Some(text.to_owned())));
-    let lock = state.clone().owner("job-7").lock("held", PATIENCE).await.expect("its owner has it");
+    let lock = state.owner("job-7").lock("held", PATIENCE).await.expect("its owner has it");
     assert_eq!(lock.token(), FencingToken(7));
     let op = Op::CloseSession { session: SessionId(3) };
     state.write(Command { tag: None, op }).await.expect("the session is open");

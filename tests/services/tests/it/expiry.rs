@@ -83,7 +83,7 @@ fn a_guard_learns_with_its_next_extension_that_its_lock_was_released() {
 #[test]
 fn each_call_of_an_owner_holds_the_lock_for_its_own_ttl() {
     check(|_, state| async move {
-        let owner = state.clone().owner("job-7");
+        let owner = state.owner("job-7");
         let short = Duration::from_millis(500);
         let id = owner.acquire_lock("x", short, TTL).await?.expect("it is free");
         let lock = owner.lock("x", TTL).await?;

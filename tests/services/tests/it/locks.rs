@@ -94,7 +94,7 @@ fn z2_a_lock_that_is_dropped_while_the_leader_fails_is_free_right_after_the_elec
 #[test]
 fn a_waiter_that_gives_up_leaves_the_queue_at_once_over_both_links() {
     async fn give_up(me: &Actor, state: State<impl Link>, text: &str) -> anyhow::Result<()> {
-        let a = state.clone().within(FOREVER).owner("a");
+        let a = state.within(FOREVER).owner("a");
         let b = state.within(SECOND).owner("b");
         let x = a.lock("x", HOUR).await?;
         let y = b.lock("y", HOUR).await?;
@@ -128,7 +128,7 @@ fn next_after_dead_waiters(released_at: u64) -> u64 {
             _ => {
                 at(3_000).await;
                 for _ in 0..6 {
-                    let state = state.clone().within(FOREVER);
+                    let state = state.within(FOREVER);
                     tokio::spawn(async move { state.lock("x", SECOND).await });
                 }
                 Ok(())

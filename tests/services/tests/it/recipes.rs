@@ -116,8 +116,10 @@ struct Warehouse {
 const ORDERS: usize = 20;
 
 async fn order_and_relay(me: Me<Warehouse>, state: State) {
-    let send = async |id: String, _| {
-        assert!(state.get(format!("order/{id}")).await?.is_some(), "{id} was never stored");
+    let reader = state.clone();
+    let outside = me.outside();
+    let deliver = async move |id: String| {
+        assert!(reader.get(format!("order/{id}")).await?.is_some(), "{id} was never stored");
         let receive = |warehouse: &mut Warehouse| {
             warehouse.calls += 1;
             if warehouse.calls.is_multiple_of(7) {
@@ -126,8 +128,13 @@ async fn order_and_relay(me: Me<Warehouse>, state: State) {
             warehouse.announced.insert(id);
             Ok(())
         };
-        Ok(me.outside().call(receive).await?)
+        Ok(outside.call(receive).await?)
     };
+    let send = move |id, _| {
+        let deliver = deliver.clone();
+        async move { deliver(id).await }
+    };
+    let relay = outbox::relay(&state, send).run_until(std::future::pending::<()>());
     let order = async {
         for id in 0..ORDERS {
             while let Err(error) =
@@ -139,7 +146,7 @@ async fn order_and_relay(me: Me<Warehouse>, state: State) {
             sleep(PAUSE * 4).await;
         }
     };
-    let (relayed, ()) = tokio::join!(biased; outbox::relay(state.clone(), send), order);
+    let (relayed, ()) = tokio::join!(biased; relay, order);
     relayed.expect("the job is valid");
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate::errors::{BackupError, Failure, LockError, ReadError};
-use quorate::parts::LockService as _;
 use quorate::{Error, ErrorKind, Event, Node, State};
 use quorate_tests::{PATIENCE, free_port, postgres, start_postgres};
 use tokio::task::JoinSet;
@@ -17,7 +16,7 @@ const TOKEN: &str = "a-token/with+base64==";
 
 /// Uses the everyday calls, and then shuts down while a watch runs and a caller waits for a lock.
 async fn serve(state: &State) -> anyhow::Result<()> {
-    let state = state.clone().within(PATIENCE);
+    let state = state.within(PATIENCE);
     let seats = state.collection::<u32>("seat/");
     seats.create("stalls", &2).await?;
     let mut events = seats.watch();
@@ -33,7 +32,7 @@ async fn serve(state: &State) -> anyhow::Result<()> {
 
     increment_at_once(&state).await?;
 
-    let busy = state.clone().within(Duration::ZERO).lock("booking", TTL).await;
+    let busy = state.within(Duration::ZERO).lock("booking", TTL).await;
     let busy = Error::from(busy.expect_err("it is held"));
     assert_eq!(busy.kind(), ErrorKind::Contended);
     assert!(busy.to_string().starts_with("the lock is busy: held by"), "{busy}");

@@ -80,7 +80,7 @@ async fn all_work_follows_one_contract_on_every_backend() -> anyhow::Result<()> 
                     continue;
                 }
                 let name = format!("{backend}-{kind:?}-{rule:?}");
-                let case = Case::new(state.clone().within(PATIENCE), name.clone(), kind, rule);
+                let case = Case::new(state.within(PATIENCE), name.clone(), kind, rule);
                 cases.push((name, tokio::spawn(timeout(PATIENCE * 2, check(case)))));
             }
         }

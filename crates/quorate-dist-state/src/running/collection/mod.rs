@@ -23,6 +23,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_kv::internal::{set_op, swap_op};
 use quorate_kv::{ErrorKind, Expected, Reply};
+use quorate_lock::Lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -63,6 +64,7 @@ pub struct Collection<T, L> {
     of: PhantomData<fn() -> T>,
 }
 
+/// # Typed data
 impl<L: Link> State<L> {
     /// The values of type `T` whose keys begin with `prefix`. End the prefix with a separator, as in `product/`, so
     /// that it is not the beginning of another one. The collection inherits the timeout, level and fence of this handle.
@@ -72,7 +74,7 @@ impl<L: Link> State<L> {
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
         Collection {
-            state: self.clone().with_retries(),
+            state: self.with_retries(),
             prefix: prefix.into(),
             is_strict: false,
             ttl: None,
@@ -82,6 +84,19 @@ impl<L: Link> State<L> {
 }
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+    /// The same collection, but its writes fail with [`LockLost`](ErrorKind::LockLost) once `lock` is no longer held. It
+    /// keeps its other settings, including any earlier fence. `lock` must be a lock of the same shared state.
+    ///
+    /// To fence a transaction, call `transact` on [`lock.state()`](Lock::state).
+    #[must_use]
+    pub fn under(&self, lock: &Lock<State<L>>) -> Self {
+        Self {
+            state: self.state.with_fence_of(&lock.state()),
+            prefix: self.prefix.clone(),
+            ..*self
+        }
+    }
+
     /// The value of `key`. The read is linearizable.
     ///
     /// # Errors

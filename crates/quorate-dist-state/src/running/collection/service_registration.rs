@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
 use quorate_kv::{ErrorKind, Failure, Found, KeyChange, Query, ReadLevel, Rejection, Watched};
+use quorate_lock::internal::check_interval;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
@@ -76,7 +77,7 @@ pub struct Registration<L> {
 impl<L: Link> Registration<L> {
     /// Writes nothing yet. A shutdown waits a moment for this to be dropped, so that it can withdraw the key.
     pub fn new(state: &State<L>, key: Bytes, value: Bytes) -> Self {
-        let state = state.clone().with_retries().within(CALL_TIMEOUT).delaying_stop(true);
+        let state = state.with_retries().within(CALL_TIMEOUT).delaying_stop(true);
         Self { state, key, value, session: None, has_written: watch::Sender::new(false) }
     }
 
@@ -102,7 +103,7 @@ impl<L: Link> Registration<L> {
         let lifecycle = self.state.lifecycle();
         let becomes = async |is_healthy| {
             while lifecycle.is_healthy() != is_healthy {
-                sleep(CHECK_EVERY).await;
+                sleep(check_interval(CHECK_EVERY)).await;
             }
         };
         loop {
@@ -144,7 +145,9 @@ impl<L: Link> Registration<L> {
         }
         let session = match &mut self.session {
             Some(session) => &*session,
-            none => none.insert(self.state.session(TTL).await.map_err(L::write_error)?),
+            none => {
+                none.insert(self.state.session(check_interval(TTL)).await.map_err(L::write_error)?)
+            }
         };
         // The session is renewed from now on. If it expires anyway, the key is deleted.
         match session.keep(&self.key, self.value.clone()).await {

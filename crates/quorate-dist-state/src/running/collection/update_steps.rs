@@ -280,7 +280,7 @@ impl<'a, L: Link> Update<'a, L> {
     }
 
     fn until_deadline(&self) -> State<L> {
-        self.state.clone().within(self.deadlines.until_end())
+        self.state.within(self.deadlines.until_end())
     }
 }
 

@@ -36,7 +36,7 @@ async fn deadlines<L: Link>(state: &State<L>, key: &String) -> Result<(), String
     ends_by_deadline(state, key, "a read", read).await?;
     // If it does wait, it has just shown that it keeps deadlines.
     let wait = Duration::from_millis(200);
-    if timeout(wait / 2, read(state.clone().within(wait))).await.is_err() {
+    if timeout(wait / 2, read(state.within(wait))).await.is_err() {
         return Ok(());
     }
     gives_up_at_once(state, "a read", |state| async move { state.get(key).await }).await
@@ -50,7 +50,7 @@ async fn gives_up_at_once<L: Link, T, E, F: Future<Output = Result<T, E>>>(
     call: impl Fn(State<L>) -> F,
 ) -> Result<(), String> {
     for _ in 0..ROUNDS {
-        let mut call = pin!(call(state.clone().within(Duration::ZERO)));
+        let mut call = pin!(call(state.within(Duration::ZERO)));
         let is_in_time = timeout(Duration::from_millis(1), &mut call).await.is_ok();
         if is_in_time || call.await.is_err() {
             return Ok(());

@@ -33,7 +33,7 @@ async fn handover<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> R
     let token = first.token();
     let fenced = first.state();
     ok(fenced.set(name, "first").await)?;
-    let impatient = other.clone().within(Duration::from_millis(100));
+    let impatient = other.within(Duration::from_millis(100));
     expect(impatient.lock(name, PATIENCE).await.is_err(), "a held lock must not be given away")?;
     let (second, released) = tokio::join!(other.lock(name, PATIENCE), first.release());
     ok(released)?;
@@ -54,16 +54,16 @@ async fn abandoned_waits<L: Link>(
     let held = ok(one.lock(name, PATIENCE).await)?;
     let lock = |state: State<L>| async move { state.lock(name, PATIENCE).await };
     ends_by_deadline(other, name, "a wait for a lock", lock).await?;
-    let dropped = timeout(DROPPED_AFTER, lock(other.clone().within(PATIENCE))).await;
+    let dropped = timeout(DROPPED_AFTER, lock(other.within(PATIENCE))).await;
     expect(dropped.is_err(), "a caller must wait for a held lock until its deadline")?;
     ok(held.release().await)?;
     let rule = |error| format!("a dropped or timed-out wait must give its place back: {error}");
-    ok(lock(one.clone().within(SOON)).await.map_err(rule)?.release().await)
+    ok(lock(one.within(SOON)).await.map_err(rule)?.release().await)
 }
 
 async fn owners<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
     let rule = "a lock must belong to the owner of its call";
-    let owner = one.clone().owner("the suite");
+    let owner = one.owner("the suite");
     let ticket = ok(owner.acquire_lock(name, PATIENCE, SOON).await)?.ok_or(rule)?;
     expect(ok(owner.acquire_lock(name, PATIENCE, SOON).await)? == Some(ticket), rule)?;
 
@@ -81,7 +81,7 @@ async fn calls_of_one_owner<L: Link>(
     other: &State<L>,
     name: &String,
 ) -> Result<(), String> {
-    let owner = one.clone().owner("the suite");
+    let owner = one.owner("the suite");
     let first = ok(owner.lock(name, PATIENCE).await)?;
     let second = owner.lock(name, PATIENCE).await;
     ok(first.release().await)?;
@@ -103,7 +103,7 @@ async fn expiry<L: Link>(one: &State<L>, other: &State<L>, prefix: &str) -> Resu
     let call =
         TakeLock { name: short.clone(), owner: None, ttl: SHORT_TTL, wait: SOON, call: new_call() };
     let taken = ok(one.link().take_lock(call).await)?;
-    let next = other.clone().within(SOON).lock(&short, PATIENCE).await;
+    let next = other.within(SOON).lock(&short, PATIENCE).await;
     let next = next.map_err(|error| format!("a lock must expire after its TTL: {error}"))?;
     let has_lasted = BootClock.now() >= taken.since + certain(taken.ttl.max(SHORT_TTL));
     expect(has_lasted, "a lock must last for its TTL from `TakenLock::since`")?;

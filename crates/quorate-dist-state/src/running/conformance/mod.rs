@@ -84,7 +84,7 @@ async fn ends_by_deadline<L: Link, F: Future>(
         let began = Instant::now();
         ok(state.get(key).await)?;
         let limit = Duration::from_secs(2) + began.elapsed() * 10;
-        if timeout(limit, call(state.clone().within(Duration::from_millis(100)))).await.is_ok() {
+        if timeout(limit, call(state.within(Duration::from_millis(100)))).await.is_ok() {
             return Ok(());
         }
     }
@@ -193,12 +193,12 @@ async fn counters<L: Link>(
     prefix: &String,
 ) -> Result<(), String> {
     let increment = async |state: &State<L>| {
-        let counters = state.clone().within(PATIENCE).collection::<usize>(prefix);
+        let counters = state.within(PATIENCE).collection::<usize>(prefix);
         for _ in 0..ROUNDS {
             ok(counters.update_or_default("updated", |count| *count += 1).await)?;
         }
         for _ in 0..LOCKED_ROUNDS {
-            let lock = ok(state.clone().within(PATIENCE).lock(prefix, PATIENCE).await)?;
+            let lock = ok(state.within(PATIENCE).lock(prefix, PATIENCE).await)?;
             let count = ok(counters.get("locked").await)?.unwrap_or_default();
             ok(counters.set("locked", &(count + 1)).await)?;
             ok(lock.release().await)?;

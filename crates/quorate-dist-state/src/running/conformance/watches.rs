@@ -64,7 +64,7 @@ pub(super) async fn mirror<L: Link>(
     prefix: &str,
 ) -> Result<(), String> {
     let numbers = one.collection::<u32>(prefix);
-    let mut mirror = other.clone().within(SOON).collection::<u32>(prefix).mirror();
+    let mut mirror = other.within(SOON).collection::<u32>(prefix).mirror();
     for number in [Some(1), Some(2), None] {
         match number {
             Some(number) => ok(numbers.set("key", &number).await)?,

@@ -65,6 +65,16 @@ impl<L: Link> State<L> {
         Self { under, acquired_under: None, external: None, call: DEFAULT_CALL, ..state }
     }
 
+    /// The same handle, fenced by the locks of `other` too.
+    pub(in crate::running) fn with_fence_of(&self, other: &Self) -> Self {
+        let Some(Fence { own, outer }) = other.under.as_deref() else { return self.clone() };
+        let is_replaced =
+            |lock: &FencingLock| other.fencing_locks().any(|newer| newer.name == lock.name);
+        let kept = self.fencing_locks().filter(|lock| !is_replaced(lock));
+        let fence = Fence { own: own.clone(), outer: kept.chain(outer).cloned().collect() };
+        Self { under: Some(Arc::new(fence)), ..self.clone() }
+    }
+
     /// Whether every lock that fences `other` also fences this handle.
     pub(in crate::running) fn has_fence_of(&self, other: &Self) -> bool {
         other.fencing_locks().all(|needed| {

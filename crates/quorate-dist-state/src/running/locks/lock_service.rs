@@ -66,7 +66,7 @@ impl<L: Link> LockService for State<L> {
                 }
                 Some(store) => self.confirmed(store.extend_within(name, ticket, wait)).await,
                 None => {
-                    let state = self.clone().within(wait);
+                    let state = self.within(wait);
                     extend_call(&state, name, ticket, self.call).await
                 }
             }
@@ -135,7 +135,7 @@ impl<L: Link> LockService for State<L> {
     }
 
     fn stopping(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.lifecycle().stopping().await })
+        Self::stopping(self)
     }
 
     fn stopped(&self) -> Asked<'_, ()> {

@@ -25,32 +25,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, FencingToken, Lease, millis};
-use quorate_kv::internal::DEFAULT_CALL;
-use quorate_kv::{Failure, LockError, LockOp, LockReply, Op, Reply};
+use quorate_core::{BootClock, Clock as _, Lease};
+use quorate_kv::{Failure, LockError};
 use quorate_lock::Lock;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
 use self::call_number::{CallNumber, new_call};
 use self::waiter::RESPONSE_TIMEOUT_MIN;
+use super::State;
 use super::link::{Link, TakeLock, TakenLock};
 use super::pools::Pools;
 use super::shutdown_steps::long_lock_wait_ends;
-use super::{State, unexpected};
 
+/// # Locks
 impl<L: Link> State<L> {
-    /// The same handle with a named owner. Locks that are acquired through handles with the same name belong to one
-    /// owner, and a call that would deadlock with other owners is refused. Without a name, each call is its own owner.
-    ///
-    /// Locks are reentrant for an owner: it can acquire a lock that it already holds, and others get the lock once its
-    /// last guard is gone. Give tasks that must exclude one another different names.
-    #[must_use]
-    pub fn owner(mut self, name: impl Into<String>) -> Self {
-        self.owner = Some(Arc::from(name.into()));
-        self
-    }
-
     /// Waits for the lock `name` up to the [timeout](Self::within) of this handle, and holds it until the guard is
     /// released or dropped. Waiters get the lock in the order of their calls. If the process dies, the lock is free
     /// after `ttl`, which is 100 ms to 24 h.
@@ -98,7 +87,17 @@ impl<L: Link> State<L> {
         lock.run(work).await.ok_or(LockError::Lost)
     }
 
-    async fn take_lock(
+    /// The same handle with a named owner. Locks that are acquired through handles with the same name belong to one
+    /// owner, and a call that would deadlock with other owners is refused. Without a name, each call is its own owner.
+    ///
+    /// Locks are reentrant for an owner: it can acquire a lock that it already holds, and others get the lock once its
+    /// last guard is gone. Give tasks that must exclude one another different names.
+    #[must_use]
+    pub fn owner(&self, name: impl Into<String>) -> Self {
+        Self { owner: Some(Arc::from(name.into())), ..self.clone() }
+    }
+
+    pub(super) async fn take_lock(
         &self,
         name: String,
         ttl: Duration,
@@ -131,94 +130,7 @@ impl<L: Link> State<L> {
     }
 }
 
-/// # Holding a lock across requests
-///
-/// These calls identify a lock by its token instead of a guard, so one request can acquire it and a later one release
-/// it. Nothing renews the lock meanwhile.
-impl<L: Link> State<L> {
-    /// Acquires the lock `name` for `ttl`, and waits for it up to `timeout`. Returns its ID, or `None` if others held
-    /// it the whole time, or if the [`owner`](Self::owner) of this handle holds it for a shorter TTL. It does not
-    /// extend the lock: prefer [`lock`](Self::lock).
-    ///
-    /// # Cancel safety
-    ///
-    /// As [`lock`](Self::lock). With an owner, the lock may stay taken for its `ttl`, because another call of the owner
-    /// may have it.
-    pub async fn acquire_lock(
-        &self,
-        name: impl Into<String> + Send,
-        ttl: Duration,
-        timeout: Duration,
-    ) -> Result<Option<FencingToken>, LockError> {
-        let taken = self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await;
-        let Some(taken) = unless_held(taken)? else { return Ok(None) };
-        // The store keeps TTLs in whole milliseconds, so ignore any fraction.
-        let lasts_long_enough = millis(taken.ttl) >= millis(ttl);
-        Ok(lasts_long_enough.then_some(taken.ticket))
-    }
-
-    /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a shorter TTL
-    /// gets it, too. Returns the ID, and how long the lock lasts. Dropping the future has the same effect as for
-    /// `acquire_lock`.
-    pub async fn acquire_lock_up_to(
-        &self,
-        name: impl Into<String> + Send,
-        ttl: Duration,
-        timeout: Duration,
-    ) -> Result<Option<(FencingToken, Duration)>, LockError> {
-        let taken = self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await;
-        let Some(taken) = unless_held(taken)? else { return Ok(None) };
-        let left = (taken.since + taken.ttl).since(BootClock.now());
-        Ok(Some((taken.ticket, left)))
-    }
-
-    /// The call number for an acquisition that returns only a ticket. The caller later extends and releases the lock
-    /// without a call number. With a named owner, all such acquisitions therefore share the default call. Without one,
-    /// the ticket has only this call, so any number will do.
-    fn call_of_ticket(&self) -> u64 {
-        if self.owner.is_some() { DEFAULT_CALL } else { new_call() }
-    }
-
-    /// Extends the lock `name`. Returns whether `id` still held it.
-    pub async fn extend_lock(
-        &self,
-        name: impl AsRef<str> + Send,
-        id: FencingToken,
-    ) -> Result<bool, L::WriteError> {
-        let op = LockOp::extend(bytes(name.as_ref()), id, self.call);
-        Ok(self.run_on_lock(op).await? == LockReply::Extended { extended: true })
-    }
-
-    /// Releases the lock `name`. If `id` does not hold it, nothing changes.
-    pub async fn release_lock(
-        &self,
-        name: impl AsRef<str> + Send,
-        id: FencingToken,
-    ) -> L::Released {
-        let op = LockOp::release(bytes(name.as_ref()), id, self.call);
-        let reply = self.run_on_lock(op).await;
-        L::released(reply.map(|reply| reply == LockReply::Released { released: true }))
-    }
-
-    /// Executes a single operation on a lock.
-    pub async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, L::WriteError> {
-        match self.run(Op::Lock(op)).await? {
-            Reply::Lock(reply) => Ok(reply),
-            other => Err(unexpected(&other)),
-        }
-    }
-}
-
-/// Maps a lock that others hold to `None`, because that is not an error for callers that retry.
-fn unless_held<T>(taken: Result<T, LockError>) -> Result<Option<T>, LockError> {
-    match taken {
-        Ok(taken) => Ok(Some(taken)),
-        Err(LockError::Held { .. } | LockError::TimedOut) => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
-fn bytes(text: &str) -> Bytes {
+pub(super) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 

@@ -19,20 +19,6 @@ use crate::running::writes::{record_outcome, write_span};
 use crate::running::{State, unexpected};
 
 impl<L: Link> State<L> {
-    /// The same handle, but [`set`](Self::set), [`delete`](Self::delete), [`compare_and_swap`](Self::compare_and_swap)
-    /// and transactions are retried after a lost response or a change of leader, until their deadline. Each write
-    /// takes effect at most once. Collections always do this.
-    ///
-    /// A write still ends as unknown if the deadline passes first. Retried writes use at least the level `Quorum`.
-    ///
-    /// Up to 1,024 such writes of a node or client are in flight at once. Further ones wait, and fail as
-    /// [`Overloaded`](Failure::Overloaded), without effect, if their turn does not come in time.
-    #[must_use]
-    pub const fn with_retries(mut self) -> Self {
-        self.retries = true;
-        self
-    }
-
     /// Borrows a session for one write, and opens it if necessary.
     pub(in crate::running) async fn borrow_open_session(
         &self,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{LockService, Unanswered};
+use quorate_core::{Asked, LockService, Unanswered};
 
 use super::steps::Run;
 use crate::job::Job;
@@ -11,11 +11,12 @@ use crate::job::clocks::wall_clock;
 use crate::job::rules::Schedule;
 use crate::job::rules::missed_runs::{Cron, Missed};
 use crate::job::rules::next_due_time::Calendar;
+use crate::runnable::{BoxedWork, Runnable};
 use crate::work::{RunError, described};
 
 /// A job with a cron schedule: see [`Job::cron`].
 #[derive(Debug)]
-#[must_use = "a job runs only after `try_run` was called"]
+#[must_use = "a job runs only in `Runner::job` or `try_run`"]
 pub struct Scheduled<S> {
     job: Job<S>,
     calendar: Result<Calendar, String>,
@@ -101,5 +102,17 @@ impl<S: LockService + Clone + 'static> Scheduled<S> {
             calendar.announce(&job.name, wall_clock()).map_err(Unanswered::Refused)?;
             job.offer(Schedule::Cron(Box::new(Cron { calendar, missed })), work).await
         }
+    }
+}
+
+impl<S: LockService + Clone + 'static> Runnable for Scheduled<S> {
+    type Argument = Run<S>;
+
+    fn task_name(&self) -> &str {
+        &self.job.name
+    }
+
+    fn into_task(self, work: BoxedWork<Self::Argument>) -> Asked<'static, ()> {
+        Box::pin(self.try_run(work))
     }
 }

@@ -46,7 +46,7 @@ struct Console {
 
 impl Console {
     async fn write_transactions(&self) -> Infallible {
-        let state = self.state.clone().with_retries();
+        let state = self.state.with_retries();
         loop {
             let began = self.world.now();
             let number = self.world.lock().data.next_number();
@@ -257,7 +257,7 @@ impl Console {
     async fn import(&self) {
         self.world.count(Action::Import);
         let began = self.world.now();
-        let items = self.state.clone().within(seconds(20)).collection::<u64>("import/");
+        let items = self.state.within(seconds(20)).collection::<u64>("import/");
         let mut writes = JoinSet::new();
         for number in 0..80 {
             let items = items.clone();

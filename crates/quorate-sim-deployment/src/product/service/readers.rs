@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate::parts::LockService as _;
 use quorate::state::{Revision, Watched};
 use quorate::{Error, Mirror, Runner};
 use tokio::time::{Instant, sleep};

@@ -47,7 +47,7 @@ pub(crate) use self::published_status::Published;
 pub(crate) use self::shutdown_state::Stop;
 pub(crate) use self::symptoms::Symptoms;
 pub use self::waits::LockStats;
-pub(crate) use self::waits::{Reading, Waits, change_size};
+pub(crate) use self::waits::Waits;
 
 /// The parts of a running node.
 pub(crate) struct Inner {

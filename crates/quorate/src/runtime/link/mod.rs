@@ -26,6 +26,9 @@ pub(crate) use self::witness_polls::{poll_leader, serve_poll};
 
 /// The shared state: of the [node in this process](crate::Node::state), or of a remote cluster or a PostgreSQL database
 /// that you [`connect`](crate::connect) to.
+///
+/// Most services need only `collection`, `transact`, `job`, `runner` and `lock`. The page of
+/// [the underlying type](crate::parts::State) lists all methods by topic, and these come first.
 pub type State = running::State<Local>;
 
 /// A session: its writes take effect once, however often they are retried.

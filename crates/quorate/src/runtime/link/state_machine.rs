@@ -155,7 +155,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// Commits an encoded command exactly once, and returns the encoded reply.
     async fn propose(&self, command: Bytes, end: Instant) -> Result<Bytes, ApplyError> {
         let command = StateMachineOp::Apply { name: self.name().to_owned(), command };
-        let state = self.state.clone().within(end.since(BootClock.now()));
+        let state = self.state.within(end.since(BootClock.now()));
         let ran = write_command(&state, command).await.map_err(|error| self.apply_error(error))?;
         match ran.reply {
             Reply::StateMachine { answer, .. } => Ok(answer),

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_dist_state::internal::{Reading, change_size};
 use quorate_dist_state::running::{ChangeSource, Error};
 use quorate_dist_state::{Answer, Found, Query, ReadLevel, Revision, Seen, Watched};
 
 use super::local::Local;
-use crate::runtime::inner::{Inner, Reading, change_size};
+use crate::runtime::inner::Inner;
 
 /// The changes of all keys with one prefix, from the node in this process.
 #[derive(Debug)]

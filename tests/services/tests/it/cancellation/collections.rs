@@ -58,7 +58,7 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
             assert!(call!(t, t.state.ttl(t.key())) > Some(TTL / 2));
         },
         "State::set_with_ttl" => {
-            call!(t, t.state.clone().with_retries().set_with_ttl(t.key(), "7", TTL));
+            call!(t, t.state.with_retries().set_with_ttl(t.key(), "7", TTL));
             t.took_effect(t.writes().await);
         },
         "Collection::register" => {

@@ -149,13 +149,13 @@ fn locks<L: TestLink>() -> Vec<Row<L>> {
         },
         "State::lock in vain" => {
             let _held = t.node.state().lock(t.key(), TTL).await.unwrap();
-            let state = t.state.clone().within(SOON);
+            let state = t.state.within(SOON);
             assert!(!matches!(t.attempt(state.lock(t.key(), TTL)).await, Some(Ok(_))));
             sleep(SOON * 3).await;
             assert_eq!(t.node.lock_stats().waiters, 0);
         },
         "State::lock twice by one owner" => {
-            let owner = t.state.clone().owner("job-7");
+            let owner = t.state.owner("job-7");
             let first = owner.lock(t.key(), TTL).await.unwrap();
             call!(t, owner.lock(t.key(), TTL)).release().await.unwrap();
             sleep(SOON * 3).await;
@@ -176,7 +176,7 @@ fn locks<L: TestLink>() -> Vec<Row<L>> {
         },
         "State::acquire_lock by an owner" => {
             t.hold_briefly().await;
-            let owner = t.state.clone().owner("job-7");
+            let owner = t.state.owner("job-7");
             let id = call!(t, owner.acquire_lock(t.key(), TTL, WAIT)).unwrap();
             // The calls of an owner count as one, so a dropped one must have ended before the release.
             sleep(SOON * 3).await;

@@ -34,7 +34,7 @@ async fn pass_a_lock_around(state: State<impl Link>) -> anyhow::Result<CostOf80T
     let time_of_80_writes = now() - began;
 
     let take_turns = |owner: usize| {
-        let state = state.clone().owner(format!("owner-{owner}"));
+        let state = state.owner(format!("owner-{owner}"));
         async move {
             for _ in 0..10 {
                 let token = state.acquire_lock("x", TTL, TTL).await?.expect("its turn comes");
@@ -185,7 +185,7 @@ fn owners_keep_their_order_through_an_election() {
     async fn queue_up(state: State<impl LockQueue>) -> anyhow::Result<()> {
         let first = state.lock("x", TTL).await?;
         let take_turn = |number: u64| {
-            let state = state.clone().owner(format!("owner-{number}"));
+            let state = state.owner(format!("owner-{number}"));
             async move {
                 at(3_000 + number * 100).await;
                 let token = state.acquire_lock("x", TTL, TTL).await?.expect("its turn comes");

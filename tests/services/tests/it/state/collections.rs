@@ -355,7 +355,7 @@ fn a_raw_stream_continues_from_its_position() {
 #[test]
 fn an_update_that_always_loses_is_contended_and_a_value_that_json_loses_is_refused() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let numbers = state.clone().within(SECOND).collection::<f64>("n/");
+        let numbers = state.within(SECOND).collection::<f64>("n/");
         numbers.set("a", &1.0).await?;
         assert_eq!(kind(numbers.update("a", |n| *n = f64::NAN).await), ErrorKind::Rejected);
         let mut writers = JoinSet::new();

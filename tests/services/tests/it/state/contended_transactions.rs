@@ -69,7 +69,7 @@ fn a_distant_client_commits_beside_a_busy_leader() {
             compete(&me, &state, 4, 12_000).await?;
         } else if me.index() == 1 {
             let client = client_of(&me, 2).await?;
-            increment(&client.clone().within(Duration::from_secs(2)), &["hot"], 250).await?;
+            increment(&client.within(Duration::from_secs(2)), &["hot"], 250).await?;
             for delay_ms in [40, 40, 200] {
                 increment(&client, &["cold", "hot"], delay_ms).await?;
             }

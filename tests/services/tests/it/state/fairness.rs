@@ -128,13 +128,11 @@ fn a_slow_rival_notices_a_claim_that_came_during_its_attempt() {
         let state = node(&me).await?.state();
         Writer::Update.increment(&state, "hot").await?;
         while me.index() == 0 && now() < 28_000 {
-            Writer::Transact
-                .increment_slowly(&state.clone().within(Duration::from_secs(20)), 400)
-                .await?;
+            Writer::Transact.increment_slowly(&state.within(Duration::from_secs(20)), 400).await?;
         }
         for start in [3_000, 9_100, 15_200, 21_300].into_iter().filter(|_| me.index() == 1) {
             at(start).await;
-            let state = state.clone().within(Duration::from_secs(6));
+            let state = state.within(Duration::from_secs(6));
             Writer::Transact.increment_slowly(&state, 2_000).await?;
             note(&me, "committed");
         }

@@ -323,7 +323,7 @@ fn a_stream_of_updates_under_a_lost_lock_starves_no_other_caller() {
         sleep(Duration::from_millis(100)).await;
         for count in 1..=5 {
             assert_eq!(
-                increment(state.clone().within(Duration::from_secs(1)).collection("n/")).await?,
+                increment(state.within(Duration::from_secs(1)).collection("n/")).await?,
                 count
             );
         }

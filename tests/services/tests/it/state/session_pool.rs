@@ -56,7 +56,7 @@ fn a_write_that_gets_no_session_in_time_fails_without_effect() {
     with_slow_writes(|state| async move {
         let writes = import(&state, 1_024);
         sleep(SECOND / 10).await;
-        let late = state.clone().within(SECOND).set("late", "1").await;
+        let late = state.within(SECOND).set("late", "1").await;
         assert_eq!(late, Err(WriteError::Failed(Failure::Overloaded)));
         writes.join_all().await;
         assert_eq!(state.get("late").await?, None);

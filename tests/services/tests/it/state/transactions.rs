@@ -92,7 +92,7 @@ fn a_check_includes_the_read_that_caused_it() {
 fn only_the_commit_of_a_strong_transaction_needs_every_node() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         at(6_000).await;
-        let strong = state.at_level(ConsistencyLevel::Strong);
+        let strong = state.clone().at_level(ConsistencyLevel::Strong);
         assert_eq!(read_with_check(strong.clone()).await?, 1);
         let numbers = strong.collection::<u32>("n/");
         assert!(strong.transact(async |tx| tx.set(&numbers, "a", &1).await).await.is_err());
@@ -133,7 +133,7 @@ fn the_closure_has_nine_tenths_of_the_timeout() {
             });
             written.await
         };
-        write_after(state.clone().within(Duration::MAX), 6_000).await?;
+        write_after(state.within(Duration::MAX), 6_000).await?;
         write_after(state.clone(), 4_400).await?;
         // The first one returns at the very moment at which its time is up.
         for millis in [4_500, 100_000] {

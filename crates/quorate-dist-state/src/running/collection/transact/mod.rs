@@ -38,6 +38,7 @@ use crate::running::contention::{Losses, RightOfWay, SLOW};
 use crate::running::error::Error;
 use crate::running::link::Link;
 
+/// # Typed transactions
 impl<L: Link> State<L> {
     /// Runs `work` as a strictly serializable transaction over any collections of this state, and returns its result.
     ///
@@ -238,7 +239,7 @@ impl<'a, L: Link> Call<'a, L> {
         if !self.losses.call_for_claim(self.state.timeout()) {
             return;
         }
-        let state = &self.state.clone().within(self.deadlines.until_last_commit());
+        let state = &self.state.within(self.deadlines.until_last_commit());
         let changed = attempt.uses().iter().map(|(key, used)| async move {
             let before = used.revision?;
             (revision_of(state.get(key).await.ok()?.as_ref()) != before).then_some(key)
@@ -251,7 +252,7 @@ impl<'a, L: Link> Call<'a, L> {
         let Self { state, deadlines, footprint, held, .. } = self;
         drop(held);
         // This call, or those ahead of it, may have been waiting for the store rather than for other writers.
-        let state = state.clone().within(deadlines.until_end());
+        let state = state.within(deadlines.until_end());
         if !state.timeout().is_zero()
             && let Err(outage) = state.read(Query::Revision, ReadLevel::Linearizable).await
         {

@@ -56,7 +56,7 @@ impl<'a, L: Link> SnapshotReader<'a, L> {
     }
 
     async fn read(&self, key: Bytes) -> Result<Read, Error> {
-        let state = self.state.clone().within(self.deadlines.until_end());
+        let state = self.state.within(self.deadlines.until_end());
         let found = state.get_with_revision(key.clone()).await;
         let (item, revision) = found.map_err(|error| L::read_error(error).at(&key))?;
         self.workspace.lock().note_found(&key, item.as_ref());

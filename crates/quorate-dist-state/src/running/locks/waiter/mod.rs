@@ -430,7 +430,7 @@ impl<L: LockQueue> Waiter<L> {
 
     /// A handle whose calls end by `deadline`.
     fn state_with_deadline(&self, deadline: Instant) -> State<L> {
-        self.state.clone().within(deadline.since(BootClock.now()))
+        self.state.within(deadline.since(BootClock.now()))
     }
 
     fn unknown(&self) -> LockError {

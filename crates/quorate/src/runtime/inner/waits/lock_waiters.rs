@@ -6,12 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::{ClusterTime, Instant, LogIndex, millis};
+use quorate_dist_state::internal::{Reading, WatchBuffer};
 use quorate_dist_state::{CLAIM, FencingToken, LockImage, Place, Store, TicketState};
 use quorate_machine::NodeMachine;
 use quorate_machine::internal::tickets_after;
 use tokio::sync::Notify;
-
-use super::watch_buffer::{Changes, Reading};
 
 /// How many locks are in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
@@ -59,7 +58,7 @@ pub(crate) struct LockTurns {
     /// which keeps simulations deterministic.
     published: Notify,
     /// Wakes callers by [`LockImage::ticket_key`]. `known` has its new state already.
-    changes: Changes,
+    changes: WatchBuffer,
     /// The digest of the locks in `known`.
     digest: AtomicU64,
     /// The index of the last entry whose changes were published.

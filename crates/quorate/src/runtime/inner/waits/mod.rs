@@ -2,25 +2,24 @@
 
 mod lock_waiters;
 mod revision_waiters;
-mod watch_buffer;
+
+use quorate_dist_state::internal::WatchBuffer;
 
 use self::lock_waiters::LockTurns;
 use self::revision_waiters::RevisionWaiters;
-use self::watch_buffer::Changes;
 
 pub use self::lock_waiters::LockStats;
-pub(crate) use self::watch_buffer::{Reading, change_size};
 
 /// Watches, waiters for locks, and reads of the newest state. The node's loop wakes them.
 #[derive(Default)]
 pub(crate) struct Waits {
-    keys: Changes,
+    keys: WatchBuffer,
     locks: LockTurns,
     revision_waiters: RevisionWaiters,
 }
 
 impl Waits {
-    pub(crate) const fn keys(&self) -> &Changes {
+    pub(crate) const fn keys(&self) -> &WatchBuffer {
         &self.keys
     }
 

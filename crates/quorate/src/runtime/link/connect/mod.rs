@@ -5,13 +5,12 @@ mod cluster_url;
 
 use std::time::Duration;
 
-use quorate_dist_state::running::{Error, ErrorKind};
+use quorate_dist_state::running::{Error, ErrorKind, MemoryStore};
 
 use super::State;
-#[cfg(any(feature = "client", feature = "postgres"))]
 use super::local::adopt;
 
-/// Connects to the shared state in a remote cluster or a PostgreSQL database. The result has the same type as
+/// Connects to the shared state in a remote cluster, a PostgreSQL database or memory. The result has the same type as
 /// [`Node::state`](crate::Node::state), so a service can choose its backend at run time:
 ///
 /// ```no_run
@@ -28,6 +27,7 @@ use super::local::adopt;
 /// |---|---|
 /// | `quorate://TOKEN@host:7946,host:7946/CLUSTER?tls_ca=FILE` | `client` |
 /// | `postgresql://user:password@host/database`, as libpq reads it | `postgres` |
+/// | `memory://`: a new, empty [`MemoryStore`](crate::parts::MemoryStore) for a test | none |
 ///
 /// A cluster's URL needs only the addresses of its nodes' cluster ports. `TOKEN`, `CLUSTER` and `FILE` correspond to
 /// their options `cluster.client_token`, `cluster.name` and `cluster.tls_ca`. Write `%25` for `%`, `%3F` for `?` and
@@ -50,7 +50,13 @@ pub async fn connect_within(url: &str, wait: Option<Duration>) -> Result<State, 
     match url.split_once("://") {
         Some(("quorate", rest)) => connect_to_cluster(rest, wait).await,
         Some(("postgres" | "postgresql", _)) => connect_to_postgres(url).await,
-        _ => Err(rejected("the URL must begin with `quorate://` or `postgresql://`")),
+        Some(("memory", "")) => Ok(adopt(MemoryStore::new().connect())),
+        Some(("memory", _)) => {
+            Err(rejected("`memory://` takes no name or options: clone the state to share it"))
+        }
+        _ => Err(rejected(
+            "the URL must begin with `quorate://` or `postgresql://`, or be `memory://`",
+        )),
     }
 }
 

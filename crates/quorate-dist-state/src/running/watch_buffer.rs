@@ -1,4 +1,4 @@
-//! The last changes of a node's keys, and their readers.
+//! [`WatchBuffer`]: the last changes of a store's keys, and their readers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -10,12 +10,12 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::internal::limit;
 use quorate_core::{BootClock, Clock as _, Instant, mutant};
-use quorate_dist_state::{KeyChange, Query, Revision, Seen, Watched, is_reserved};
+use quorate_kv::{KeyChange, Query, Revision, Seen, Watched, is_reserved};
 use tokio::sync::Notify;
 
-/// The last changes of a node.
+/// The last changes of a node, or of a store in memory.
 #[derive(Debug, Default)]
-pub(crate) struct Changes(Arc<RwLock<Recent>>);
+pub struct WatchBuffer(Arc<RwLock<Recent>>);
 
 #[derive(Debug, Default)]
 struct Recent {
@@ -30,13 +30,13 @@ struct Recent {
     /// Until then, a listing may need more changes than the buffer usually keeps.
     listing_until: Option<Instant>,
     readers: Readers,
-    /// The readers that [`Changes::reached`] wakes next.
+    /// The readers that [`WatchBuffer::reached`] wakes next.
     woken: Vec<Arc<Reader>>,
 }
 
-impl Changes {
-    /// Adds the changes of one command. See [`Effect::Changed`](crate::Effect::Changed).
-    pub(crate) fn add(&self, changes: Vec<KeyChange>) {
+impl WatchBuffer {
+    /// Adds the changes of one command.
+    pub fn add(&self, changes: Vec<KeyChange>) {
         let mut recent = self.0.write();
         let next = recent.newest.next();
         let revision = changes.first().map_or(next, |change| change.revision);
@@ -54,7 +54,7 @@ impl Changes {
 
     /// The state has `revision` now. If it did not get there by single changes, a snapshot replaced it.
     /// Wakes the readers of all changes since the last call.
-    pub(crate) fn reached(&self, revision: Revision) {
+    pub fn reached(&self, revision: Revision) {
         let known = self.0.read();
         if known.newest == revision && known.woken.is_empty() {
             return;
@@ -72,7 +72,7 @@ impl Changes {
     }
 
     /// Wakes the readers of `keys` without adding a change.
-    pub(crate) fn wake(&self, keys: impl Iterator<Item = Bytes>) {
+    pub fn wake(&self, keys: impl Iterator<Item = Bytes>) {
         let recent = self.0.read();
         let mut woken = Vec::new();
         for key in keys {
@@ -85,14 +85,14 @@ impl Changes {
     }
 
     /// Keeps more changes for a while if `query` continues a listing, which has to start over if it misses one.
-    pub(crate) fn prepare_for(&self, query: &Query) {
+    pub fn prepare_for(&self, query: &Query) {
         if matches!(query, Query::Range { after: Some(_), .. }) {
             self.0.write().listing_until = Some(BootClock.now() + NEXT_PAGE_WITHIN);
         }
     }
 
     /// A reader of all keys that begin with `prefix`.
-    pub(crate) fn read(&self, prefix: Bytes) -> Reading {
+    pub fn read(&self, prefix: Bytes) -> Reading {
         let reader = Arc::new(Reader { unseen: AtomicU64::new(1), changed: Notify::new() });
         let mut recent = self.0.write();
         recent.readers.0.entry(prefix.clone()).or_default().push(reader.clone());
@@ -150,7 +150,7 @@ impl Recent {
 
 /// Reads the changes of the keys with one prefix.
 #[derive(Debug)]
-pub(crate) struct Reading {
+pub struct Reading {
     recent: Arc<RwLock<Recent>>,
     prefix: Bytes,
     reader: Arc<Reader>,
@@ -158,12 +158,12 @@ pub(crate) struct Reading {
 
 impl Reading {
     /// Waits for a change that the reader has not seen.
-    pub(crate) async fn changed(&self) {
+    pub async fn changed(&self) {
         self.reader.changed.notified().await;
     }
 
     /// Moves the position `seen` forward over the changes of other keys.
-    pub(crate) fn seen(&self, mut seen: Seen) -> Seen {
+    pub fn seen(&self, mut seen: Seen) -> Seen {
         let recent = self.recent.read();
         let unseen = self.reader.unseen.load(Ordering::Relaxed);
         pass(&mut seen, unseen.checked_sub(1).map_or(recent.newest, Revision));
@@ -171,7 +171,7 @@ impl Reading {
     }
 
     /// Returns the next change or gap after `seen`, without changes of reserved keys.
-    pub(crate) fn after(&self, seen: &mut Seen) -> Option<Watched> {
+    pub fn after(&self, seen: &mut Seen) -> Option<Watched> {
         let recent = self.recent.read();
         if let Some(first) = self.reader.unseen.load(Ordering::Relaxed).checked_sub(1) {
             pass(seen, Revision(first));
@@ -201,7 +201,7 @@ impl Reading {
 
     /// A revision that differs from the result of an earlier call if a key has changed in between. It is that of the last
     /// change, or else of the buffer's last turnover, which may have taken a change with it.
-    pub(crate) fn last(&self) -> Revision {
+    pub fn last(&self) -> Revision {
         let recent = self.recent.read();
         self.reader.unseen.store(0, Ordering::Relaxed);
         let last = recent.changes.iter().rfind(|change| change.key.starts_with(&self.prefix));
@@ -261,7 +261,9 @@ impl Readers {
     }
 }
 
-pub(crate) fn change_size(change: &KeyChange) -> usize {
+/// The bytes that `change` takes in a buffer or a response.
+#[must_use]
+pub fn change_size(change: &KeyChange) -> usize {
     change.key.len() + change.value.as_ref().map_or(0, Bytes::len)
 }
 
@@ -285,7 +287,7 @@ mod tests {
     use super::*;
 
     /// A node with one change of each of `keys`, in this order.
-    fn add(changes: &Changes, keys: &[&'static str]) {
+    fn add(changes: &WatchBuffer, keys: &[&'static str]) {
         for key in keys {
             let revision = changes.0.read().newest.next();
             let key = Bytes::from_static(key.as_bytes());
@@ -302,7 +304,7 @@ mod tests {
     fn a_change_wakes_exactly_the_readers_of_its_key() {
         let prefixes = ["", "a", "a/", "a/b", "a/b/c", "a/bc", "a0", "b", "\u{ff}"];
         for key in ["a/b", "a/b/c/d", "a/bb", "a", "a0/", "b", "c", ""] {
-            let changes = Changes::default();
+            let changes = WatchBuffer::default();
             let readings =
                 prefixes.map(|prefix| changes.read(Bytes::from_static(prefix.as_bytes())));
             for reading in &readings {
@@ -319,7 +321,7 @@ mod tests {
 
     #[test]
     fn changes_of_other_keys_leave_no_gap() {
-        let changes = Changes::default();
+        let changes = WatchBuffer::default();
         let reading = changes.read(Bytes::from_static(b"mine"));
         let mut seen = Revision::ZERO.into();
         assert_eq!(reading.after(&mut seen), None);
@@ -342,7 +344,7 @@ mod tests {
     #[test]
     fn a_change_is_noticed_even_after_the_buffer_has_forgotten_it() {
         for others_before in [0, 1, CHANGES_MAX, CHANGES_MAX + 9, 2 * CHANGES_MAX] {
-            let changes = Changes::default();
+            let changes = WatchBuffer::default();
             add(&changes, &vec!["other"; others_before]);
             let last = || changes.read(Bytes::from_static(b"mine")).last();
             let before = last();
@@ -354,7 +356,7 @@ mod tests {
 
     #[test]
     fn readers_can_be_woken_without_a_change() {
-        let changes = Changes::default();
+        let changes = WatchBuffer::default();
         let reading = changes.read(Bytes::from_static(b"lock"));
         for _ in 0..2 {
             changes.wake([Bytes::from_static(b"other")].into_iter());
@@ -366,7 +368,7 @@ mod tests {
 
     #[test]
     fn a_command_without_a_change_of_a_key_leaves_no_gap() {
-        let changes = Changes::default();
+        let changes = WatchBuffer::default();
         let reading = changes.read(Bytes::new());
         let mut seen = Revision::ZERO.into();
         assert_eq!(reading.after(&mut seen), None);
@@ -386,7 +388,7 @@ mod tests {
 
     #[test]
     fn a_reader_that_comes_from_a_newer_node_sees_no_change_twice() {
-        let changes = Changes::default();
+        let changes = WatchBuffer::default();
         add(&changes, &["k"]);
         let reading = changes.read(Bytes::new());
         // The reader has the first of two changes of revision 2.

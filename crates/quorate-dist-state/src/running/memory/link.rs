@@ -1,0 +1,171 @@
+//! [`MemoryLink`]: one process's connection to a [`MemoryStore`].
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_core::{BootClock, Clock as _, ConsistencyLevel, Unanswered};
+use quorate_kv::internal::{answer_query, check_query};
+use quorate_kv::{
+    Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Revision, Seen,
+    TicketState, UnknownOutcome,
+};
+use tokio::runtime::Handle;
+use tokio::task::yield_now;
+
+use super::{MemoryStore, MemoryWatch};
+use crate::running::{
+    Changes, Error, Link, LockQueue, Pools, QueuePlace, TakeLock, TakenLock, Turn, take_lock,
+};
+
+/// The [`Link`] of a handle from [`MemoryStore::connect`]. Each read and write yields once, so that concurrent callers
+/// interleave as they do over a network.
+#[derive(Debug, Clone)]
+pub struct MemoryLink {
+    store: MemoryStore,
+    seen: Arc<AtomicU64>,
+    pools: Pools,
+    runtime: Handle,
+}
+
+impl MemoryLink {
+    pub(super) fn new(store: MemoryStore) -> Self {
+        Self { store, seen: Arc::default(), pools: Pools::default(), runtime: Handle::current() }
+    }
+
+    fn saw(&self, revision: Revision) {
+        self.seen.fetch_max(revision.0, Ordering::Relaxed);
+    }
+}
+
+impl Link for MemoryLink {
+    type WriteError = NotDone;
+    type ReadError = NotDone;
+    type Released = Result<bool, NotDone>;
+    type Watch = MemoryWatch;
+
+    async fn write(
+        &self,
+        command: Command,
+        level: Option<ConsistencyLevel>,
+        _: Duration,
+    ) -> Result<Ran, NotDone> {
+        yield_now().await;
+        if command.op.state_machine_op().is_some() || matches!(command.op, Op::ExpireKeys { .. }) {
+            let why = "the shared state in memory does not accept this command".to_owned();
+            return Err(NotDone::Failed(Failure::Unsupported(why)));
+        }
+        match self.store.write(command) {
+            Ok((reply, log_id)) => {
+                self.saw(reply.revision().unwrap_or_default());
+                let reached = match level {
+                    Some(ConsistencyLevel::Strong) => ConsistencyLevel::Strong,
+                    _ => ConsistencyLevel::Quorum,
+                };
+                Ok(Ran { reply, log_id, reached, acked: Vec::new() })
+            }
+            Err(why) if why.is_unknown() => Err(NotDone::Unknown(UnknownOutcome::Session(why))),
+            Err(why) => Err(NotDone::Failed(Failure::Rejected(why))),
+        }
+    }
+
+    async fn read(
+        &self,
+        query: Query,
+        level: ReadLevel,
+        _: Duration,
+    ) -> Result<(Found, Revision), NotDone> {
+        yield_now().await;
+        let log = self.store.log();
+        check_query(&query, log.store.limits())
+            .map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
+        let revision = log.store.revision();
+        if matches!(level, ReadLevel::Session { seen } if seen > revision) {
+            return Err(NotDone::Failed(Failure::Behind));
+        }
+        self.saw(revision);
+        Ok((answer_query(&log.store, &query, log.time), revision))
+    }
+
+    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
+        take_lock(self, call).await
+    }
+
+    fn watch(&self, prefix: Bytes, seen: Seen) -> MemoryWatch {
+        MemoryWatch::new(self.store.clone(), prefix, seen)
+    }
+
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        Changes::new(self.watch(prefix, since), since)
+    }
+
+    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
+        let end = BootClock.now() + wait;
+        let reading = self.store.0.changes.read(Bytes::copy_from_slice(prefix.as_bytes()));
+        loop {
+            let mut hasher = DefaultHasher::new();
+            for holder in self.store.log().store.lock_image().holders(prefix.as_bytes()) {
+                holder.hash(&mut hasher);
+            }
+            reading.last().hash(&mut hasher);
+            // 0 is the number of a caller that has seen nothing.
+            let number = hasher.finish() | 1;
+            let left = end.since(BootClock.now());
+            if number != seen || left.is_zero() {
+                return Ok(number);
+            }
+            self.store.wait_for(&reading, left).await;
+        }
+    }
+
+    fn seen(&self) -> Revision {
+        Revision(self.seen.load(Ordering::Relaxed))
+    }
+
+    fn released(result: Result<bool, NotDone>) -> Self::Released {
+        result
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.runtime.spawn(task);
+    }
+
+    fn resends_writes(&self) -> bool {
+        false
+    }
+
+    fn read_error(error: NotDone) -> Error {
+        error.into()
+    }
+
+    fn pools(&self) -> Option<&Pools> {
+        Some(&self.pools)
+    }
+}
+
+impl LockQueue for MemoryLink {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+        let end = BootClock.now() + wait;
+        let name = Bytes::from(place.name.clone());
+        let reading = self.store.0.changes.read(name.clone());
+        loop {
+            let state = self.store.log().store.lock_image().state_of(&name, place.ticket);
+            let left = end.since(BootClock.now());
+            match state {
+                TicketState::Holds => return Ok(Turn::Holds { since: None, ttl: None }),
+                TicketState::Gone => return Ok(Turn::NotYet),
+                _ if left.is_zero() => return Ok(Turn::NotYet),
+                _ => self.store.wait_for(&reading, left).await,
+            }
+        }
+    }
+
+    fn lock_error(error: NotDone) -> LockError {
+        match error {
+            NotDone::Failed(failure) => LockError::Failed(failure),
+            NotDone::Unknown(_) => LockError::Unknown { waited: Duration::ZERO },
+        }
+    }
+}
