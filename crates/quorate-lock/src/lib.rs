@@ -2,7 +2,8 @@
 //!
 //! A [`Lock`] is the guard of a held lock, whose lease is renewed in the background until you release or drop it. A
 //! [`Job`] uses a lock to run work on one node, continuously, periodically or (with the `cron` feature) on a cron
-//! schedule. If that node fails, another takes over. [`Jobs`] lets operators list, pause, run and cancel jobs.
+//! schedule. If that node fails, another takes over. A [`Spread`] balances many jobs over the nodes, and
+//! [`Jobs`] lets operators list, pause, run and cancel jobs.
 //!
 //! Both work over any [`LockService`](quorate_core::LockService). `quorate` and `quorate-client` already provide them
 //! for a quorate cluster, so depend on this crate directly to use another backend, such as `quorate-postgres` or
@@ -86,7 +87,7 @@ pub use conformance::lock_service::{check_lock_service, check_lock_service_pair}
 pub use conformance::sources::{check_master_source, check_peer_source};
 pub use guard::{Keeper, Lock, hold, keep};
 pub use job::{
-    CurrentRun, Job, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun,
+    CurrentRun, Job, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, Spread,
 };
 #[cfg(feature = "cron")]
 pub use job::{Missed, Run, Scheduled, check_schedule};

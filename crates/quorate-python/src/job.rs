@@ -23,6 +23,7 @@ pub(crate) struct JobSettings {
     finish_within: f64,
     timeout: Option<f64>,
     attempts: Option<u32>,
+    spread: Option<String>,
 }
 
 #[pyfunction]
@@ -43,8 +44,12 @@ pub(crate) fn offer(
 }
 
 async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrower) -> CallResult {
-    let JobSettings { name, every, cron, zone, takeover, timeout, attempts, .. } = settings;
-    let mut job = state.job(name).takeover(seconds(takeover)).finish_within(NEVER);
+    let JobSettings { name, every, cron, zone, takeover, timeout, attempts, spread, .. } = settings;
+    let job = match spread {
+        Some(spread) => state.spread(spread).job(name),
+        None => state.job(name),
+    };
+    let mut job = job.takeover(seconds(takeover)).finish_within(NEVER);
     if let Some(every) = every {
         job = job.every(seconds(every));
     }

@@ -604,3 +604,36 @@ class Shutdown(JobCase):
         self.assertIn(b"can't connect", await soon(worker.process.stderr.readline()))
         await self.node("n2", bind=bind)
         await self.succeeds(worker)
+
+
+class Spreads(JobCase):
+    async def test_jobs_spread_over_a_node_and_a_blocking_client_and_return_when_it_stops(self):
+        running = set()
+
+        async def work(shard, run):
+            running.add(shard)
+            try:
+                await run.ends()
+            finally:
+                running.discard(shard)
+
+        shards = self.server.spread("shards")
+        jobs = [shards.job(f"shard/{n}", functools.partial(work, n)) for n in range(4)]
+        tasks = [asyncio.create_task(job.run()) for job in jobs]
+        await until(lambda: len(running) == 4)
+        source = """
+            def work(run):
+                os.write(1, b"begins\\n")
+                run.ends()
+            cluster = quorate.sync.connect(bind, timeout=40)
+            shards = cluster.spread("shards")
+            cluster.serve(*(shards.job(f"shard/{n}", work) for n in range(4)))"""
+        worker = await self.worker("blocking", source)
+        for _ in range(2):
+            await worker.line()
+        await until(lambda: len(running) == 2)
+        await self.succeeds(worker, signal.SIGTERM)
+        await until(lambda: len(running) == 4)
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)

@@ -32,7 +32,7 @@ pub mod product;
 use std::fmt;
 use std::time::Duration;
 
-/// The seeded bugs that this simulation finds: up to three for each invariant.
+/// The seeded bugs that this simulation finds: a few for each invariant.
 pub const MUTANTS: &[&str] = &[
     "can-stop-judges-raft",
     "downtime-extends-ttl",
@@ -44,6 +44,8 @@ pub const MUTANTS: &[&str] = &[
     "pause-keeps-requests",
     "program-outlives-role",
     "received-piece-zeroed",
+    "spread-keeps-dead-members",
+    "spread-never-hands-over",
     "streamed-replay-skips-commands",
     "summary-judges-raft",
     "transaction-reruns-unknown-commit",

@@ -52,6 +52,8 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("interruption-is-failure", 6, 3, &["jobs"]),
     ("failure-keeps-lock", 7, 41, &["jobs", "broken-machine"]),
     ("received-piece-zeroed", 7, 0, &["small-snapshots"]),
+    ("spread-keeps-dead-members", 7, 1, &["spread"]),
+    ("spread-never-hands-over", 7, 0, &["spread"]),
     ("downtime-extends-ttl", 8, 31, &["codes"]),
     ("update-restarts-ttl", 8, 1, &["codes"]),
 ];

@@ -52,6 +52,7 @@
 //! | watch or cache | a collection's `watch` yields each [`Event`], and `mirror` keeps a local [`Mirror`] |
 //! | lock | `state.lock(name, ttl)` returns a [`Lock`] that renews itself and carries a [`FencingToken`] |
 //! | run on one node | `state.job(name)` returns a [`Job`]; add `every` or `cron` for a schedule, and pass it to `runner.job(..)` |
+//! | balance many jobs | `state.spread(name).job(..)` |
 //! | stop | `state.runner()` runs your servers, jobs and tasks until SIGTERM; scripts and tests call `node.shutdown()` |
 //! | test | `connect("memory://")` needs no port or disk, and follows tokio's paused clock |
 //!
@@ -158,7 +159,7 @@ pub mod machine;
 pub mod jobs {
     pub use quorate_lock::{
         BoxedWork, CurrentRun, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun,
-        RunError, Runnable,
+        RunError, Runnable, Spread,
     };
     #[cfg(feature = "cron")]
     pub use quorate_lock::{Missed, Run, Scheduled};

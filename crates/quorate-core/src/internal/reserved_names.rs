@@ -56,6 +56,24 @@ pub fn job_commands(job: &str) -> String {
     format!("{JOB_PREFIX}{job}\0commands")
 }
 
+/// The prefix of the locks and the key of `spread`.
+#[must_use]
+pub fn spread_prefix(spread: &str) -> String {
+    format!("{PREFIX}spread/{spread}\0")
+}
+
+/// The key with the plan of `spread`.
+#[must_use]
+pub fn spread_plan(spread: &str) -> String {
+    format!("{}plan", spread_prefix(spread))
+}
+
+/// The lock that one member of `spread` holds.
+#[must_use]
+pub fn spread_member(spread: &str, slot: u32) -> String {
+    format!("{}member/{slot}", spread_prefix(spread))
+}
+
 /// The prefix of the locks and keys of a failover group. The default group has an empty name.
 #[must_use]
 pub fn failover_prefix(group: &str) -> String {

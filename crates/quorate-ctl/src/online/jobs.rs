@@ -1,5 +1,6 @@
 //! `quoratectl jobs`: lists and controls the jobs of the cluster.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -96,6 +97,7 @@ fn list(api: &Api, wait: Duration) -> Result<(), CommandError> {
     let jobs = rows(&answer["jobs"]);
     if !api.output.print_json(&answer) {
         print_jobs(jobs);
+        print_counts(jobs);
     }
     check(jobs)
 }
@@ -164,6 +166,18 @@ fn print_jobs(jobs: &[Value]) {
                 "{name}: its holder is still taking over, or runs an older release that ignores commands and limits"
             ));
         }
+    }
+}
+
+/// Shows how the jobs are spread.
+fn print_counts(jobs: &[Value]) {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for node in jobs.iter().filter_map(|job| job["node"].as_str()) {
+        *counts.entry(node).or_default() += 1;
+    }
+    if jobs.len() > 1 && !counts.is_empty() {
+        let counts = counts.iter().map(|(node, count)| format!("{count} on {}", printable(node)));
+        print_line(&format!("\n{} jobs: {}", jobs.len(), Vec::from_iter(counts).join(", ")));
     }
 }
 

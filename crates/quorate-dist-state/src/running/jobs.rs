@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_core::BoxFuture;
-use quorate_lock::{Job, Jobs};
+use quorate_lock::{Job, Jobs, Spread};
 
 use super::State;
 use super::deprecated::LinkHooks;
@@ -17,11 +17,20 @@ impl<L: Link> State<L> {
     /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/jobs.md` has
     /// examples.
     pub fn job(&self, name: impl AsRef<str>) -> Job<Self> {
-        let job = Job::new(self.for_lock(), name);
+        let job = self.pools().jobs().include(Job::new(self.for_lock(), name));
         match self.link.node_here() {
             Some(node) => job.on(node.as_str()),
             None => job,
         }
+    }
+
+    /// A set of jobs that spread evenly over the processes that offer them. A process whose critical check fails gets none
+    /// of them, unless all others fail too.
+    pub fn spread(&self, name: impl AsRef<str>) -> Spread<Self> {
+        let lifecycle = self.lifecycle();
+        let is_healthy = Arc::new(move || lifecycle.is_healthy());
+        let state = self.delaying_stop(false);
+        self.pools().jobs().spread(name.as_ref(), is_healthy, move |job| state.job(job))
     }
 
     /// Lists and controls the jobs of the cluster.

@@ -3,6 +3,8 @@
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, OnceLock};
 
+use quorate_lock::internal::ProcessJobs;
+
 use super::collection::unknown_fields::warnings::FieldWarnings;
 use super::contention::claims::Claims;
 use super::contention::turns::Turns;
@@ -31,6 +33,7 @@ struct Shared {
     claims: Claims,
     next_check: NextCheck,
     field_warnings: FieldWarnings,
+    jobs: ProcessJobs,
 }
 
 // A caller's code never runs in the middle of a change to the pools, so a panic leaves them intact.
@@ -90,6 +93,10 @@ impl Pools {
         &self.shared.turns
     }
 
+    pub(super) fn jobs(&self) -> &ProcessJobs {
+        &self.shared.jobs
+    }
+
     pub(super) fn claims(&self) -> &Claims {
         &self.shared.claims
     }
@@ -110,6 +117,7 @@ pub fn new_pools(
         claims: Claims::default(),
         next_check: NextCheck::default(),
         field_warnings: FieldWarnings::default(),
+        jobs: ProcessJobs::default(),
     };
     Pools { lifecycle: Lifecycle::new(steps, hooks), shared: Arc::new(shared), are_spare: false }
 }

@@ -9,6 +9,10 @@ use quorate_core::{BootClock, Clock as _, FencingToken, Instant, Lease, LockServ
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+use super::clocks::wall_clock;
+use super::record::Record;
+use super::rules::has_just_failed;
+use super::spread::placement::Placement;
 use super::store_retries::RetryingStore;
 use crate::change_hints::ChangeHints;
 use crate::guard::{Lock, RELEASE_WITHIN, keep_until};
@@ -31,12 +35,13 @@ enum Order {
 
 impl<S: LockService + Clone + 'static> JobLock<S> {
     /// Waits for the lock of the job. Each acquisition needs a new `owner`. When the lock becomes free, other nodes get
-    /// `head_start` to take it first.
+    /// `head_start` to take it first. In a spread, so does the job's home.
     pub(super) async fn acquire(
         store: &RetryingStore<S>,
         owner: String,
         ttl: Duration,
         head_start: Duration,
+        placement: Option<&Placement>,
     ) -> Result<Self, Unanswered> {
         let claim = Claim {
             store: store.clone(),
@@ -49,14 +54,20 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
         let hints = ChangeHints::default();
         let mut seen = 0;
         loop {
-            if let Some(job_lock) = claim.clone().try_in_task().await? {
+            // The plan may change during the try, and a new home has not had its chance yet.
+            let other_home = placement.and_then(Placement::other_home);
+            if claim.may_try(placement).await?
+                && let Some(job_lock) = claim.clone().try_in_task().await?
+            {
+                if let Some(placement) = placement {
+                    placement.acquired(other_home);
+                }
                 return Ok(job_lock);
             }
             // Wait until the lock looks free before the next try, because a read is cheaper than a failed acquisition.
             loop {
                 seen = hints.wait(service, &claim.name, seen, ttl).await?;
-                let holder = store.patiently(|| service.holder(&claim.name)).await?;
-                if holder.is_none_or(|(owner, _)| owner == claim.owner) {
+                if claim.looks_free().await? {
                     break;
                 }
             }
@@ -91,6 +102,37 @@ struct Claim<S> {
 }
 
 impl<S: LockService + Clone + 'static> Claim<S> {
+    async fn looks_free(&self) -> Result<bool, Unanswered> {
+        let holder = self.store.patiently(|| self.store.service.holder(&self.name)).await?;
+        Ok(holder.is_none_or(|(owner, _)| owner == self.owner))
+    }
+
+    /// Leaves a free lock to the job's home for a while, unless an attempt has just failed, perhaps there.
+    async fn may_try(&self, placement: Option<&Placement>) -> Result<bool, Unanswered> {
+        let Some(placement) = placement.filter(|placement| !placement.is_home()) else {
+            return Ok(true);
+        };
+        tokio::select! {
+            biased;
+            is_free = self.until_home_has_tried() => is_free,
+            () = placement.leave_lock_to_home() => self.looks_free().await,
+        }
+    }
+
+    /// Returns `false` once the lock is taken, and `true` if it is free because an attempt has just failed.
+    async fn until_home_has_tried(&self) -> Result<bool, Unanswered> {
+        let hints = ChangeHints::default();
+        let mut seen = 0;
+        while self.looks_free().await? {
+            let (text, _) = self.store.read(&reserved_names::job_record(&self.store.job)).await?;
+            if Record::parse(&text).is_ok_and(|record| has_just_failed(&record, wall_clock())) {
+                return Ok(true);
+            }
+            seen = hints.wait(&self.store.service, &self.name, seen, self.ttl).await?;
+        }
+        Ok(false)
+    }
+
     /// Tries in a task, so that the lock is released if this future is dropped while the outcome is unknown.
     async fn try_in_task(self) -> Result<Option<JobLock<S>>, Unanswered> {
         let (mut caller, result) = oneshot::channel();

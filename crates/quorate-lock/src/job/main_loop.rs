@@ -1,10 +1,10 @@
 //! The loop of every job: it waits for the lock, and then carries out what the [`Rules`] decide.
 
-use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use quorate_core::internal::reserved_names;
 use quorate_core::{LockService, Unanswered, entropy, mutant};
 use tokio::sync::{Notify, watch};
@@ -13,11 +13,13 @@ use tracing::Instrument as _;
 
 use super::clocks::{Clocks, warn_of_fast_holder};
 use super::commands::Commands;
+use super::index::JobIndex;
 use super::job_lock::JobLock;
 use super::owner_name::owner_name;
 use super::record::{OpenRun, Outcome, Record};
 use super::record_writer::{RecordError, RecordWriter, Stored};
 use super::rules::{Inherited, Order, Rules, Schedule, Step, obsolete_retry};
+use super::spread::placement::{HOME_HEAD_START, Placement};
 use super::store_retries::{RetryingStore, edit, parse_or_default};
 use super::{Job, Readiness};
 use crate::change_hints::ChangeHints;
@@ -41,10 +43,13 @@ where
     F: FnMut(Attempt<S>) -> W + Send,
     W: Future<Output = Result<(), String>> + Send,
 {
-    let Job { service, name, node, ttl, timeout, finish_within, until, ready, .. } = job;
+    let Job {
+        service, name, node, ttl, timeout, finish_within, index, spread, until, ready, ..
+    } = job;
     let ready = ready.into_inner().unwrap_or_else(PoisonError::into_inner);
     let default = if rules.is_continuous() { RESTART } else { FINISH_WITHIN };
     let finish_within = finish_within.unwrap_or(default);
+    let placement = spread.as_ref().map(|spread| spread.offer(&name, service.clone()));
     let store = RetryingStore::new(service, &name);
     let offer = Offer {
         store,
@@ -53,6 +58,8 @@ where
         ttl,
         timeout,
         finish_within,
+        index,
+        placement,
         is_stopping: watch::Sender::new(false),
     };
     let signal = until.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -65,6 +72,9 @@ where
             () = offer.store.service.stopping() => {}
         }
         offer.is_stopping.send_replace(true);
+        if let Some(placement) = &offer.placement {
+            placement.withdraw();
+        }
         pending().await
     };
     let ended = tokio::select! {
@@ -72,6 +82,9 @@ where
         never = shutdown => never,
         ended = Box::pin(offer.serve(&mut work, ready)) => ended,
     };
+    if let Some(placement) = offer.placement {
+        placement.leave().await;
+    }
     match ended {
         Ok(()) if is_signalled => Ok(()),
         Ok(()) | Err(Unanswered::Stopped) => offer.store.service.stopped().await,
@@ -87,6 +100,9 @@ struct Offer<S> {
     ttl: Duration,
     timeout: Option<Duration>,
     finish_within: Duration,
+    index: Arc<JobIndex>,
+    /// `None` unless the job is part of a spread.
+    placement: Option<Placement>,
     is_stopping: watch::Sender<bool>,
 }
 
@@ -100,6 +116,7 @@ impl<S: LockService + Clone + 'static> Offer<S> {
         let instance = entropy();
         let mut clocks = Clocks::new();
         let mut pause = Duration::ZERO;
+        let mut _announced = None;
         for number in 0_u64.. {
             let acquire = async {
                 if !pause.is_zero() {
@@ -108,11 +125,13 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 ready().await;
                 if number == 0 {
                     self.check_name().await?;
+                    _announced = Some(self.index.announce(&self.store.job));
                 }
                 let owner = owner_name(self.node.as_deref(), instance, number);
                 // Otherwise two broken nodes could pass the job back and forth, past a healthy one that is slower.
                 let head_start = if pause.is_zero() { Duration::ZERO } else { HEAD_START };
-                JobLock::acquire(&self.store, owner, self.ttl, head_start).await
+                JobLock::acquire(&self.store, owner, self.ttl, head_start, self.placement.as_ref())
+                    .await
             };
             let job_lock = tokio::select! {
                 biased;
@@ -147,6 +166,19 @@ impl<S: LockService + Clone + 'static> Offer<S> {
         // A store of its own, so that a refusal of the lock still counts as that of the first call.
         let store = RetryingStore::new(self.store.service.clone(), &self.store.job);
         store.read(&reserved_names::job_commands(&store.job)).await.map(drop)
+    }
+
+    /// How long a holder that distrusts its clock stays away. The others first wait for the job's home, which it may be.
+    fn pause_after_doubt(&self) -> Duration {
+        if self.placement.is_some() { YIELD_FOR + HOME_HEAD_START } else { YIELD_FOR }
+    }
+
+    /// Returns when the job should move to its home, if it `may_move` now.
+    async fn handover(&self, may_move: bool) {
+        match &self.placement {
+            Some(placement) if may_move => placement.handover().await,
+            _ => pending().await,
+        }
     }
 
     async fn stopping(&self) {
@@ -245,11 +277,8 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
 
     /// Adds the job to the index.
     async fn register(&self) -> Result<(), Unanswered> {
-        let store = &self.offer.store;
-        let add = |names: &mut BTreeSet<String>| {
-            names.insert(self.job().to_owned());
-        };
-        store.patiently(|| Box::pin(edit(&store.service, reserved_names::JOB_INDEX, add))).await
+        let Offer { store, index, .. } = self.offer;
+        store.patiently(|| Box::pin(index.register(&store.service, self.job()))).await
     }
 
     /// Notifies `commands_changed` whenever the commands may have changed. Returns only on an error.
@@ -294,16 +323,18 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         let Some(taken_over) = self.while_held(self.take_over(clocks)).await else {
             return Ok(Duration::ZERO);
         };
-        let Some(writer) = taken_over? else { return Ok(YIELD_FOR) };
+        let Some(writer) = taken_over? else { return Ok(self.offer.pause_after_doubt()) };
         let writer = Arc::new(writer);
         while let Some(commands) = self.while_held(self.commands()).await {
             let commands = commands?;
             let before = writer.record().await;
-            if self.job_lock.guard.is_ending() {
+            let is_between_runs = before.run.is_none();
+            let must_move = self.offer.handover(is_between_runs).now_or_never().is_some();
+            if self.job_lock.guard.is_ending() || must_move {
                 break;
             }
             if clocks.should_yield(self.job(), &self.offer.rules, &before, commands) {
-                return Ok(YIELD_FOR);
+                return Ok(self.offer.pause_after_doubt());
             }
             if let Some(due) = obsolete_retry(&before, commands) {
                 let dropped = self.edit_commands(move |commands| commands.drop_retry(due));
@@ -313,7 +344,9 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             let mut after = before.clone();
             let step = self.offer.rules.next_step(&mut after, commands, clocks.read());
             let after_step = match step {
-                Step::Wait(wait) if after == before => self.idle(wait, clocks).await,
+                Step::Wait(wait) if after == before => {
+                    self.idle(wait, is_between_runs, clocks).await
+                }
                 Step::Wait(_) | Step::Attempt => {
                     let decision = Decision { step, before, after };
                     let carried_out = self.carry_out(decision, &writer, work, clocks);
@@ -329,11 +362,12 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         Ok(Duration::ZERO)
     }
 
-    /// Waits until `wait` has passed, a new command arrives, or the wall clock jumps.
-    async fn idle(&self, wait: Duration, clocks: &mut Clocks) -> AfterStep {
+    /// Waits until `wait` has passed, a new command arrives, the wall clock jumps, or the job must move.
+    async fn idle(&self, wait: Duration, is_between_runs: bool, clocks: &mut Clocks) -> AfterStep {
         tokio::select! {
             biased;
             () = self.job_lock.guard.told_to_end_or_lost() => AfterStep::Release,
+            () = self.offer.handover(is_between_runs) => AfterStep::Release,
             () = self.commands_changed.notified() => AfterStep::Keep,
             () = clocks.sleep(wait) => AfterStep::Keep,
         }
@@ -457,7 +491,11 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         };
         let span = tracing::info_span!("quorate.job", name = self.job(), attempt = run.attempt);
         let interrupted = async {
-            lock.told_to_end().await;
+            tokio::select! {
+                biased;
+                () = lock.told_to_end() => {}
+                () = self.offer.handover(self.offer.rules.is_continuous()) => self.job_lock.end(),
+            }
             sleep(*finish_within).await;
         };
         let timed_out = async {

@@ -11,6 +11,7 @@ mod command_model;
 mod commands;
 #[cfg(feature = "cron")]
 mod cron;
+mod index;
 mod job_lock;
 mod main_loop;
 mod offered_names;
@@ -20,10 +21,12 @@ pub(crate) mod problems;
 mod record;
 mod record_writer;
 mod rules;
+pub(crate) mod spread;
 mod status;
 mod store_retries;
 
 use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -34,6 +37,7 @@ use quorate_core::{Asked, BoxFuture, LockService, Unanswered};
 pub use self::cron::scheduled::{Scheduled, check_schedule};
 #[cfg(feature = "cron")]
 pub use self::cron::steps::Run;
+use self::index::JobIndex;
 use self::main_loop::Attempt;
 use self::offered_names::OfferedName;
 pub use self::operator::{JobError, Jobs};
@@ -41,6 +45,8 @@ pub use self::record::{Outcome, PastRun};
 #[cfg(feature = "cron")]
 pub use self::rules::missed_runs::Missed;
 use self::rules::{Rules, Schedule};
+pub use self::spread::Spread;
+use self::spread::SpreadShare;
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
 use crate::guard::Lock;
 use crate::paused_time::check_interval;
@@ -59,10 +65,16 @@ pub struct Job<S> {
     timeout: Option<Duration>,
     attempts: Option<u32>,
     finish_within: Option<Duration>,
+    index: Arc<JobIndex>,
+    spread: Option<Arc<SpreadShare>>,
     /// These two are in a mutex only so that a job stays `Sync`.
     until: Mutex<Option<BoxFuture<'static, ()>>>,
     ready: Mutex<Readiness>,
 }
+
+// No code of a caller runs while the index or a spread is locked, so a panic leaves them intact.
+impl<S: UnwindSafe> UnwindSafe for Job<S> {}
+impl<S: RefUnwindSafe> RefUnwindSafe for Job<S> {}
 
 /// Returns a future that completes once the work can be called.
 type Readiness = Box<dyn FnMut() -> BoxFuture<'static, ()> + Send>;
@@ -90,6 +102,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
             timeout: None,
             attempts: None,
             finish_within: None,
+            index: Arc::default(),
+            spread: None,
             until: Mutex::new(None),
             ready: Mutex::new(Box::new(|| Box::pin(async {}))),
         }
@@ -175,6 +189,14 @@ impl<S: LockService + Clone + 'static> Job<S> {
     {
         let schedule = self.every.map_or(Schedule::Continuous, Schedule::Every);
         self.offer(schedule, move |attempt: Attempt<S>| described(work(attempt.lock)))
+    }
+
+    fn listed_by(self, index: Arc<JobIndex>) -> Self {
+        Self { index, ..self }
+    }
+
+    fn in_spread(self, spread: Arc<SpreadShare>) -> Self {
+        Self { spread: Some(spread), ..self }
     }
 
     async fn offer<F, W>(self, schedule: Schedule, work: F) -> Result<(), Unanswered>

@@ -12,6 +12,7 @@ mod partial_outages;
 mod renewals;
 mod scheduled;
 mod sources;
+mod spread;
 
 #[path = "../../../quorate-core/tests/support/clocks.rs"]
 mod clocks;

@@ -19,6 +19,7 @@ from ._locks import Lock, Run
 from ._merged import Merged
 from ._mirror import JsonMirror, Mirror
 from ._node import Failover, Node
+from ._spread import Spread
 from ._status import Component, FailoverStatus, Health, Info, Leader, Move, Replication
 from ._transactions import JsonTx, Tx
 from ._watch import Change, Gap, Watch
@@ -56,6 +57,7 @@ __all__ = [
     "PastRun",
     "Replication",
     "Run",
+    "Spread",
     "Tx",
     "Unknown",
     "Watch",

@@ -16,6 +16,7 @@ from ._keys import Keys
 from ._locks import Lock, LockRequest
 from ._mirror import Mirror
 from ._mirror_cache import Mirrors
+from ._spread import Spread
 from ._watch import Watch
 
 
@@ -109,10 +110,17 @@ class Client(Keys):
         Another process continues `takeover` after a crash. At a shutdown, a run has
         `finish_within` to end.
         """
-        _arguments.function("work", work, "run")
         settings = _runs.JobSettings(
             name, every, cron, zone, takeover, finish_within, timeout, attempts
         )
+        return self._job(settings, work)
+
+    def spread(self, name: str) -> Spread:
+        """A set of jobs that spread evenly over the processes that offer them."""
+        return Spread(name, self._job)
+
+    def _job(self, settings: _runs.JobSettings, work: _jobs.Work) -> _jobs.Job:
+        _arguments.function("work", work, "run")
 
         def offer() -> _native.Call:
             return self._state().job(settings, self._max_stall)

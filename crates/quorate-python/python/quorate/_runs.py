@@ -39,6 +39,7 @@ class JobSettings:
     finish_within: float = 10
     timeout: float | None = None
     attempts: int | None = None
+    spread: str | None = None
 
     def __post_init__(self) -> None:
         _arguments.text("name", self.name)

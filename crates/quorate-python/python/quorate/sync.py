@@ -26,6 +26,7 @@ from ._sync_keys import JsonKeys, Keys, Watch
 from ._sync_locks import Lock, LockRequest, Run
 from ._sync_mirror import JsonMirror, Mirror
 from ._sync_registration import Registration
+from ._sync_spread import Spread
 from ._sync_transactions import JsonTx, Tx
 
 __all__ = [
@@ -40,6 +41,7 @@ __all__ = [
     "Mirror",
     "Registration",
     "Run",
+    "Spread",
     "Tx",
     "Watch",
     "connect",
@@ -112,10 +114,17 @@ class Client(Keys):
         attempts: int | None = None,
     ) -> Job:
         """See `quorate.Client.job`. Call `start` on the result in each worker, or `serve` it."""
+        settings = JobSettings(name, every, cron, zone, takeover, finish_within, timeout, attempts)
+        return self._job(settings, work)
+
+    def spread(self, name: str) -> Spread:
+        """See `quorate.Client.spread`."""
+        return Spread(name, self._job)
+
+    def _job(self, settings: JobSettings, work: Callable[[Run], object]) -> Job:
         _arguments.function("work", work, "run")
         if inspect.iscoroutinefunction(work):
             raise TypeError("work must be a plain function: for async ones, use quorate.connect")
-        settings = JobSettings(name, every, cron, zone, takeover, finish_within, timeout, attempts)
         return Job(settings, work, self._connection)
 
     def serve(self, *jobs: Job) -> None:

@@ -30,6 +30,8 @@ pub(super) const IMPORTS: &str = "imports";
 pub(super) const TRANSFERS: &str = "transfers";
 /// Login codes that expire.
 pub(super) const CODES: &str = "codes";
+/// Shards that spread over the pods.
+pub(super) const SPREAD: &str = "spread";
 
 // The kinds of steps.
 pub(super) const STOPS: &str = "stops";
@@ -76,4 +78,5 @@ pub const OPTIONS: &[&str] = &[
     SMALL_SNAPSHOTS,
     TRANSFERS,
     CODES,
+    SPREAD,
 ];

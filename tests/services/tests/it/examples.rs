@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate::jobs::JobState;
 use quorate::{Config, Node};
 use quorate_sim::service::Me;
 use quorate_sim::{Hunt, service};
@@ -17,6 +18,9 @@ mod primary;
 #[path = "../../../../examples/examples/rolling_update.rs"]
 #[allow(dead_code, reason = "the simulation replaces `main`")]
 mod rolling_update;
+#[path = "../../../../examples/examples/tenants.rs"]
+#[allow(dead_code, reason = "the test replaces `main`")]
+mod tenants;
 
 /// Whether the example has written its key, as a node sees it.
 async fn wait_for(key: &str, node: Node, me: Me<bool>) {
@@ -55,6 +59,34 @@ fn the_job_runs() {
 fn one_process_becomes_primary() {
     let hunt = writes("primary/works", primary::run);
     assert!(hunt.found.is_none(), "{hunt}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn tenants_come_and_go_on_two_instances() {
+    let store = quorate::parts::MemoryStore::new();
+    let [first, second, operator] = [(); 3].map(|()| quorate::parts::adopt(store.connect()));
+    let tenants = operator.collection::<bool>("tenant/");
+    let held = async || {
+        sleep(Duration::from_secs(1)).await;
+        let jobs = operator.jobs().list().await.unwrap().into_iter();
+        Vec::from_iter(jobs.filter(|job| job.state == JobState::Running).map(|job| job.name))
+    };
+    let leaving = tokio::spawn(tenants::follow_tenants(first.clone()));
+    tokio::spawn(tenants::follow_tenants(second));
+    for tenant in ["ada", "bob", "cy"] {
+        tenants.set(tenant, &true).await.unwrap();
+    }
+    assert_eq!(held().await, ["tenant/ada", "tenant/bob", "tenant/cy"]);
+    tenants.delete("bob").await.unwrap();
+    assert_eq!(held().await, ["tenant/ada", "tenant/cy"]);
+
+    let tokens = operator.collection::<u64>("token/");
+    let before = tokens.list().await.unwrap();
+    first.runner().run_until(async {}).await.unwrap();
+    leaving.await.unwrap().unwrap();
+    assert_eq!(held().await, ["tenant/ada", "tenant/cy"]);
+    let after = tokens.list().await.unwrap();
+    assert_eq!(after.iter().filter(|(tenant, token)| before[*tenant] != **token).count(), 1);
 }
 
 /// The orders that clients know to be taken, and those that the primary has lost.

@@ -167,7 +167,7 @@ fn the_name_and_the_error_of_a_job_stay_text() {
     runtime.spawn(client.job("idle").on("<u>host").cron(FAR_AWAY, "UTC").try_run(async |_| Ok(())));
     cluster.until(|| runtime.block_on(client.jobs().run_now(NAME)).ok());
     let url = format!("http://{}/", cluster.api_address(0));
-    assert_shows(&program, &url, &[NAME, ERROR, "<u>host"]);
+    assert_shows(&program, &url, &[NAME, ERROR, "<u>host", "Jobs per instance"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,6 +7,7 @@ mod commands;
 mod failures;
 pub(crate) mod operators;
 mod past;
+mod spread;
 mod steps;
 mod without_node;
 
@@ -138,7 +139,8 @@ pub(crate) async fn play(store: impl LockService + 'static) {
     while store.holder("ready").await.is_err() {
         sleep(POLL).await;
     }
-    let all = [past::scenes(), steps::scenes(), commands::scenes(), failures::scenes()];
+    let all =
+        [past::scenes(), steps::scenes(), commands::scenes(), failures::scenes(), spread::scenes()];
     let start = |(name, scene): (_, fn(_) -> _)| {
         let scene = scene(Scene { store: store.clone(), name, offers: JoinSet::new() });
         (name, tokio::spawn(timeout(PATIENCE * 2, scene)))

@@ -51,3 +51,20 @@ fn an_operator_controls_the_job_of_a_client() {
     shows(&["forget", NAME], 0, "is forgotten");
     assert!(!jobs(&[]).1.contains("shop"));
 }
+
+#[test]
+fn the_list_counts_the_jobs_of_each_instance() {
+    let cluster = Cluster::start(ClusterOptions::of(1)).unwrap();
+    cluster.ready();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let client = quorate_client::Client::builder().cluster_name("test");
+    let client = runtime.block_on(client.connect([cluster.cluster_address(0)])).unwrap();
+    for (job, node) in [("x", "a"), ("y", "b"), ("z", "a")] {
+        runtime
+            .spawn(client.job(job).on(node).cron(super::FAR_AWAY, "UTC").try_run(async |_| Ok(())));
+    }
+    cluster.until(|| {
+        let listed = quoratectl(cluster.api_address(0), &["jobs"]).stdout;
+        listed.ends_with(b"\n3 jobs: 2 on a, 1 on b\n").then_some(())
+    });
+}

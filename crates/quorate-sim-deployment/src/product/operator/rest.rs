@@ -8,7 +8,7 @@ use quorate::parts::{PeerSource as _, Registry};
 use tokio::time::sleep;
 
 use super::{Checked, FailedCheck, Operator, REPLICAS, failing_checks, planned_stops};
-use crate::product::options::{CLIENT, JOBS, LOCKS, PRIMARY, REGISTRATION};
+use crate::product::options::{CLIENT, JOBS, LOCKS, PRIMARY, REGISTRATION, SPREAD};
 use crate::product::service::VISITS;
 use crate::product::world::pods::Kind;
 use crate::product::world::work::Name;
@@ -29,6 +29,7 @@ pub(super) async fn come_to_rest(operator: &mut Operator) -> Checked {
         expect_work(operator, since).await,
         expect_requested_run(operator).await,
         expect_registrations(operator).await,
+        expect_settled_shards(operator).await,
         expect_tidy_registry(operator).await,
         expect_convergence(operator).await,
         failing_checks::expect_role_to_follow(operator).await,
@@ -102,6 +103,21 @@ async fn expect_registrations(operator: &Operator) -> Checked {
     operator
         .expect((Invariant::Rest, "the registrations follow the pods"), PATIENCE, are_registered)
         .await
+}
+
+/// The shards must be balanced, and then stay where they are for longer than any member needs to settle.
+async fn expect_settled_shards(operator: &Operator) -> Checked {
+    if !operator.world.has(SPREAD) {
+        return Ok(());
+    }
+    let kind = if operator.world.has(CLIENT) { Kind::App } else { Kind::Node };
+    let are_settled = |world: &World| {
+        let pods = world.pods.running(kind);
+        world.clusters.current().is_some_and(|cluster| world.shards.are_balanced(cluster, &pods))
+            && world.shards.moved_at() + seconds(12) < world.conditions.now()
+    };
+    // A shard that its home didn't take in time returns after a minute, or two the second time.
+    operator.expect((Invariant::Rest, "the shards settle evenly"), PATIENCE * 2, are_settled).await
 }
 
 /// Another cluster may get the addresses of retired pods, so the registry must forget them.

@@ -8,6 +8,7 @@ mod jobs;
 mod node;
 mod readers;
 mod requests;
+mod shards;
 mod transfers;
 
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 
 use super::Outside;
-use super::options::{CLIENT, CODES, JOBS, PRIMARY, READERS, REGISTRATION, TRANSFERS};
+use super::options::{CLIENT, CODES, JOBS, PRIMARY, READERS, REGISTRATION, SPREAD, TRANSFERS};
 use super::world::pods::{Container, Exec, Kind, PodId, Probe, Template};
 use super::world::{FIRST_DAY, Invariant, Shared, millis, seconds};
 pub(super) use check::has_checks;
@@ -267,6 +268,9 @@ impl Service {
         }
         if world.has(JOBS) {
             runner = jobs::add_jobs(runner, &self);
+        }
+        if world.has(SPREAD) {
+            runner = shards::add_shards(runner, &self);
         }
         if world.has(PRIMARY) {
             runner = jobs::add_primary(runner, &self, failover);

@@ -8,6 +8,7 @@ pub(super) mod data;
 mod findings;
 pub(super) mod job_status;
 pub(super) mod pods;
+pub(super) mod shards;
 pub(super) mod trap;
 pub(super) mod work;
 
@@ -32,6 +33,7 @@ pub(super) use findings::{Action, Findings, Invariant};
 use job_status::JobStatusChecks;
 pub(super) use pods::{GRACE_PERIOD, SEATS};
 use pods::{PodId, Pods};
+use shards::Shards;
 use trap::Trap;
 use work::Works;
 
@@ -81,6 +83,7 @@ pub(super) struct World {
     pub(super) data: Data,
     pub(super) bank: Bank,
     pub(super) codes: Codes,
+    pub(super) shards: Shards,
     /// The outside store, for registries and for the primary.
     pub(super) store: MemoryLocks,
     /// What the critical check finds on each pod that is not healthy.

@@ -1,0 +1,151 @@
+//! [`Placement`]: tells the loop of one job when to take the lock, and when to hand it over.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_core::{BootClock, Clock as _, Instant, mutant};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use super::member::{Home, Homes, LEAVE_WITHIN, Offers};
+use super::plan::MemberId;
+
+/// What the jobs of one process share with its member. Dropping it ends the member.
+#[derive(Debug)]
+pub(super) struct Roster {
+    pub(super) offers: watch::Sender<Offers>,
+    pub(super) homes: watch::Receiver<Homes>,
+    pub(super) member: JoinHandle<()>,
+}
+
+/// One job's offer to its spread.
+pub(crate) struct Placement {
+    roster: Arc<Roster>,
+    offer: Mutex<Option<Offered>>,
+    job: String,
+    stay: Mutex<Stay>,
+}
+
+/// Keeps a job in the offers.
+struct Offered {
+    roster: Arc<Roster>,
+    job: String,
+}
+
+/// The latest time that this process has had the job's lock.
+#[derive(Default)]
+struct Stay {
+    /// The other member that was the home when this process took the lock. It has failed the job, or didn't take it.
+    in_place_of: Option<MemberId>,
+    /// How many stays in a row before this one were in its place.
+    repeats: u32,
+    /// When the job returns to that home.
+    until: Option<Instant>,
+}
+
+impl Placement {
+    pub(super) fn new(roster: Arc<Roster>, job: &str) -> Self {
+        roster.offers.send_modify(|offers| *offers.entry(job.to_owned()).or_default() += 1);
+        let offer = Offered { roster: Arc::clone(&roster), job: job.to_owned() };
+        Self { roster, offer: Mutex::new(Some(offer)), job: job.to_owned(), stay: Mutex::default() }
+    }
+
+    pub(crate) fn is_home(&self) -> bool {
+        self.home() == Some(Home::Here)
+    }
+
+    /// The home, if it is another member.
+    pub(crate) fn other_home(&self) -> Option<MemberId> {
+        match self.home()? {
+            Home::Elsewhere(home) => Some(home),
+            Home::Here => None,
+        }
+    }
+
+    fn home(&self) -> Option<Home> {
+        self.roster.homes.borrow().get(&self.job).copied()
+    }
+
+    /// Gives the home its head start for a free lock. Returns early if this process becomes the home.
+    pub(crate) async fn leave_lock_to_home(&self) {
+        self.wait_until(HOME_HEAD_START, || self.is_home()).await;
+    }
+
+    /// This process has taken the job's lock, perhaps in place of its home.
+    pub(crate) fn acquired(&self, in_place_of: Option<MemberId>) {
+        let mut stay = self.stay.lock();
+        let repeats =
+            if stay.in_place_of == in_place_of { stay.repeats.saturating_add(1) } else { 0 };
+        *stay = Stay { in_place_of, repeats, until: None };
+    }
+
+    /// Whether the holder should hand the job over. The time until it returns to a home that didn't run it counts from the
+    /// first call, so that the job gets to run here first.
+    pub(crate) fn is_handover_due(&self) -> bool {
+        let return_at = self.return_at();
+        let Some(home) = self.other_home() else { return false };
+        let is_new_home = self.stay.lock().in_place_of != Some(home);
+        (is_new_home || BootClock.now() >= return_at) && !mutant!("spread-never-hands-over")
+    }
+
+    /// Returns when [the handover is due](Self::is_handover_due). This is cancel safe.
+    pub(crate) async fn handover(&self) {
+        let until_return = self.return_at().since(BootClock.now());
+        self.wait_until(until_return, || self.is_handover_due()).await;
+        while !self.is_handover_due() {
+            self.wait_until(RETURN_AFTER_MAX, || self.is_handover_due()).await;
+        }
+    }
+
+    fn return_at(&self) -> Instant {
+        let mut stay = self.stay.lock();
+        let pause = RETURN_AFTER.saturating_mul(2_u32.saturating_pow(stay.repeats));
+        *stay.until.get_or_insert_with(|| BootClock.now() + pause.min(RETURN_AFTER_MAX))
+    }
+
+    /// Waits for at most `max`, and checks `is_done` whenever the homes change.
+    async fn wait_until(&self, max: Duration, is_done: impl Fn() -> bool) {
+        let mut homes = self.roster.homes.clone();
+        let done = async {
+            homes.mark_unchanged();
+            while !is_done() {
+                if homes.changed().await.is_err() {
+                    std::future::pending::<()>().await;
+                }
+            }
+        };
+        let _ = timeout(max, done).await;
+    }
+
+    /// The job is shutting down, so it needs another home.
+    pub(crate) fn withdraw(&self) {
+        self.offer.lock().take();
+    }
+
+    /// The last job of a spread waits until its member has left, because the process may exit next.
+    pub(crate) async fn leave(self) {
+        self.withdraw();
+        if let Some(Roster { offers, member, .. }) = Arc::into_inner(self.roster) {
+            drop(offers);
+            let _ = timeout(LEAVE_WITHIN, member).await;
+        }
+    }
+}
+
+impl Drop for Offered {
+    fn drop(&mut self) {
+        self.roster.offers.send_modify(|offers| match offers.get_mut(&self.job) {
+            Some(count @ 2..) => *count -= 1,
+            _ => drop(offers.remove(&self.job)),
+        });
+    }
+}
+
+/// How long the others leave a free lock to the job's home.
+pub(crate) const HOME_HEAD_START: Duration = Duration::from_secs(5);
+
+/// How long a job stays away from a home that didn't run it. This doubles each time, up to the longest pause of a retry.
+const RETURN_AFTER: Duration = Duration::from_secs(60);
+const RETURN_AFTER_MAX: Duration = Duration::from_secs(300);

@@ -1,0 +1,314 @@
+//! Jobs that spread over the instances, under tokio's paused clock.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_core::LockService as _;
+use quorate_core::internal::reserved_names;
+use quorate_lock::internal::ProcessJobs;
+use quorate_lock::{Job, Jobs, MemoryLocks, Spread};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+const fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+/// What the work of all instances reports.
+#[derive(Default)]
+struct Log {
+    /// The instance that runs each job.
+    running: BTreeMap<usize, &'static str>,
+    starts: usize,
+    ended: BTreeMap<usize, Instant>,
+    longest_gap: Duration,
+    has_overlapped: bool,
+}
+
+/// Counts a job as running until it is dropped.
+struct Running(Arc<Mutex<Log>>, usize);
+
+impl Running {
+    fn begin(shared: &Arc<Mutex<Log>>, job: usize, instance: &'static str) -> Self {
+        let mut log = shared.lock();
+        log.has_overlapped |= log.running.insert(job, instance).is_some();
+        log.starts += 1;
+        let gap = log.ended.get(&job).map(Instant::elapsed).unwrap_or_default();
+        log.longest_gap = log.longest_gap.max(gap);
+        Self(Arc::clone(shared), job)
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let mut log = self.0.lock();
+        log.running.remove(&self.1);
+        log.ended.insert(self.1, Instant::now());
+    }
+}
+
+#[derive(Default)]
+struct Service {
+    store: MemoryLocks,
+    log: Arc<Mutex<Log>>,
+}
+
+struct Instance {
+    name: &'static str,
+    spread: Spread<MemoryLocks>,
+    log: Arc<Mutex<Log>>,
+    is_healthy: Arc<AtomicBool>,
+    fails: Arc<AtomicBool>,
+    stop: watch::Sender<()>,
+    jobs: JoinSet<Result<(), quorate_core::Unanswered>>,
+}
+
+impl Service {
+    fn instance(&self, name: &'static str) -> Instance {
+        let is_healthy = Arc::new(AtomicBool::new(true));
+        let health = Arc::clone(&is_healthy);
+        let store = self.store.clone();
+        let new_job = move |job: &str| Job::new(store.clone(), job);
+        let spread =
+            ProcessJobs::default().spread("shards", Arc::new(move || health.load(SeqCst)), new_job);
+        Instance {
+            name,
+            spread,
+            log: Arc::clone(&self.log),
+            is_healthy,
+            fails: Arc::default(),
+            stop: watch::Sender::new(()),
+            jobs: JoinSet::new(),
+        }
+    }
+
+    fn start(&self, name: &'static str, jobs: Range<usize>) -> Instance {
+        let mut instance = self.instance(name);
+        instance.offer(jobs);
+        instance
+    }
+
+    /// Three settled instances with 60 jobs.
+    async fn three(&self) -> [Instance; 3] {
+        let instances = ["a", "b", "c"].map(|name| self.start(name, 0..60));
+        sleep(seconds(20)).await;
+        assert_eq!(self.loads(), "a:20 b:20 c:20");
+        self.moves();
+        instances
+    }
+
+    fn loads(&self) -> String {
+        let log = self.log.lock();
+        assert!(!log.has_overlapped);
+        let mut loads = BTreeMap::<&str, usize>::new();
+        for instance in log.running.values() {
+            *loads.entry(instance).or_default() += 1;
+        }
+        Vec::from_iter(loads.iter().map(|(name, load)| format!("{name}:{load}"))).join(" ")
+    }
+
+    /// How many jobs have started since the last call, and the longest time for which one didn't run.
+    fn moves(&self) -> (usize, Duration) {
+        let mut log = self.log.lock();
+        (std::mem::take(&mut log.starts), std::mem::take(&mut log.longest_gap))
+    }
+}
+
+impl Instance {
+    fn offer(&mut self, numbers: Range<usize>) {
+        for number in numbers {
+            self.run(self.spread.job(number.to_string()), number);
+        }
+    }
+
+    fn run(&mut self, job: Job<MemoryLocks>, number: usize) {
+        let mut stop = self.stop.subscribe();
+        let job = job.until(async move { drop(stop.changed().await) });
+        let name = self.name;
+        let log = Arc::clone(&self.log);
+        let fails = Arc::clone(&self.fails);
+        self.jobs.spawn(job.try_run(move |lock| {
+            let running = (!fails.load(SeqCst)).then(|| Running::begin(&log, number, name));
+            async move {
+                let _running = running.ok_or("this instance is broken")?;
+                lock.ends().await;
+                Ok(())
+            }
+        }));
+    }
+
+    async fn stop(self) {
+        drop(self.stop);
+        assert!(self.jobs.join_all().await.iter().all(Result::is_ok));
+    }
+}
+
+/// A move that doesn't wait for the head start of another instance.
+const PROMPT: Duration = Duration::from_millis(100);
+
+#[tokio::test(start_paused = true)]
+async fn a_fourth_instance_gets_its_share_once_it_has_settled() {
+    let service = Service::default();
+    let _three = service.three().await;
+    let _d = service.start("d", 0..60);
+    sleep(seconds(9)).await;
+    assert_eq!(service.loads(), "a:20 b:20 c:20");
+    sleep(seconds(600)).await;
+    assert_eq!(service.loads(), "a:15 b:15 c:15 d:15");
+    assert!(matches!(service.moves(), (15, gap) if gap < PROMPT));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rolling_restart_ends_balanced() {
+    let service = Service::default();
+    let mut restarted = Vec::new();
+    for old in service.three().await {
+        let name = old.name;
+        old.stop().await;
+        sleep(seconds(1)).await;
+        restarted.push(service.start(name, 0..60));
+        sleep(seconds(2)).await;
+    }
+    sleep(seconds(15)).await;
+    assert_eq!(service.loads(), "a:20 b:20 c:20");
+    assert!(service.moves().1 < PROMPT);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollout_that_starts_new_instances_first_moves_each_job_once() {
+    let service = Service::default();
+    let mut started = Vec::new();
+    for (old, new) in service.three().await.into_iter().zip(["d", "e", "f"]) {
+        started.push(service.start(new, 0..60));
+        sleep(seconds(3)).await;
+        old.stop().await;
+    }
+    sleep(seconds(600)).await;
+    assert_eq!(service.loads(), "d:20 e:20 f:20");
+    assert!(matches!(service.moves(), (60, gap) if gap < PROMPT));
+}
+
+#[tokio::test(start_paused = true)]
+async fn instances_may_offer_different_jobs_and_change_them() {
+    let service = Service::default();
+    let mut a = service.start("a", 0..2);
+    let b = service.start("b", 0..10);
+    sleep(seconds(20)).await;
+    assert_eq!(service.loads(), "a:2 b:8");
+    a.offer(2..12);
+    sleep(seconds(1)).await;
+    assert_eq!(service.loads(), "a:6 b:6");
+    drop(b);
+    sleep(seconds(1)).await;
+    assert_eq!(service.loads(), "a:12");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_instance_that_fails_every_attempt_keeps_no_job_from_running() {
+    let service = Service::default();
+    let _healthy = [service.start("a", 0..6), service.start("b", 0..6)];
+    sleep(seconds(20)).await;
+    let broken = service.start("c", 0..6);
+    broken.fails.store(true, SeqCst);
+    service.moves();
+    sleep(seconds(1_800)).await;
+    assert_eq!(service.log.lock().running.len(), 6);
+    // Without a backoff, each of its two jobs would have moved 30 times.
+    let (moves, gap) = service.moves();
+    assert!((6..=24).contains(&moves) && gap < seconds(3), "{moves} {gap:?}");
+    broken.fails.store(false, SeqCst);
+    sleep(seconds(301)).await;
+    assert_eq!(service.loads(), "a:2 b:2 c:2");
+}
+
+/// Only a clock that isn't merely paused lets a member poll its health.
+#[test]
+fn an_unhealthy_instance_hands_its_jobs_over_unless_all_are_unhealthy() {
+    crate::clocks::in_simulated_time(async {
+        let service = Service::default();
+        let [a, b] = ["a", "b"].map(|name| service.start(name, 0..4));
+        sleep(seconds(11)).await;
+        a.is_healthy.store(false, SeqCst);
+        sleep(seconds(1)).await;
+        assert_eq!(service.loads(), "b:4");
+        a.is_healthy.store(true, SeqCst);
+        sleep(seconds(12)).await;
+        assert_eq!(service.loads(), "a:2 b:2");
+        b.is_healthy.store(false, SeqCst);
+        sleep(seconds(1)).await;
+        service.moves();
+        a.is_healthy.store(false, SeqCst);
+        sleep(seconds(70)).await;
+        assert_eq!((service.loads().as_str(), service.moves().0), ("a:4", 0));
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_plan_is_restored_and_moves_nothing() {
+    let service = Service::default();
+    let _three = service.three().await;
+    let key = reserved_names::spread_plan("shards");
+    for damage in ["", "{\"members\":7"] {
+        let (plan, version) = service.store.get(&key).await.unwrap().unwrap();
+        assert!(service.store.compare_and_swap(&key, version, damage.into()).await.unwrap());
+        sleep(seconds(120)).await;
+        assert_eq!(service.store.get(&key).await.unwrap().unwrap().0, plan);
+        assert_eq!((service.loads().as_str(), service.moves().0), ("a:20 b:20 c:20", 0));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_instance_that_ignores_the_plan_can_run_beside_the_members() {
+    let service = Service::default();
+    let mut old = service.instance("old");
+    for number in 0..6 {
+        old.run(Job::new(service.store.clone(), number.to_string()), number);
+    }
+    sleep(seconds(1)).await;
+    let _new = [service.start("a", 0..6), service.start("b", 0..6)];
+    sleep(seconds(100)).await;
+    assert_eq!(service.loads(), "old:6");
+    old.stop().await;
+    sleep(PROMPT).await;
+    assert_eq!(service.loads(), "a:3 b:3");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scheduled_job_moves_only_between_runs() {
+    let store = MemoryLocks::new();
+    let finished = Arc::new(Mutex::new(Vec::new()));
+    let start = |name: &'static str| {
+        let spread = Spread::new(store.clone(), "reports");
+        for job in ["x", "y"] {
+            let finished = Arc::clone(&finished);
+            tokio::spawn(spread.job(job).every(seconds(100)).try_run(move |lock| {
+                let finished = Arc::clone(&finished);
+                async move {
+                    let ends = tokio::time::timeout(seconds(60), lock.ends()).await;
+                    finished.lock().push(if ends.is_err() { name } else { "interrupted" });
+                    Ok(())
+                }
+            }));
+        }
+    };
+    start("a");
+    sleep(seconds(20)).await;
+    start("b");
+    sleep(seconds(170)).await;
+    finished.lock()[2..].sort_unstable();
+    assert_eq!(*finished.lock(), ["a", "a", "a", "b"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_jobs_of_a_process_are_listed_in_one_write() {
+    let service = Service::default();
+    let _a = service.start("a", 0..200);
+    sleep(seconds(1)).await;
+    let (_, writes) = service.store.get(reserved_names::JOB_INDEX).await.unwrap().unwrap();
+    assert_eq!((Jobs::new(service.store).list().await.unwrap().len(), writes), (200, 1));
+}
