@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate::errors::Unanswered;
-use quorate::jobs::Spread;
+use quorate::jobs::{JobError, Spread};
 use quorate::{BoxError, Event, Lock, State};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -30,7 +30,8 @@ struct Offers {
     spread: Spread<State>,
     /// Dropping a sender ends its job gracefully.
     stops: BTreeMap<String, oneshot::Sender<()>>,
-    jobs: JoinSet<Result<(), Unanswered>>,
+    /// Each returns its name.
+    jobs: JoinSet<Result<String, Unanswered>>,
 }
 
 impl Offers {
@@ -40,11 +41,12 @@ impl Offers {
         }
         let (stop, stopped) = oneshot::channel();
         self.stops.insert(tenant.clone(), stop);
-        let job = self.spread.job(format!("tenant/{tenant}")).until(async { drop(stopped.await) });
-        self.jobs.spawn(job.try_run(move |lock| {
+        let name = format!("tenant/{tenant}");
+        let job = self.spread.job(&name).until(stopped).try_run(move |lock| {
             let tenant = tenant.clone();
             async move { serve(&tenant, &lock).await }
-        }));
+        });
+        self.jobs.spawn(async { job.await.map(|()| name) });
     }
 
     fn replace(&mut self, tenants: BTreeSet<String>) {
@@ -55,6 +57,13 @@ impl Offers {
     }
 }
 
+/// Keeps the status from reporting the job of a former tenant as overdue. The last instance to end the job succeeds.
+async fn forget(state: &State, job: &str) {
+    if let Err(JobError::Unanswered(error)) = state.jobs().forget(job).await {
+        eprintln!("could not forget {job}: {error}");
+    }
+}
+
 /// Offers a job for each key below `tenant/`, until this instance stops.
 pub(crate) async fn follow_tenants(state: State) -> Result<(), BoxError> {
     let spread = state.spread("tenants");
@@ -62,8 +71,9 @@ pub(crate) async fn follow_tenants(state: State) -> Result<(), BoxError> {
     let mut tenants = state.collection::<bool>("tenant/").watch();
     loop {
         tokio::select! {
+            biased;
             () = state.stopping() => break,
-            Some(ended) = offers.jobs.join_next() => ended??,
+            Some(ended) = offers.jobs.join_next() => forget(&state, &ended??).await,
             Some(event) = tenants.next() => match event {
                 Ok(Event::Reset(all)) => offers.replace(all.into_keys().collect()),
                 Ok(Event::Set(tenant, _)) => offers.add(tenant),

@@ -68,8 +68,9 @@ async fn tenants_come_and_go_on_two_instances() {
     let tenants = operator.collection::<bool>("tenant/");
     let held = async || {
         sleep(Duration::from_secs(1)).await;
-        let jobs = operator.jobs().list().await.unwrap().into_iter();
-        Vec::from_iter(jobs.filter(|job| job.state == JobState::Running).map(|job| job.name))
+        let jobs = operator.jobs().list().await.unwrap();
+        assert!(jobs.iter().all(|job| job.state == JobState::Running), "{jobs:?}");
+        Vec::from_iter(jobs.into_iter().map(|job| job.name))
     };
     let leaving = tokio::spawn(tenants::follow_tenants(first.clone()));
     tokio::spawn(tenants::follow_tenants(second));
