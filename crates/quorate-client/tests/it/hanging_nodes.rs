@@ -48,8 +48,7 @@ fn a8_the_client_leaves_a_node_that_hangs_behind_a_full_socket() {
     without_stalls(async {
         let node = Node::listen().await;
         let (client, _hanging) = connected_pair(&node).await;
-        let client = client.within(Duration::from_secs(50));
-        let calls = flood(&client);
+        let calls = flood(&client.within(Duration::from_secs(50)));
         let mut working = node.welcome(CLUSTER).await;
         let answering = tokio::spawn(async move {
             while let Some((number, _)) = working.next_call().await {
