@@ -114,18 +114,21 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         };
         tokio::select! {
             biased;
-            is_free = self.until_home_has_tried() => is_free,
+            is_free = self.until_home_has_tried(placement) => is_free,
             () = placement.leave_lock_to_home() => self.looks_free().await,
         }
     }
 
-    /// Returns `false` once the lock is taken, and `true` if it is free because an attempt has just failed.
-    async fn until_home_has_tried(&self) -> Result<bool, Unanswered> {
+    /// Returns `false` once the lock is taken, and `true` if it is free because an attempt has just failed. An unhealthy
+    /// process is no alternative then.
+    async fn until_home_has_tried(&self, placement: &Placement) -> Result<bool, Unanswered> {
         let hints = ChangeHints::default();
         let mut seen = 0;
         while self.looks_free().await? {
             let (text, _) = self.store.read(&reserved_names::job_record(&self.store.job)).await?;
-            if Record::parse(&text).is_ok_and(|record| has_just_failed(&record, wall_clock())) {
+            let has_failed =
+                Record::parse(&text).is_ok_and(|it| has_just_failed(&it, wall_clock()));
+            if has_failed && placement.is_healthy() {
                 return Ok(true);
             }
             seen = hints.wait(&self.store.service, &self.name, seen, self.ttl).await?;

@@ -226,6 +226,53 @@ async fn an_instance_that_fails_every_attempt_keeps_no_job_from_running() {
     assert_eq!(service.loads(), "a:2 b:2 c:2");
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_failures_at_a_broken_home_do_not_use_up_the_attempts() {
+    let service = Service::default();
+    let [mut healthy, mut broken] = ["a", "b"].map(|name| service.instance(name));
+    broken.fails.store(true, SeqCst);
+    for instance in [&mut healthy, &mut broken] {
+        for number in 0..2 {
+            instance.run(instance.spread.job(number.to_string()).attempts(2), number);
+        }
+    }
+    sleep(seconds(1_000)).await;
+    assert_eq!(service.loads(), "a:2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broken_home_costs_a_scheduled_job_only_one_run() {
+    let store = MemoryLocks::new();
+    let runs = Arc::new(Mutex::new(Vec::new()));
+    for is_broken in [false, true] {
+        let spread = Spread::new(store.clone(), "reports");
+        for job in ["x", "y"] {
+            let runs = Arc::clone(&runs);
+            tokio::spawn(spread.job(job).every(seconds(600)).attempts(1).try_run(move |_| {
+                runs.lock().push(is_broken);
+                std::future::ready(if is_broken { Err("broken".into()) } else { Ok(()) })
+            }));
+        }
+    }
+    sleep(seconds(2_700)).await;
+    let failed = runs.lock().iter().filter(|is_broken| **is_broken).count();
+    assert_eq!((failed, runs.lock().len()), (1, 10));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unhealthy_instance_does_not_take_a_job_that_has_failed() {
+    let service = Service::default();
+    let mut sick = service.instance("sick");
+    sick.is_healthy.store(false, SeqCst);
+    sick.offer(0..4);
+    let healthy = service.start("a", 0..4);
+    healthy.fails.store(true, SeqCst);
+    sleep(seconds(2)).await;
+    healthy.fails.store(false, SeqCst);
+    sleep(seconds(10)).await;
+    assert_eq!(service.loads(), "a:4");
+}
+
 /// Only a clock that isn't merely paused lets a member poll its health.
 #[test]
 fn an_unhealthy_instance_hands_its_jobs_over_unless_all_are_unhealthy() {

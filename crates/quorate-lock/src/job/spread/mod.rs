@@ -113,11 +113,16 @@ pub(crate) struct SpreadShare {
 
 impl SpreadShare {
     /// Offers `job`. The first job starts the member, over its `service`.
-    pub(crate) fn offer(&self, job: &str, service: impl LockService + 'static) -> Placement {
+    pub(crate) fn offer(
+        &self,
+        job: &str,
+        is_continuous: bool,
+        service: impl LockService + 'static,
+    ) -> Placement {
         let mut current = self.roster.lock();
         let roster = current.upgrade().unwrap_or_else(|| Arc::new(self.start(Arc::new(service))));
         *current = Arc::downgrade(&roster);
-        Placement::new(roster, job)
+        Placement::new(roster, job, is_continuous)
     }
 
     fn start(&self, service: Arc<dyn LockService>) -> Roster {
@@ -125,7 +130,8 @@ impl SpreadShare {
         let (planned, homes) = watch::channel(BTreeMap::new());
         let is_healthy = Arc::clone(&self.is_healthy);
         let member = Member::new(service, Arc::clone(&self.name), is_healthy, offered, planned);
-        Roster { offers, homes, member: tokio::spawn(member.run()) }
+        let member = tokio::spawn(member.run());
+        Roster { is_healthy: Arc::clone(&self.is_healthy), offers, homes, member }
     }
 }
 

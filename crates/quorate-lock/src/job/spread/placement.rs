@@ -9,12 +9,14 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::IsHealthy;
 use super::member::{Home, Homes, LEAVE_WITHIN, Offers};
 use super::plan::MemberId;
+use crate::work::FORGIVE_AFTER;
 
 /// What the jobs of one process share with its member. Dropping it ends the member.
-#[derive(Debug)]
 pub(super) struct Roster {
+    pub(super) is_healthy: IsHealthy,
     pub(super) offers: watch::Sender<Offers>,
     pub(super) homes: watch::Receiver<Homes>,
     pub(super) member: JoinHandle<()>,
@@ -25,6 +27,8 @@ pub(crate) struct Placement {
     roster: Arc<Roster>,
     offer: Mutex<Option<Offered>>,
     job: String,
+    /// A scheduled job never returns to a home that didn't run it, because each try could cost it a run.
+    is_continuous: bool,
     stay: Mutex<Stay>,
 }
 
@@ -46,14 +50,24 @@ struct Stay {
 }
 
 impl Placement {
-    pub(super) fn new(roster: Arc<Roster>, job: &str) -> Self {
+    pub(super) fn new(roster: Arc<Roster>, job: &str, is_continuous: bool) -> Self {
         roster.offers.send_modify(|offers| *offers.entry(job.to_owned()).or_default() += 1);
         let offer = Offered { roster: Arc::clone(&roster), job: job.to_owned() };
-        Self { roster, offer: Mutex::new(Some(offer)), job: job.to_owned(), stay: Mutex::default() }
+        Self {
+            roster,
+            offer: Mutex::new(Some(offer)),
+            job: job.to_owned(),
+            is_continuous,
+            stay: Mutex::default(),
+        }
     }
 
     pub(crate) fn is_home(&self) -> bool {
         self.home() == Some(Home::Here)
+    }
+
+    pub(crate) fn is_healthy(&self) -> bool {
+        (self.roster.is_healthy)()
     }
 
     /// The home, if it is another member.
@@ -87,7 +101,8 @@ impl Placement {
         let return_at = self.return_at();
         let Some(home) = self.other_home() else { return false };
         let is_new_home = self.stay.lock().in_place_of != Some(home);
-        (is_new_home || BootClock.now() >= return_at) && !mutant!("spread-never-hands-over")
+        let may_return = self.is_continuous && BootClock.now() >= return_at;
+        (is_new_home || may_return) && !mutant!("spread-never-hands-over")
     }
 
     /// Returns when [the handover is due](Self::is_handover_due). This is cancel safe.
@@ -146,6 +161,7 @@ impl Drop for Offered {
 /// How long the others leave a free lock to the job's home.
 pub(crate) const HOME_HEAD_START: Duration = Duration::from_secs(5);
 
-/// How long a job stays away from a home that didn't run it. This doubles each time, up to the longest pause of a retry.
-const RETURN_AFTER: Duration = Duration::from_secs(60);
+/// How long a job stays away from a home that didn't run it. Its failures are forgiven by then, so they don't add up. This
+/// doubles each time, up to the longest pause of a retry.
+const RETURN_AFTER: Duration = FORGIVE_AFTER.saturating_add(Duration::from_secs(5));
 const RETURN_AFTER_MAX: Duration = Duration::from_secs(300);
