@@ -310,6 +310,22 @@ async fn a_damaged_plan_is_restored_and_moves_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_that_its_home_does_not_take_starts_elsewhere_after_five_seconds() {
+    let service = Service::default();
+    let lock = reserved_names::spread_member("shards", 0);
+    let stuck = service.store.try_lock(&lock, "stuck", seconds(600)).await.unwrap().unwrap();
+    let member = serde_json::json!({ "slot": 0, "is_settled": true, "jobs": ["0"], "lacks": [] });
+    let plan = serde_json::json!({ "members": { stuck.0.to_string(): member } }).to_string();
+    let key = reserved_names::spread_plan("shards");
+    assert!(service.store.compare_and_swap(&key, 0, plan.into()).await.unwrap());
+    let _a = service.start("a", 0..1);
+    sleep(seconds(4)).await;
+    assert_eq!(service.loads(), "");
+    sleep(seconds(2)).await;
+    assert_eq!(service.loads(), "a:1");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_instance_that_ignores_the_plan_can_run_beside_the_members() {
     let service = Service::default();
     let mut old = service.instance("old");
