@@ -175,7 +175,7 @@ fn a_stop_command_that_fails_or_hangs_shows_in_the_status_of_every_node() {
 fn the_next_primary_waits_for_a_stop_command_that_fails_at_first_or_is_slow() {
     let script = "[ -e container ] && touch overlap; echo $$ >container; exec sleep 600";
     // It fails twice, and then takes longer than a quarter of the lease.
-    let stop = "stop = 'cd DIR; [ $QUORATE_LOCK_TOKEN ] || exit 0; echo >>stops; [ $(wc -l <stops) -gt 2 ] && sleep 3 && rm container'";
+    let stop = "stop = 'cd DIR && [ $QUORATE_LOCK_TOKEN ] || exit 0; echo >>stops; [ $(wc -l <stops) -gt 2 ] && sleep 3 && rm container'";
     let nodes = Supervised::start(ClusterOptions::of(2).with_flags(HOME), script, stop);
     let (old, _) = nodes.primary(&[0, 1]);
     nodes.cluster.until(|| nodes.cluster.client(1 - old).probe("/secondary").then_some(()));
