@@ -318,11 +318,13 @@ async fn a_job_that_its_home_does_not_take_starts_elsewhere_after_five_seconds()
     let plan = serde_json::json!({ "members": { stuck.0.to_string(): member } }).to_string();
     let key = reserved_names::spread_plan("shards");
     assert!(service.store.compare_and_swap(&key, 0, plan.into()).await.unwrap());
-    let _a = service.start("a", 0..1);
+    let mut member = service.start("a", 1..2);
+    sleep(seconds(1)).await;
+    member.offer(0..1);
     sleep(seconds(4)).await;
-    assert_eq!(service.loads(), "");
-    sleep(seconds(2)).await;
     assert_eq!(service.loads(), "a:1");
+    sleep(seconds(2)).await;
+    assert_eq!(service.loads(), "a:2");
 }
 
 #[tokio::test(start_paused = true)]
