@@ -4,7 +4,7 @@
 pub use crate::change_hints::ChangeHints;
 pub use crate::guard::lend;
 pub use crate::job::problems::JobJudge;
-pub use crate::job::spread::{IsHealthy, ProcessJobs};
+pub use crate::job::spread::{IsHealthy, ProcessJobs, on_this_process};
 pub use crate::job::when_ready;
 pub use crate::paused_time::{check_interval, follow_tokio_clock};
 pub use crate::renewal::extend_lock;

@@ -70,12 +70,21 @@ impl Offer {
         compete: impl Fn(Borrower) -> F,
     ) -> CallResult {
         let what = &self.what;
+        // A shutdown reports a late function first, as an error.
+        let limit = self.finish_within + CLEANUP * 2;
+        let warn_late = || {
+            tracing::warn!(
+                "{what} was told to finish {limit:?} ago, and can't move or stop until its function returns. Check \
+                 run.is_ending more often"
+            );
+        };
         loop {
             let competing = compete(borrower.clone());
             tokio::select! {
                 biased;
                 () = borrower.caller.stalled(self.max_stall) => drop(give_up(what)),
                 outcome = competing => return outcome,
+                never = borrower.watch_finishing(limit, warn_late) => match never {},
                 () = borrower.stuck() => tracing::warn!(
                     "{what} has lost its lock or timed out, but its function is still running. This process can't \
                      run it again until the function returns"

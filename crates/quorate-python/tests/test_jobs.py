@@ -637,3 +637,14 @@ class Spreads(JobCase):
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)
+
+    async def test_a_thread_that_does_not_make_way_is_reported(self):
+        source = """
+            def work(run):
+                os.write(1, b"begins\\n")
+                threading.Event().wait()
+            serve(finish_within=0)"""
+        worker = await self.worker("blocking", source)
+        await worker.line()
+        await self.server.jobs.pause("blocking")
+        await worker.logs("can't move or stop until its function returns")

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quorate_core::BoxFuture;
+use quorate_lock::internal::on_this_process;
 use quorate_lock::{Job, Jobs, Spread};
 
 use super::State;
@@ -24,13 +25,17 @@ impl<L: Link> State<L> {
         }
     }
 
-    /// A set of jobs that spread evenly over the processes that offer them. A process whose critical check fails gets none
-    /// of them, unless all others fail too.
+    /// A set of jobs that spread evenly over the processes that offer them. A process whose critical check fails hands them
+    /// over after 10 s, unless all others fail too.
     pub fn spread(&self, name: impl AsRef<str>) -> Spread<Self> {
         let lifecycle = self.lifecycle();
         let is_healthy = Arc::new(move || lifecycle.is_healthy());
         let state = self.delaying_stop(false);
-        self.pools().jobs().spread(name.as_ref(), is_healthy, move |job| state.job(job))
+        let new_job = move |job: &str| match state.link.node_here() {
+            Some(_) => state.job(job),
+            None => on_this_process(state.job(job)),
+        };
+        self.pools().jobs().spread(name.as_ref(), is_healthy, new_job)
     }
 
     /// Lists and controls the jobs of the cluster.

@@ -55,14 +55,17 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
         let mut seen = 0;
         loop {
             // The plan may change during the try, and a new home has not had its chance yet.
-            let other_home = placement.and_then(Placement::other_home);
-            if claim.may_try(placement).await?
-                && let Some(job_lock) = claim.clone().try_in_task().await?
-            {
-                if let Some(placement) = placement {
-                    placement.acquired(other_home);
+            let other_home = || placement.and_then(Placement::other_home);
+            let first_home = other_home();
+            if claim.may_try(placement).await? {
+                // A process that has just started reads the plan only during the wait.
+                let passed_over = first_home.or_else(other_home);
+                if let Some(job_lock) = claim.clone().try_in_task().await? {
+                    if let Some(placement) = placement {
+                        placement.acquired(passed_over);
+                    }
+                    return Ok(job_lock);
                 }
-                return Ok(job_lock);
             }
             // Wait until the lock looks free before the next try, because a read is cheaper than a failed acquisition.
             loop {

@@ -110,6 +110,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
     }
 
     /// Names this process in the job's status and history. The default is the ID of its node, or else the host name.
+    /// In a spread, the process ID follows the host name.
     pub fn on(mut self, node: &str) -> Self {
         self.node = Some(node.to_owned());
         self

@@ -15,6 +15,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use crate::clocks::in_simulated_time;
+use crate::faulty_store::{Call, Fault, FaultyStore};
+
 const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
@@ -64,6 +67,8 @@ struct Instance {
     log: Arc<Mutex<Log>>,
     is_healthy: Arc<AtomicBool>,
     fails: Arc<AtomicBool>,
+    /// How long its work continues after `ends`.
+    cleanup: Duration,
     stop: watch::Sender<()>,
     jobs: JoinSet<Result<(), quorate_core::Unanswered>>,
 }
@@ -82,6 +87,7 @@ impl Service {
             log: Arc::clone(&self.log),
             is_healthy,
             fails: Arc::default(),
+            cleanup: Duration::ZERO,
             stop: watch::Sender::new(()),
             jobs: JoinSet::new(),
         }
@@ -132,11 +138,13 @@ impl Instance {
         let name = self.name;
         let log = Arc::clone(&self.log);
         let fails = Arc::clone(&self.fails);
+        let cleanup = self.cleanup;
         self.jobs.spawn(job.try_run(move |lock| {
             let running = (!fails.load(SeqCst)).then(|| Running::begin(&log, number, name));
             async move {
                 let _running = running.ok_or("this instance is broken")?;
                 lock.ends().await;
+                sleep(cleanup).await;
                 Ok(())
             }
         }));
@@ -262,37 +270,135 @@ async fn a_broken_home_costs_a_scheduled_job_only_one_run() {
 #[tokio::test(start_paused = true)]
 async fn an_unhealthy_instance_does_not_take_a_job_that_has_failed() {
     let service = Service::default();
+    let mut healthy = service.start("a", 4..5);
+    sleep(seconds(1)).await;
     let mut sick = service.instance("sick");
     sick.is_healthy.store(false, SeqCst);
-    sick.offer(0..4);
-    let healthy = service.start("a", 0..4);
     healthy.fails.store(true, SeqCst);
+    healthy.offer(0..4);
+    sleep(PROMPT).await;
+    sick.offer(0..4);
     sleep(seconds(2)).await;
     healthy.fails.store(false, SeqCst);
     sleep(seconds(10)).await;
-    assert_eq!(service.loads(), "a:4");
+    assert_eq!(service.loads(), "a:5");
 }
 
 /// Only a clock that isn't merely paused lets a member poll its health.
 #[test]
-fn an_unhealthy_instance_hands_its_jobs_over_unless_all_are_unhealthy() {
-    crate::clocks::in_simulated_time(async {
+fn an_unhealthy_instance_hands_its_jobs_over_until_it_has_recovered() {
+    in_simulated_time(async {
         let service = Service::default();
-        let [a, b] = ["a", "b"].map(|name| service.start(name, 0..4));
+        let [a, _b, c] = service.three().await;
+        a.is_healthy.store(false, SeqCst);
         sleep(seconds(11)).await;
-        a.is_healthy.store(false, SeqCst);
+        assert_eq!((service.loads().as_str(), service.moves().0), ("b:30 c:30", 20));
+        c.stop().await;
         sleep(seconds(1)).await;
-        assert_eq!(service.loads(), "b:4");
+        assert_eq!((service.loads().as_str(), service.moves().0), ("b:60", 30));
         a.is_healthy.store(true, SeqCst);
-        sleep(seconds(12)).await;
-        assert_eq!(service.loads(), "a:2 b:2");
-        b.is_healthy.store(false, SeqCst);
-        sleep(seconds(1)).await;
-        service.moves();
-        a.is_healthy.store(false, SeqCst);
-        sleep(seconds(70)).await;
-        assert_eq!((service.loads().as_str(), service.moves().0), ("a:4", 0));
+        sleep(seconds(11)).await;
+        assert_eq!(service.loads(), "a:30 b:30");
     });
+}
+
+#[test]
+fn a_check_that_fails_on_all_instances_moves_nothing() {
+    in_simulated_time(async {
+        let service = Service::default();
+        let instances = service.three().await;
+        for is_healthy in [false, true] {
+            for instance in &instances {
+                instance.is_healthy.store(is_healthy, SeqCst);
+                sleep(seconds(4)).await;
+            }
+            sleep(seconds(20)).await;
+            assert_eq!((service.loads().as_str(), service.moves().0), ("a:20 b:20 c:20", 0));
+        }
+    });
+}
+
+#[test]
+fn an_unhealthy_instance_gives_up_a_job_that_it_runs_in_place_of_its_home() {
+    in_simulated_time(async {
+        let service = Service::default();
+        let home = service.start("home", 0..1);
+        home.fails.store(true, SeqCst);
+        sleep(PROMPT).await;
+        let other = service.start("other", 0..1);
+        sleep(seconds(5)).await;
+        assert_eq!(service.loads(), "other:1");
+        home.fails.store(false, SeqCst);
+        other.is_healthy.store(false, SeqCst);
+        sleep(seconds(1)).await;
+        assert_eq!(service.loads(), "home:1");
+    });
+}
+
+#[test]
+fn a_crash_moves_a_job_within_its_takeover_even_if_that_is_short() {
+    in_simulated_time(async {
+        let service = Service::default();
+        let has_crashed = Arc::new(AtomicBool::new(false));
+        let is_dead = Arc::clone(&has_crashed);
+        let fault = move |_: Call<'_>| is_dead.load(SeqCst).then_some(Fault::Hangs);
+        let dying = Spread::new(FaultyStore::new(service.store.clone(), fault), "shards");
+        tokio::spawn(dying.job("0").takeover(seconds(3)).try_run(|_| std::future::pending()));
+        sleep(seconds(1)).await;
+        let mut other = service.instance("other");
+        other.run(other.spread.job("0").takeover(seconds(3)), 0);
+        sleep(seconds(20)).await;
+        assert_eq!(service.loads(), "");
+        has_crashed.store(true, SeqCst);
+        sleep(seconds(3)).await;
+        // Unlike the others, the store in memory reports an expiry only together with a write.
+        assert!(service.store.compare_and_swap("any", 0, Vec::new()).await.unwrap());
+        sleep(PROMPT).await;
+        assert_eq!(service.loads(), "other:1");
+    });
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_status_tells_the_instances_on_one_host_apart() {
+    let store = MemoryLocks::new();
+    let job = Spread::new(store.clone(), "shards").job("0");
+    tokio::spawn(job.try_run(|_| std::future::pending()));
+    sleep(seconds(1)).await;
+    let node = Jobs::new(store).get("0").await.unwrap().node.unwrap();
+    assert!(node.ends_with(&format!(":{}", std::process::id())), "{node}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_new_homes_are_ready_when_the_work_of_a_stopping_instance_ends() {
+    let service = Service::default();
+    let _a = service.start("a", 0..4);
+    let mut b = service.instance("b");
+    b.cleanup = Duration::from_millis(500);
+    b.offer(0..4);
+    sleep(seconds(20)).await;
+    service.moves();
+    b.stop().await;
+    sleep(PROMPT).await;
+    assert_eq!(service.moves(), (2, Duration::ZERO));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_instance_that_ends_its_jobs_one_by_one_gets_no_new_ones() {
+    let service = Service::default();
+    let _three = service.three().await;
+    let mut d = service.instance("d");
+    let mut stops = Vec::new();
+    for number in 0..60 {
+        d.offer(number..number + 1);
+        stops.push(std::mem::take(&mut d.stop));
+    }
+    sleep(seconds(20)).await;
+    service.moves();
+    while stops.pop().is_some() {
+        sleep(Duration::from_millis(5)).await;
+    }
+    sleep(seconds(1)).await;
+    assert_eq!((service.loads().as_str(), service.moves().0), ("a:20 b:20 c:20", 15));
 }
 
 #[tokio::test(start_paused = true)]
@@ -314,17 +420,17 @@ async fn a_job_that_its_home_does_not_take_starts_elsewhere_after_five_seconds()
     let service = Service::default();
     let lock = reserved_names::spread_member("shards", 0);
     let stuck = service.store.try_lock(&lock, "stuck", seconds(600)).await.unwrap().unwrap();
-    let member = serde_json::json!({ "slot": 0, "is_settled": true, "jobs": ["0"], "lacks": [] });
+    let member = serde_json::json!({
+        "slot": 0, "is_healthy": true, "is_settled": true, "jobs": ["0"], "lacks": [],
+    });
     let plan = serde_json::json!({ "members": { stuck.0.to_string(): member } }).to_string();
     let key = reserved_names::spread_plan("shards");
     assert!(service.store.compare_and_swap(&key, 0, plan.into()).await.unwrap());
-    let mut member = service.start("a", 1..2);
-    sleep(seconds(1)).await;
-    member.offer(0..1);
+    let _a = service.start("a", 0..1);
     sleep(seconds(4)).await;
-    assert_eq!(service.loads(), "a:1");
+    assert_eq!(service.loads(), "");
     sleep(seconds(2)).await;
-    assert_eq!(service.loads(), "a:2");
+    assert_eq!((service.loads().as_str(), service.moves().0), ("a:1", 1));
 }
 
 #[tokio::test(start_paused = true)]

@@ -22,13 +22,29 @@ use crate::renewal::{extend_lock, renew};
 /// The jobs that this process offers, and how often.
 pub(super) type Offers = BTreeMap<String, usize>;
 
-/// The jobs that have a home.
-pub(super) type Homes = BTreeMap<String, Home>;
+/// What the plan says to the jobs of this process.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Advice {
+    /// The jobs that have a home.
+    pub(super) homes: BTreeMap<String, Home>,
+    pub(super) is_healthy: bool,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Home {
     Here,
     Elsewhere(MemberId),
+}
+
+pub(super) struct Member {
+    service: Arc<dyn LockService>,
+    spread: Arc<str>,
+    is_healthy: IsHealthy,
+    ttl: Duration,
+    /// The same for every attempt to join, so that one with an unknown outcome leaves no lock behind.
+    owner: String,
+    offers: watch::Receiver<Offers>,
+    advice: watch::Sender<Advice>,
 }
 
 /// The lock that makes this process a member.
@@ -37,18 +53,6 @@ struct Membership {
     slot: u32,
     token: FencingToken,
     since: Instant,
-}
-
-pub(super) struct Member {
-    service: Arc<dyn LockService>,
-    spread: Arc<str>,
-    is_healthy: IsHealthy,
-    /// The same for every attempt to join, so that one with an unknown outcome leaves no lock behind.
-    owner: String,
-    offers: watch::Receiver<Offers>,
-    homes: watch::Sender<Homes>,
-    /// `None` while this process is unhealthy. It still follows the plan then, so that it hands its jobs over.
-    membership: watch::Sender<Option<Membership>>,
 }
 
 /// A member's copy of the plan.
@@ -61,53 +65,53 @@ struct PlanCopy {
     is_lost: bool,
     /// For [`LockService::changed`].
     seen: u64,
-    /// The ID that this process has, or has had last.
-    id: MemberId,
 }
 
 impl Member {
+    /// A job's lock outlasts a crash by at least two thirds of its `takeover`. The member's lock has expired by then, so that
+    /// the job has a new home.
     pub(super) fn new(
         service: Arc<dyn LockService>,
         spread: Arc<str>,
         is_healthy: IsHealthy,
+        takeover: Duration,
         offers: watch::Receiver<Offers>,
-        homes: watch::Sender<Homes>,
+        advice: watch::Sender<Advice>,
     ) -> Self {
+        let ttl = (takeover / 3 * 2).max(TTL_MIN);
         let owner = format!("{:x}", entropy());
-        let membership = watch::Sender::new(None);
-        Self { service, spread, is_healthy, owner, offers, homes, membership }
+        Self { service, spread, is_healthy, ttl, owner, offers, advice }
     }
 
     /// Takes part until the process stops, or has no job of this spread left.
     pub(super) async fn run(self) {
         let mut offers = self.offers.clone();
+        let mut membership = None;
         tokio::select! {
             biased;
             () = self.service.stopping() => {}
             // It fails when the last job has dropped the sender.
             _ = async { offers.wait_for(|_| false).await.map(drop) } => {}
-            never = self.stay_member() => match never {},
-            never = self.follow_plan() => match never {},
+            never = self.stay_member(&mut membership) => match never {},
         }
-        self.leave().await;
+        // The others remove whoever doesn't hold its lock, so if this fails, it only takes longer.
+        if let Some(Membership { slot, token, .. }) = membership {
+            let _ = timeout(LEAVE_WITHIN, self.service.release(&self.lock(slot), token)).await;
+        }
     }
 
-    /// Holds a member's lock whenever this process is healthy.
-    async fn stay_member(&self) -> Infallible {
+    /// Joins, and does so again whenever the member's lock is lost.
+    async fn stay_member(&self, latest: &mut Option<Membership>) -> Infallible {
+        let mut copy = PlanCopy::default();
         loop {
-            self.until_health_is(true).await;
             match self.join().await {
                 Ok(membership) => {
-                    self.membership.send_replace(Some(membership));
+                    *latest = Some(membership);
                     tokio::select! {
                         biased;
-                        () = self.until_health_is(false) => tracing::warn!(
-                            spread = &*self.spread,
-                            "this process is unhealthy, and leaves its jobs to the healthy ones"
-                        ),
                         () = self.keep(membership) => {}
+                        never = self.follow_plan(membership, &mut copy) => match never {},
                     }
-                    self.leave().await;
                 }
                 // The jobs report the errors of the store.
                 Err(error) => {
@@ -118,19 +122,13 @@ impl Member {
         }
     }
 
-    async fn until_health_is(&self, wanted: bool) {
-        while (self.is_healthy)() != wanted {
-            sleep(check_interval(TICK)).await;
-        }
-    }
-
     /// Takes the lowest free lock.
     async fn join(&self) -> Result<Membership, Unanswered> {
-        let ttl = check_interval(MEMBER_TTL);
         let mut slot = 0;
         loop {
             let since = BootClock.now();
-            if let Some(token) = self.service.try_lock(&self.lock(slot), &self.owner, ttl).await? {
+            let lock = self.lock(slot);
+            if let Some(token) = self.service.try_lock(&lock, &self.owner, self.ttl).await? {
                 return Ok(Membership { slot, token, since });
             }
             slot += 1;
@@ -139,35 +137,25 @@ impl Member {
 
     /// Returns when the store says that the lock is lost. A membership protects nothing, so it may outlast an outage.
     async fn keep(&self, Membership { slot, token, since }: Membership) {
-        let ttl = check_interval(MEMBER_TTL);
         let name = self.lock(slot);
-        renew(Lease::new(ttl, since), || extend_lock(&self.service, &name, token, ttl), |_| {})
-            .await;
-    }
-
-    /// The others remove whoever doesn't hold its lock, so if this fails, it only takes longer.
-    async fn leave(&self) {
-        let Some(Membership { slot, token, .. }) = self.membership.send_replace(None) else {
-            return;
-        };
-        let _ = timeout(LEAVE_WITHIN, self.service.release(&self.lock(slot), token)).await;
+        let extend = || extend_lock(&self.service, &name, token, self.ttl);
+        renew(Lease::new(self.ttl, since), extend, |_| {}).await;
     }
 
     fn lock(&self, slot: u32) -> String {
         reserved_names::spread_member(&self.spread, slot)
     }
 
-    async fn follow_plan(&self) -> Infallible {
-        let mut copy = PlanCopy::default();
+    async fn follow_plan(&self, own: Membership, copy: &mut PlanCopy) -> Infallible {
         let hints = ChangeHints::default();
-        let mut offers = self.offers.clone();
-        let mut membership = self.membership.subscribe();
-        let mut warn_at = BootClock.now() + WARN_AFTER;
         let prefix = reserved_names::spread_prefix(&self.spread);
+        let mut offers = self.offers.clone();
+        let mut offered = after_burst(&mut offers).await;
+        let mut health = Health { is_healthy: true, since: own.since };
+        let mut warn_at = BootClock.now() + WARN_AFTER;
         loop {
-            let offered = offers.borrow_and_update().keys().cloned().collect();
-            let own = *membership.borrow_and_update();
-            match self.correct_plan(&mut copy, own, &offered).await {
+            let standing = self.standing(own, &mut health);
+            match self.correct_plan(copy, standing, &offered).await {
                 Ok(true) => warn_at = BootClock.now() + WARN_AFTER,
                 Ok(false) => continue,
                 Err(error) => {
@@ -179,13 +167,10 @@ impl Member {
                     continue;
                 }
             }
-            let is_settling = own.is_some_and(|own| !own.is_settled());
-            let wait = if is_settling { TICK } else { check_interval(TICK) };
+            let wait = if standing.is_settled { check_interval(TICK) } else { TICK };
             tokio::select! {
                 biased;
-                // Jobs tend to come and go in bursts.
-                Ok(()) = offers.changed() => sleep(GATHER_FOR).await,
-                _ = membership.changed() => {}
+                Ok(()) = offers.changed() => offered = after_burst(&mut offers).await,
                 hint = hints.wait(&self.service, &prefix, copy.seen, wait) => match hint {
                     Ok(seen) if seen == copy.seen && seen != 0 => {}
                     Ok(seen) => {
@@ -198,12 +183,27 @@ impl Member {
         }
     }
 
+    fn standing(&self, own: Membership, health: &mut Health) -> Standing {
+        let now = BootClock.now();
+        let is_healthy = (self.is_healthy)();
+        if is_healthy != health.is_healthy {
+            *health = Health { is_healthy, since: now };
+            tracing::info!(
+                spread = &*self.spread,
+                is_healthy,
+                "the health of this member has changed"
+            );
+        }
+        let is_settled = now.since(health.since) >= SETTLE_AFTER;
+        Standing { id: own.token.0, slot: own.slot, is_healthy, is_settled }
+    }
+
     /// Enters this member into the plan, and removes the next one if that is gone. Returns whether the plan was right
     /// already, in which case the jobs learn their homes.
     async fn correct_plan(
         &self,
         copy: &mut PlanCopy,
-        own: Option<Membership>,
+        own: Standing,
         offered: &BTreeSet<String>,
     ) -> Result<bool, Unanswered> {
         let key = reserved_names::spread_plan(&self.spread);
@@ -212,16 +212,8 @@ impl Member {
             None => copy.refresh(self.service.get(&key).await?),
         };
         let mut plan = copy.plan.clone();
-        // A former member checks its own entry first.
-        let mut watched = copy.id;
-        if let Some(own) = own {
-            copy.id = own.token.0;
-            watched = copy.id + 1;
-            let is_settled = own.is_settled();
-            plan.offer(Standing { id: copy.id, slot: own.slot, is_settled }, offered);
-        }
-        if let Some((id, slot)) = plan.next_member(watched)
-            && own.is_none_or(|own| own.token.0 != id)
+        plan.offer(own, offered);
+        if let Some((id, slot)) = plan.member_after(own.id)
             && self.service.holder(&self.lock(slot)).await?.is_none_or(|(_, token)| token.0 != id)
             && !mutant!("spread-keeps-dead-members")
         {
@@ -233,23 +225,32 @@ impl Member {
             return Ok(false);
         }
         copy.version = Some(version);
-        self.publish(&plan, copy.id);
+        self.advise(&plan, own);
         Ok(true)
     }
 
-    fn publish(&self, plan: &Plan, me: MemberId) {
-        let home = |id| if id == me { Home::Here } else { Home::Elsewhere(id) };
-        let homes: Homes = plan.homes().map(|(job, id)| (job.to_owned(), home(id))).collect();
-        if *self.homes.borrow() != homes {
-            self.homes.send_replace(homes);
+    fn advise(&self, plan: &Plan, own: Standing) {
+        let home = |id| if id == own.id { Home::Here } else { Home::Elsewhere(id) };
+        let homes = plan.homes().map(|(job, id)| (job.to_owned(), home(id))).collect();
+        let advice = Advice { homes, is_healthy: own.is_healthy };
+        if *self.advice.borrow() != advice {
+            self.advice.send_replace(advice);
         }
     }
 }
 
-impl Membership {
-    fn is_settled(self) -> bool {
-        BootClock.now().since(self.since) >= SETTLE_AFTER
-    }
+/// The health of this process, and when that has last changed.
+struct Health {
+    is_healthy: bool,
+    since: Instant,
+}
+
+/// The offered jobs, once they have stopped changing. Halfway through a shutdown, the member would look underused, and get
+/// more jobs.
+async fn after_burst(offers: &mut watch::Receiver<Offers>) -> BTreeSet<String> {
+    let burst = async { while let Ok(Ok(())) = timeout(BURST_GAP, offers.changed()).await {} };
+    let _ = timeout(TICK, burst).await;
+    offers.borrow_and_update().keys().cloned().collect()
 }
 
 impl PlanCopy {
@@ -267,15 +268,14 @@ impl PlanCopy {
     }
 }
 
-/// A job's lock outlasts its process by at least two thirds of the default takeover, so the plan is ready by then.
-const MEMBER_TTL: Duration = Duration::from_millis(6_600);
-
+/// It is also the default interval of a health check, within which a shared cause reaches all members.
 const SETTLE_AFTER: Duration = Duration::from_secs(10);
 
 /// How often a member checks its own health, and the lock of the next member.
 const TICK: Duration = Duration::from_millis(500);
 
-const GATHER_FOR: Duration = Duration::from_millis(20);
+const TTL_MIN: Duration = Duration::from_secs(1);
+const BURST_GAP: Duration = Duration::from_millis(20);
 pub(super) const LEAVE_WITHIN: Duration = Duration::from_secs(1);
 const WARN_AFTER: Duration = Duration::from_secs(10);
 const WARN_EVERY: Duration = Duration::from_secs(60);

@@ -11,12 +11,14 @@ mod plan;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::LockService;
+use quorate_core::internal::host_name;
 use tokio::sync::watch;
 
-use self::member::Member;
+use self::member::{Advice, Member};
 use self::placement::{Placement, Roster};
 use super::Job;
 use super::index::JobIndex;
@@ -51,7 +53,8 @@ impl<S: LockService + Clone + 'static> Spread<S> {
     /// The spread `name` over `service`. Create it once in each process, and clone it.
     pub fn new(service: S, name: impl AsRef<str>) -> Self {
         let process = ProcessJobs::default();
-        process.spread(name.as_ref(), Arc::new(|| true), move |job| Job::new(service.clone(), job))
+        let new_job = move |job: &str| on_this_process(Job::new(service.clone(), job));
+        process.spread(name.as_ref(), Arc::new(|| true), new_job)
     }
 
     /// The job `name` as a part of this spread. Its name must be unique among all jobs, and not only within the spread.
@@ -66,6 +69,14 @@ impl<S: LockService + Clone + 'static> Spread<S> {
 impl<S> fmt::Debug for Spread<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.share.fmt(f)
+    }
+}
+
+/// Names this process in the status of `job`, so that the instances on one host are counted separately.
+pub fn on_this_process<S: LockService + Clone + 'static>(job: Job<S>) -> Job<S> {
+    match host_name() {
+        Some(host) => job.on(&format!("{host}:{}", std::process::id())),
+        None => job,
     }
 }
 
@@ -112,26 +123,28 @@ pub(crate) struct SpreadShare {
 }
 
 impl SpreadShare {
-    /// Offers `job`. The first job starts the member, over its `service`.
+    /// Offers `job`. The first job starts the member, over its `service` and with its `takeover`.
     pub(crate) fn offer(
         &self,
         job: &str,
         is_continuous: bool,
+        takeover: Duration,
         service: impl LockService + 'static,
     ) -> Placement {
         let mut current = self.roster.lock();
-        let roster = current.upgrade().unwrap_or_else(|| Arc::new(self.start(Arc::new(service))));
+        let start = || Arc::new(self.start(Arc::new(service), takeover));
+        let roster = current.upgrade().unwrap_or_else(start);
         *current = Arc::downgrade(&roster);
         Placement::new(roster, job, is_continuous)
     }
 
-    fn start(&self, service: Arc<dyn LockService>) -> Roster {
+    fn start(&self, service: Arc<dyn LockService>, takeover: Duration) -> Roster {
         let (offers, offered) = watch::channel(BTreeMap::new());
-        let (planned, homes) = watch::channel(BTreeMap::new());
+        let (advise, advice) = watch::channel(Advice::default());
+        let name = Arc::clone(&self.name);
         let is_healthy = Arc::clone(&self.is_healthy);
-        let member = Member::new(service, Arc::clone(&self.name), is_healthy, offered, planned);
-        let member = tokio::spawn(member.run());
-        Roster { is_healthy: Arc::clone(&self.is_healthy), offers, homes, member }
+        let member = Member::new(service, name, is_healthy, takeover, offered, advise);
+        Roster { offers, advice, member: tokio::spawn(member.run()) }
     }
 }
 

@@ -9,16 +9,14 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::IsHealthy;
-use super::member::{Home, Homes, LEAVE_WITHIN, Offers};
+use super::member::{Advice, Home, LEAVE_WITHIN, Offers};
 use super::plan::MemberId;
 use crate::work::FORGIVE_AFTER;
 
 /// What the jobs of one process share with its member. Dropping it ends the member.
 pub(super) struct Roster {
-    pub(super) is_healthy: IsHealthy,
     pub(super) offers: watch::Sender<Offers>,
-    pub(super) homes: watch::Receiver<Homes>,
+    pub(super) advice: watch::Receiver<Advice>,
     pub(super) member: JoinHandle<()>,
 }
 
@@ -43,6 +41,7 @@ struct Offered {
 struct Stay {
     /// The other member that was the home when this process took the lock. It has failed the job, or didn't take it.
     in_place_of: Option<MemberId>,
+    was_healthy: bool,
     /// How many stays in a row before this one were in its place.
     repeats: u32,
     /// When the job returns to that home.
@@ -67,7 +66,7 @@ impl Placement {
     }
 
     pub(crate) fn is_healthy(&self) -> bool {
-        (self.roster.is_healthy)()
+        self.roster.advice.borrow().is_healthy
     }
 
     /// The home, if it is another member.
@@ -79,7 +78,7 @@ impl Placement {
     }
 
     fn home(&self) -> Option<Home> {
-        self.roster.homes.borrow().get(&self.job).copied()
+        self.roster.advice.borrow().homes.get(&self.job).copied()
     }
 
     /// Gives the home its head start for a free lock. Returns early if this process becomes the home.
@@ -92,7 +91,7 @@ impl Placement {
         let mut stay = self.stay.lock();
         let repeats =
             if stay.in_place_of == in_place_of { stay.repeats.saturating_add(1) } else { 0 };
-        *stay = Stay { in_place_of, repeats, until: None };
+        *stay = Stay { in_place_of, was_healthy: self.is_healthy(), repeats, until: None };
     }
 
     /// Whether the holder should hand the job over. The time until it returns to a home that didn't run it counts from the
@@ -100,9 +99,11 @@ impl Placement {
     pub(crate) fn is_handover_due(&self) -> bool {
         let return_at = self.return_at();
         let Some(home) = self.other_home() else { return false };
-        let is_new_home = self.stay.lock().in_place_of != Some(home);
+        let Stay { in_place_of, was_healthy, .. } = *self.stay.lock();
+        let is_new_home = in_place_of != Some(home);
+        let has_become_unhealthy = was_healthy && !self.is_healthy();
         let may_return = self.is_continuous && BootClock.now() >= return_at;
-        (is_new_home || may_return) && !mutant!("spread-never-hands-over")
+        (is_new_home || has_become_unhealthy || may_return) && !mutant!("spread-never-hands-over")
     }
 
     /// Returns when [the handover is due](Self::is_handover_due). This is cancel safe.
@@ -120,13 +121,13 @@ impl Placement {
         *stay.until.get_or_insert_with(|| BootClock.now() + pause.min(RETURN_AFTER_MAX))
     }
 
-    /// Waits for at most `max`, and checks `is_done` whenever the homes change.
+    /// Waits for at most `max`, and checks `is_done` whenever the advice changes.
     async fn wait_until(&self, max: Duration, is_done: impl Fn() -> bool) {
-        let mut homes = self.roster.homes.clone();
+        let mut advice = self.roster.advice.clone();
         let done = async {
-            homes.mark_unchanged();
+            advice.mark_unchanged();
             while !is_done() {
-                if homes.changed().await.is_err() {
+                if advice.changed().await.is_err() {
                     std::future::pending::<()>().await;
                 }
             }

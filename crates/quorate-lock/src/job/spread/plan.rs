@@ -18,6 +18,7 @@ pub(super) struct Plan {
 struct Member {
     /// The number of its lock.
     slot: u32,
+    is_healthy: bool,
     is_settled: bool,
     /// The jobs that are at home here, in the order of their arrival.
     jobs: Vec<String>,
@@ -30,7 +31,9 @@ struct Member {
 pub(super) struct Standing {
     pub(super) id: MemberId,
     pub(super) slot: u32,
-    /// Until a member is settled, it gets only jobs that have lost their home. In a rollout, those are about to come.
+    pub(super) is_healthy: bool,
+    /// Whether it has been this healthy or unhealthy for a while. Until then, it gets only jobs that have lost their home,
+    /// because in a rollout those are about to come. It also keeps its jobs, because the others may fail the same check next.
     pub(super) is_settled: bool,
 }
 
@@ -45,6 +48,7 @@ impl Plan {
         }
         let own = self.members.entry(standing.id).or_default();
         own.slot = standing.slot;
+        own.is_healthy = standing.is_healthy;
         own.is_settled = standing.is_settled;
         own.lacks = &known - offers;
         homeless.extend(own.jobs.extract_if(.., |job| !offers.contains(job)));
@@ -64,9 +68,10 @@ impl Plan {
         members.flat_map(|(id, member)| member.jobs.iter().map(|job| (job.as_str(), *id)))
     }
 
-    /// The ID and the slot of the first member from `id` on, or else of the oldest one.
-    pub(super) fn next_member(&self, id: MemberId) -> Option<(MemberId, u32)> {
-        let (id, member) = self.members.range(id..).chain(&self.members).next()?;
+    /// The ID and the slot of the next newer member, or else of the oldest other one.
+    pub(super) fn member_after(&self, id: MemberId) -> Option<(MemberId, u32)> {
+        let mut ring = self.members.range(id..).chain(&self.members);
+        let (id, member) = ring.find(|(other, _)| **other != id)?;
         Some((*id, member.slot))
     }
 
@@ -74,12 +79,14 @@ impl Plan {
         for job in homeless {
             let offering =
                 self.members.iter_mut().filter(|(_, member)| !member.lacks.contains(&job));
-            match offering.min_by_key(|(id, member)| (member.jobs.len(), Reverse(**id))) {
+            let best =
+                offering.min_by_key(|(id, it)| (!it.is_healthy, it.jobs.len(), Reverse(**id)));
+            match best {
                 Some((_, home)) => home.jobs.push(job),
                 None => self.forget(&job),
             }
         }
-        // Each move lowers the sum of the squared loads, so this ends.
+        // Each move drains a member, or lowers the sum of the squared loads, so this ends.
         while self.move_one_job() {}
     }
 
@@ -89,14 +96,15 @@ impl Plan {
         }
     }
 
-    /// Moves the latest job of the fullest possible member to the emptiest possible one, if they differ by two or more.
+    /// Moves the latest job of the fullest possible member to the emptiest possible one, if they differ by two or more. A
+    /// member that is draining counts as the fullest.
     fn move_one_job(&mut self) -> bool {
         let are_all_new = self.members.values().all(|member| !member.is_settled);
         let mut members: Vec<&mut Member> = self.members.values_mut().collect();
-        members.sort_by_key(|member| member.jobs.len());
+        members.sort_by_key(|member| (member.is_draining(), member.jobs.len()));
         let mut emptiest_first = members.as_mut_slice();
         while let Some((taker, fuller)) = emptiest_first.split_first_mut() {
-            let may_take = taker.is_settled || are_all_new;
+            let may_take = taker.is_healthy && (taker.is_settled || are_all_new);
             if may_take && fuller.iter_mut().rev().any(|giver| taker.take_from(giver)) {
                 return true;
             }
@@ -107,8 +115,12 @@ impl Plan {
 }
 
 impl Member {
+    const fn is_draining(&self) -> bool {
+        !self.is_healthy && self.is_settled
+    }
+
     fn take_from(&mut self, giver: &mut Self) -> bool {
-        if giver.jobs.len() < self.jobs.len() + 2 {
+        if !giver.is_draining() && giver.jobs.len() < self.jobs.len() + 2 {
             return false;
         }
         let Some(latest) = giver.jobs.iter().rposition(|job| !self.lacks.contains(job)) else {
@@ -130,7 +142,7 @@ mod tests {
     }
 
     fn offer(plan: &mut Plan, id: MemberId, is_settled: bool, offers: &BTreeSet<String>) {
-        plan.offer(Standing { id, slot: 0, is_settled }, offers);
+        plan.offer(Standing { id, slot: 0, is_healthy: true, is_settled }, offers);
     }
 
     fn loads(plan: &Plan) -> Vec<usize> {
@@ -150,16 +162,16 @@ mod tests {
         #[test]
         fn each_offered_job_has_one_home_that_offers_it(
             steps in prop::collection::vec(
-                (0..5_u64, any::<bool>(), prop::option::weighted(0.8, prop::collection::vec(0..12_usize, 0..12))),
+                (0..5_u64, any::<(bool, bool)>(), prop::option::weighted(0.8, prop::collection::vec(0..12_usize, 0..12))),
                 1..40,
             ),
         ) {
             let mut plan = Plan::default();
             let mut offers = BTreeMap::new();
-            for (id, is_settled, offered) in steps {
+            for (id, (is_healthy, is_settled), offered) in steps {
                 if let Some(offered) = offered {
                     offers.insert(id, jobs(offered));
-                    offer(&mut plan, id, is_settled, &offers[&id]);
+                    plan.offer(Standing { id, slot: 0, is_healthy, is_settled }, &offers[&id]);
                 } else {
                     offers.remove(&id);
                     plan.remove(id);
@@ -217,9 +229,10 @@ mod tests {
 
     #[test]
     fn the_stored_form_is_stable() {
-        let text = r#"{"members":{"7":{"slot":1,"is_settled":true,"jobs":["a"],"lacks":[]}}}"#;
+        let text = r#"{"members":{"7":{"slot":1,"is_healthy":true,"is_settled":true,"jobs":["a"],"lacks":[]}}}"#;
         let mut plan = Plan::default();
-        plan.offer(Standing { id: 7, slot: 1, is_settled: true }, &["a".to_owned()].into());
+        let standing = Standing { id: 7, slot: 1, is_healthy: true, is_settled: true };
+        plan.offer(standing, &["a".to_owned()].into());
         assert_eq!(serde_json::to_string(&plan).unwrap(), text);
     }
 }

@@ -1,4 +1,4 @@
-//! Breaks the critical checks of a resting service, which must move the primary only to a better node.
+//! Breaks the critical checks of a resting service, which must move the primary and the shards only to a better node.
 
 use quorate::Node;
 use quorate::health::HealthStatus::{self, Degraded, Unhealthy};
@@ -6,6 +6,7 @@ use quorate::status::{Level, Problem};
 use tokio::time::sleep;
 
 use super::{Checked, FailedCheck, Operator};
+use crate::product::options::{CLIENT, SPREAD};
 use crate::product::service::has_checks;
 use crate::product::world::pods::PodId;
 use crate::product::world::work::{Attempt, Name};
@@ -43,6 +44,23 @@ pub(super) async fn expect_role_to_follow(operator: &Operator) -> Checked {
     let claim = (Invariant::Rest, "the role leaves a dead service");
     let left = operator.expect(claim, seconds(30), |world| primary(world) > before).await;
     set_sick(operator, &[], Unhealthy);
+    left
+}
+
+pub(super) async fn expect_shards_to_follow(operator: &Operator) -> Checked {
+    let world = &operator.world;
+    let pods = operator.replicas();
+    if !has_checks(world) || !world.has(SPREAD) || world.has(CLIENT) || pods.len() < 2 {
+        return Ok(());
+    }
+    set_sick(operator, &pods[..1], Unhealthy);
+    let have_left = |world: &World| {
+        world.clusters.current().is_some_and(|cluster| !world.shards.has_any(cluster, pods[0]))
+    };
+    let claim = (Invariant::Rest, "the shards leave a dead service");
+    let left = operator.expect(claim, seconds(30), have_left).await;
+    set_sick(operator, &[], Unhealthy);
+    sleep(seconds(10)).await;
     left
 }
 

@@ -33,6 +33,7 @@ pub(super) async fn come_to_rest(operator: &mut Operator) -> Checked {
         expect_tidy_registry(operator).await,
         expect_convergence(operator).await,
         failing_checks::expect_role_to_follow(operator).await,
+        failing_checks::expect_shards_to_follow(operator).await,
         operator.expect_steady_cluster().await,
         planned_stops::expect_approvals_to_hold(operator).await,
     ];

@@ -49,6 +49,10 @@ impl Shards {
         self.newest.get(&(stay.cluster, stay.shard)).is_some_and(|newest| newest.token > stay.token)
     }
 
+    pub(crate) fn has_any(&self, cluster: ClusterId, pod: PodId) -> bool {
+        self.newest.range((cluster, 0)..(cluster, SHARDS)).any(|(_, it)| it.pod == Some(pod))
+    }
+
     /// Whether each of `pods` serves its share.
     pub(crate) fn are_balanced(&self, cluster: ClusterId, pods: &[PodId]) -> bool {
         let holders = self.newest.range((cluster, 0)..(cluster, SHARDS));
