@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_core::internal::limit;
 use quorate_core::{Rng, entropy};
 use quorate_dist_state::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 
 use crate::client::{Remote, unexpected};
@@ -19,6 +19,8 @@ use crate::retries::Retry;
 #[derive(Debug)]
 pub(crate) struct PollSlots {
     long: Semaphore,
+    /// For waits that end before the next poll would be due, such as that of a spread for its plan.
+    brief: Semaphore,
     short: Semaphore,
 }
 
@@ -26,14 +28,24 @@ impl PollSlots {
     pub(crate) fn new() -> Self {
         let long = limit("small-waits", LONG_POLLS_MAX, 4);
         let short = limit("small-waits", SHORT_POLLS_MAX, 2);
-        Self { long: Semaphore::new(long), short: Semaphore::new(short) }
+        let brief = limit("small-waits", BRIEF_POLLS_MAX, 1);
+        Self {
+            long: Semaphore::new(long),
+            brief: Semaphore::new(brief),
+            short: Semaphore::new(short),
+        }
+    }
+
+    fn for_waiting(&self, wait: Duration) -> Option<SemaphorePermit<'_>> {
+        let reserve = || if wait < POLL_EVERY { self.brief.try_acquire().ok() } else { None };
+        self.long.try_acquire().ok().or_else(reserve)
     }
 }
 
 impl Remote {
     /// Waits up to `wait` for a change: at the node if a slot is free, and otherwise here.
     pub(crate) async fn poll(&self, call: WaitCall, wait: Duration) -> Result<Found, WriteError> {
-        if let Ok(_slot) = self.poll_slots.long.try_acquire() {
+        if let Some(_slot) = self.poll_slots.for_waiting(wait) {
             return self.long_poll(call, wait).await;
         }
         let found = self.short_poll(call.clone()).await?;
@@ -95,8 +107,23 @@ fn is_unchanged(call: &WaitCall, found: &Found) -> bool {
 }
 
 const LONG_POLLS_MAX: usize = 512;
+const BRIEF_POLLS_MAX: usize = 16;
 const SHORT_POLLS_MAX: usize = 64;
-const _: () = assert!(LONG_POLLS_MAX + SHORT_POLLS_MAX < WAITS_MAX);
+const _: () = assert!(LONG_POLLS_MAX + BRIEF_POLLS_MAX + SHORT_POLLS_MAX < WAITS_MAX);
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
 const RESPOND_WITHIN: Duration = Duration::from_secs(5);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_waits_leave_a_slot_for_a_brief_one() {
+        let slots = PollSlots::new();
+        let taken =
+            Vec::from_iter(std::iter::from_fn(|| slots.for_waiting(Duration::from_secs(10))));
+        assert_eq!(taken.len(), 512);
+        assert!(slots.for_waiting(Duration::from_millis(500)).is_some());
+    }
+}

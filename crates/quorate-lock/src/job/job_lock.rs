@@ -50,7 +50,6 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
             ttl,
             since: BootClock.now(),
         };
-        let service = &store.service;
         let hints = ChangeHints::default();
         let mut seen = 0;
         loop {
@@ -59,7 +58,7 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
             let first_home = other_home();
             if claim.may_try(placement).await? {
                 // A process that has just started reads the plan only during the wait.
-                let passed_over = first_home.or_else(other_home);
+                let passed_over = other_home().map(|home| first_home.unwrap_or(home));
                 if let Some(job_lock) = claim.clone().try_in_task().await? {
                     if let Some(placement) = placement {
                         placement.acquired(passed_over);
@@ -68,11 +67,10 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
                 }
             }
             // Wait until the lock looks free before the next try, because a read is cheaper than a failed acquisition.
-            loop {
-                seen = hints.wait(service, &claim.name, seen, ttl).await?;
-                if claim.looks_free().await? {
-                    break;
-                }
+            tokio::select! {
+                biased;
+                free = claim.until_free(&hints, &mut seen) => free?,
+                free = claim.until_handed_over(placement) => free?,
             }
             if !head_start.is_zero() {
                 tokio::time::sleep(head_start).await;
@@ -108,6 +106,28 @@ impl<S: LockService + Clone + 'static> Claim<S> {
     async fn looks_free(&self) -> Result<bool, Unanswered> {
         let holder = self.store.patiently(|| self.store.service.holder(&self.name)).await?;
         Ok(holder.is_none_or(|(owner, _)| owner == self.owner))
+    }
+
+    async fn until_free(&self, hints: &ChangeHints, seen: &mut u64) -> Result<(), Unanswered> {
+        loop {
+            *seen = hints.wait(&self.store.service, &self.name, *seen, self.ttl).await?;
+            if self.looks_free().await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Polls the lock for a moment after this process has become the home. With many jobs, a hint can take a second.
+    async fn until_handed_over(&self, placement: Option<&Placement>) -> Result<(), Unanswered> {
+        let Some(placement) = placement else { return pending().await };
+        placement.until_home().await;
+        for pause in HANDOVER_POLLS_MS {
+            tokio::time::sleep(Duration::from_millis(pause)).await;
+            if self.looks_free().await? {
+                return Ok(());
+            }
+        }
+        pending().await
     }
 
     /// Leaves a free lock to the job's home for a while, unless an attempt has just failed, perhaps there.
@@ -189,3 +209,6 @@ async fn ordered(mut orders: watch::Receiver<Order>, wanted: Order) {
         pending::<()>().await;
     }
 }
+
+/// The pauses before the reads of [`Claim::until_handed_over`].
+const HANDOVER_POLLS_MS: [u64; 5] = [25, 50, 100, 200, 400];

@@ -108,6 +108,29 @@ impl Service {
         instances
     }
 
+    /// A member that takes no job.
+    async fn add_stuck_member(&self) {
+        let lock = reserved_names::spread_member("shards", 0);
+        self.store.try_lock(&lock, "stuck", seconds(600)).await.unwrap().unwrap();
+    }
+
+    /// Replaces the plan by one with these jobs for the first members.
+    async fn write_plan(&self, jobs_by_slot: &[&[&str]]) {
+        let mut members = BTreeMap::new();
+        for (slot, jobs) in (0..).zip(jobs_by_slot) {
+            let lock = reserved_names::spread_member("shards", slot);
+            let (_, id) = self.store.holder(&lock).await.unwrap().unwrap();
+            let member = serde_json::json!({
+                "slot": slot, "is_healthy": true, "is_settled": true, "jobs": jobs, "lacks": [],
+            });
+            members.insert(id.0, member);
+        }
+        let plan = serde_json::json!({ "members": members }).to_string();
+        let key = reserved_names::spread_plan("shards");
+        let (_, version) = self.store.get(&key).await.unwrap().unwrap_or_default();
+        assert!(self.store.compare_and_swap(&key, version, plan.into()).await.unwrap());
+    }
+
     fn loads(&self) -> String {
         let log = self.log.lock();
         assert!(!log.has_overlapped);
@@ -358,6 +381,26 @@ fn a_crash_moves_a_job_within_its_takeover_even_if_that_is_short() {
     });
 }
 
+#[test]
+fn a_new_home_takes_its_job_without_waiting_for_a_hint() {
+    in_simulated_time(async {
+        let service = Service::default();
+        let old = service.start("old", 0..1);
+        sleep(seconds(1)).await;
+        let store = FaultyStore::new(service.store.clone(), |call| {
+            (call == Call::Changed).then_some(Fault::Hangs)
+        });
+        let (began, mut has_begun) = watch::channel(false);
+        tokio::spawn(Spread::new(store, "shards").job("0").try_run(move |_| {
+            began.send_replace(true);
+            std::future::pending()
+        }));
+        sleep(seconds(18)).await;
+        old.stop().await;
+        assert!(tokio::time::timeout(seconds(2), has_begun.changed()).await.is_ok());
+    });
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_status_tells_the_instances_on_one_host_apart() {
     let store = MemoryLocks::new();
@@ -418,19 +461,42 @@ async fn a_damaged_plan_is_restored_and_moves_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_job_that_its_home_does_not_take_starts_elsewhere_after_five_seconds() {
     let service = Service::default();
-    let lock = reserved_names::spread_member("shards", 0);
-    let stuck = service.store.try_lock(&lock, "stuck", seconds(600)).await.unwrap().unwrap();
-    let member = serde_json::json!({
-        "slot": 0, "is_healthy": true, "is_settled": true, "jobs": ["0"], "lacks": [],
-    });
-    let plan = serde_json::json!({ "members": { stuck.0.to_string(): member } }).to_string();
-    let key = reserved_names::spread_plan("shards");
-    assert!(service.store.compare_and_swap(&key, 0, plan.into()).await.unwrap());
+    service.add_stuck_member().await;
+    service.write_plan(&[&["0"]]).await;
     let _a = service.start("a", 0..1);
     sleep(seconds(4)).await;
     assert_eq!(service.loads(), "");
     sleep(seconds(2)).await;
     assert_eq!((service.loads().as_str(), service.moves().0), ("a:1", 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_moves_at_once_to_a_home_that_it_has_had_before() {
+    let service = Service::default();
+    service.add_stuck_member().await;
+    service.write_plan(&[&["0"]]).await;
+    let _a = service.start("a", 0..1);
+    sleep(seconds(1)).await;
+    for _ in 0..2 {
+        service.write_plan(&[&[], &["0"]]).await;
+        sleep(seconds(1)).await;
+        assert_eq!(service.loads(), "a:1");
+        service.write_plan(&[&["0"], &[]]).await;
+        sleep(seconds(2)).await;
+        assert_eq!(service.loads(), "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_was_removed_from_the_plan_settles_again() {
+    let service = Service::default();
+    let _both = ["a", "b"].map(|name| service.start(name, 0..2));
+    sleep(seconds(20)).await;
+    service.write_plan(&[&["0", "1"]]).await;
+    sleep(seconds(9)).await;
+    assert_eq!(service.loads(), "a:2");
+    sleep(seconds(2)).await;
+    assert_eq!(service.loads(), "a:1 b:1");
 }
 
 #[tokio::test(start_paused = true)]

@@ -151,11 +151,10 @@ impl Member {
         let prefix = reserved_names::spread_prefix(&self.spread);
         let mut offers = self.offers.clone();
         let mut offered = after_burst(&mut offers).await;
-        let mut health = Health { is_healthy: true, since: own.since };
+        let mut settling = Settling { is_healthy: true, since: own.since };
         let mut warn_at = BootClock.now() + WARN_AFTER;
         loop {
-            let standing = self.standing(own, &mut health);
-            match self.correct_plan(copy, standing, &offered).await {
+            match self.correct_plan(copy, own, &mut settling, &offered).await {
                 Ok(true) => warn_at = BootClock.now() + WARN_AFTER,
                 Ok(false) => continue,
                 Err(error) => {
@@ -167,7 +166,7 @@ impl Member {
                     continue;
                 }
             }
-            let wait = if standing.is_settled { check_interval(TICK) } else { TICK };
+            let wait = if settling.is_over() { check_interval(TICK) } else { TICK };
             tokio::select! {
                 biased;
                 Ok(()) = offers.changed() => offered = after_burst(&mut offers).await,
@@ -183,19 +182,17 @@ impl Member {
         }
     }
 
-    fn standing(&self, own: Membership, health: &mut Health) -> Standing {
-        let now = BootClock.now();
+    fn standing(&self, own: Membership, settling: &mut Settling, plan: &Plan) -> Standing {
+        let id = own.token.0;
         let is_healthy = (self.is_healthy)();
-        if is_healthy != health.is_healthy {
-            *health = Health { is_healthy, since: now };
-            tracing::info!(
-                spread = &*self.spread,
-                is_healthy,
-                "the health of this member has changed"
-            );
+        if is_healthy != settling.is_healthy {
+            tracing::info!(spread = &*self.spread, is_healthy, "this member's health has changed");
         }
-        let is_settled = now.since(health.since) >= SETTLE_AFTER;
-        Standing { id: own.token.0, slot: own.slot, is_healthy, is_settled }
+        // A member that was removed during a pause may not know yet that its lock has expired.
+        if is_healthy != settling.is_healthy || !plan.has_member(id) {
+            *settling = Settling { is_healthy, since: BootClock.now() };
+        }
+        Standing { id, slot: own.slot, is_healthy, is_settled: settling.is_over() }
     }
 
     /// Enters this member into the plan, and removes the next one if that is gone. Returns whether the plan was right
@@ -203,7 +200,8 @@ impl Member {
     async fn correct_plan(
         &self,
         copy: &mut PlanCopy,
-        own: Standing,
+        own: Membership,
+        settling: &mut Settling,
         offered: &BTreeSet<String>,
     ) -> Result<bool, Unanswered> {
         let key = reserved_names::spread_plan(&self.spread);
@@ -212,6 +210,7 @@ impl Member {
             None => copy.refresh(self.service.get(&key).await?),
         };
         let mut plan = copy.plan.clone();
+        let own = self.standing(own, settling, &plan);
         plan.offer(own, offered);
         if let Some((id, slot)) = plan.member_after(own.id)
             && self.service.holder(&self.lock(slot)).await?.is_none_or(|(_, token)| token.0 != id)
@@ -239,10 +238,16 @@ impl Member {
     }
 }
 
-/// The health of this process, and when that has last changed.
-struct Health {
+/// Since when this process has been in the plan with its current health.
+struct Settling {
     is_healthy: bool,
     since: Instant,
+}
+
+impl Settling {
+    fn is_over(&self) -> bool {
+        BootClock.now().since(self.since) >= SETTLE_AFTER
+    }
 }
 
 /// The offered jobs, once they have stopped changing. Halfway through a shutdown, the member would look underused, and get

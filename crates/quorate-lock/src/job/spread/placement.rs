@@ -1,5 +1,6 @@
 //! [`Placement`]: tells the loop of one job when to take the lock, and when to hand it over.
 
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,7 +84,11 @@ impl Placement {
 
     /// Gives the home its head start for a free lock. Returns early if this process becomes the home.
     pub(crate) async fn leave_lock_to_home(&self) {
-        self.wait_until(HOME_HEAD_START, || self.is_home()).await;
+        let _ = timeout(HOME_HEAD_START, self.until_home()).await;
+    }
+
+    pub(crate) async fn until_home(&self) {
+        self.until(|| self.is_home()).await;
     }
 
     /// This process has taken the job's lock, perhaps in place of its home.
@@ -108,10 +113,12 @@ impl Placement {
 
     /// Returns when [the handover is due](Self::is_handover_due). This is cancel safe.
     pub(crate) async fn handover(&self) {
-        let until_return = self.return_at().since(BootClock.now());
-        self.wait_until(until_return, || self.is_handover_due()).await;
-        while !self.is_handover_due() {
-            self.wait_until(RETURN_AFTER_MAX, || self.is_handover_due()).await;
+        loop {
+            let until_return = self.return_at().since(BootClock.now());
+            let wait = if until_return.is_zero() { RETURN_AFTER_MAX } else { until_return };
+            if timeout(wait, self.until(|| self.is_handover_due())).await.is_ok() {
+                return;
+            }
         }
     }
 
@@ -121,18 +128,15 @@ impl Placement {
         *stay.until.get_or_insert_with(|| BootClock.now() + pause.min(RETURN_AFTER_MAX))
     }
 
-    /// Waits for at most `max`, and checks `is_done` whenever the advice changes.
-    async fn wait_until(&self, max: Duration, is_done: impl Fn() -> bool) {
+    /// Checks `is_done` whenever the advice changes.
+    async fn until(&self, is_done: impl Fn() -> bool) {
         let mut advice = self.roster.advice.clone();
-        let done = async {
-            advice.mark_unchanged();
-            while !is_done() {
-                if advice.changed().await.is_err() {
-                    std::future::pending::<()>().await;
-                }
+        advice.mark_unchanged();
+        while !is_done() {
+            if advice.changed().await.is_err() {
+                pending::<()>().await;
             }
-        };
-        let _ = timeout(max, done).await;
+        }
     }
 
     /// The job is shutting down, so it needs another home.

@@ -62,6 +62,10 @@ impl Plan {
         }
     }
 
+    pub(super) fn has_member(&self, id: MemberId) -> bool {
+        self.members.contains_key(&id)
+    }
+
     /// Each job with its home.
     pub(super) fn homes(&self) -> impl Iterator<Item = (&str, MemberId)> {
         let members = self.members.iter();
