@@ -15,6 +15,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
   state, locks, election, replication
                                  real processes, compared with etcd, Redis and PostgreSQL
   held-locks                     real processes: the disk syncs for thousands of held locks
+  spread                         real processes: 1,000 jobs, while instances come and go
   transfers                      real processes: typed transactions, compared with etcd
   ttl                            real processes: keys with a TTL, compared with etcd
   stalls                         real processes: elections after brief pauses, compared with etcd

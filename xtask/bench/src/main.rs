@@ -24,6 +24,7 @@ mod redis;
 mod replicated_system;
 mod replication;
 mod report;
+mod spread;
 mod stalls;
 mod state;
 mod system;
@@ -43,6 +44,8 @@ use quorate_bench_report::say;
 use quorate_tests::SERVE_ORDERS;
 use quorate_tests::balanced::SERVE_WEB;
 
+use crate::spread::instance::SERVE_SHARDS;
+
 /// Compares quorate with etcd, Redis and PostgreSQL on this machine, in alternating measurements.
 ///
 /// Two benchmarks are separate programs: `cargo xtask bench embedded` compares an embedded node with
@@ -59,6 +62,7 @@ enum Bench {
     State(state::Bench),
     Locks(locks::Bench),
     HeldLocks(held_locks::Bench),
+    Spread(spread::Bench),
     Transfers(transfers::Bench),
     Ttl(ttl::Bench),
     Large(large::Bench),
@@ -76,6 +80,7 @@ impl Bench {
             Self::State(bench) => bench.run().await,
             Self::Locks(bench) => bench.run().await,
             Self::HeldLocks(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
+            Self::Spread(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Transfers(bench) => bench.run().await,
             Self::Ttl(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Large(bench) => bench.run().await,
@@ -90,10 +95,11 @@ impl Bench {
 }
 
 fn main() -> ExitCode {
-    // `bench failover` starts this program again as a service.
+    // `bench failover` and `bench spread` start this program again as a service.
     let served = match std::env::args().nth(1).as_deref() {
         Some(SERVE_ORDERS) => Some(service::main()),
         Some(SERVE_WEB) => Some(web_service::main()),
+        Some(SERVE_SHARDS) => Some(spread::instance::main()),
         _ => None,
     };
     if let Some(result) = served {
