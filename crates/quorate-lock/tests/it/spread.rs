@@ -416,8 +416,10 @@ async fn the_new_homes_are_ready_when_the_work_of_a_stopping_instance_ends() {
     let service = Service::default();
     let _a = service.start("a", 0..4);
     let mut b = service.instance("b");
-    b.cleanup = Duration::from_millis(500);
-    b.offer(0..4);
+    for number in 0..4 {
+        b.cleanup += Duration::from_millis(200);
+        b.offer(number..number + 1);
+    }
     sleep(seconds(20)).await;
     service.moves();
     b.stop().await;

@@ -232,6 +232,18 @@ mod tests {
     }
 
     #[test]
+    fn a_job_without_a_home_goes_to_a_healthy_member() {
+        let all = jobs(0..6);
+        let mut plan = Plan::default();
+        for id in 1..=3 {
+            offer(&mut plan, id, true, &all);
+        }
+        plan.offer(Standing { id: 2, slot: 0, is_healthy: false, is_settled: false }, &all);
+        plan.remove(3);
+        assert_eq!(loads(&plan), [4, 2]);
+    }
+
+    #[test]
     fn the_stored_form_is_stable() {
         let text = r#"{"members":{"7":{"slot":1,"is_healthy":true,"is_settled":true,"jobs":["a"],"lacks":[]}}}"#;
         let mut plan = Plan::default();
