@@ -5,77 +5,59 @@
 //! interpreter can exit at any time.
 #![cfg(unix)]
 
-mod attempts;
-mod blocking;
 mod bridge;
-mod config;
-mod connect;
 mod connection;
 mod ctl;
-mod database;
-mod fork_safety;
-mod job;
-mod job_commands;
-mod loan;
-mod log;
-mod merged;
-mod mirror;
+mod keys;
 mod node;
-mod offer;
-mod queue;
-mod registration;
-mod shared_task;
+mod process;
 mod state;
-mod transaction;
-mod update;
-mod value;
-mod watch;
-mod watchdog;
+mod work;
 
 #[pyo3::pymodule(gil_used = false)]
 mod _native {
     #[pymodule_export]
-    use super::attempts::Attempts;
+    use super::bridge::blocking::{Inbox, LockBlock};
     #[pymodule_export]
-    use super::blocking::{Inbox, LockBlock};
+    use super::bridge::call::Call;
     #[pymodule_export]
-    use super::bridge::Call;
+    use super::bridge::queue::Queue;
     #[pymodule_export]
-    use super::config::{Config, check_environment, variables};
+    use super::connection::cluster::{connect, connect_url};
     #[pymodule_export]
-    use super::connect::{connect, connect_url};
+    use super::connection::database::Database;
     #[pymodule_export]
     use super::connection::{finish_all_jobs, stop_all};
     #[pymodule_export]
     use super::ctl::quoratectl;
     #[pymodule_export]
-    use super::database::Database;
+    use super::keys::attempts::Attempts;
     #[pymodule_export]
-    use super::fork_safety::{descriptors, note_fork, process_id};
+    use super::keys::mirror::Mirror;
     #[pymodule_export]
-    use super::job::check_schedule;
+    use super::keys::registration::Registration;
     #[pymodule_export]
-    use super::loan::Loan;
+    use super::keys::transaction::TxAttempt;
     #[pymodule_export]
-    use super::log::log_lines;
+    use super::keys::update::UpdateAttempt;
     #[pymodule_export]
-    use super::merged::Merged;
-    #[pymodule_export]
-    use super::mirror::Mirror;
+    use super::keys::watch::Watch;
     #[pymodule_export]
     use super::node::Node;
     #[pymodule_export]
-    use super::queue::Queue;
+    use super::node::config::{Config, check_environment, variables};
     #[pymodule_export]
-    use super::registration::Registration;
+    use super::node::merged::Merged;
+    #[pymodule_export]
+    use super::process::fork_safety::{descriptors, note_fork, process_id};
+    #[pymodule_export]
+    use super::process::log::log_lines;
+    #[pymodule_export]
+    use super::process::watchdog::Watchdog;
     #[pymodule_export]
     use super::state::State;
     #[pymodule_export]
-    use super::transaction::TxAttempt;
+    use super::work::job::check_schedule;
     #[pymodule_export]
-    use super::update::UpdateAttempt;
-    #[pymodule_export]
-    use super::watch::Watch;
-    #[pymodule_export]
-    use super::watchdog::Watchdog;
+    use super::work::loan::Loan;
 }

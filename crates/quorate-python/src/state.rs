@@ -13,16 +13,17 @@ use quorate_dist_state::{Query, ReadLevel};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::attempts::Attempts;
-use crate::bridge::Call;
+use crate::bridge::call::Call;
+use crate::bridge::value::{Raise, Value};
 use crate::connection::Connection;
-use crate::fork_safety::Owned;
-use crate::job::{self, JobSettings};
-use crate::loan::{Borrower, give_up};
-use crate::mirror::Mirror;
-use crate::value::{Raise, Value};
-use crate::watch::Watch;
-use crate::{job_commands, registration, transaction, update};
+use crate::keys::attempts::Attempts;
+use crate::keys::mirror::Mirror;
+use crate::keys::watch::Watch;
+use crate::keys::{registration, transaction, update};
+use crate::process::fork_safety::Owned;
+use crate::work::job::{self, JobSettings};
+use crate::work::job_commands;
+use crate::work::loan::{Borrower, give_up};
 
 #[pyclass(frozen)]
 pub(crate) struct State(Owned<Handle>);

@@ -8,11 +8,11 @@ use quorate::ErrorKind;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::bridge::Call;
+use crate::bridge::call::Call;
+use crate::bridge::value::{Raise, Value};
 use crate::connection::Connection;
-use crate::fork_safety::{Owned, lock};
+use crate::process::fork_safety::{Owned, lock};
 use crate::state::{State, seconds};
-use crate::value::{Raise, Value};
 
 #[pyclass(frozen)]
 pub(crate) struct Database(Owned<Arc<Connector>>);

@@ -12,10 +12,10 @@ use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use tokio::task::AbortHandle;
 
-use crate::bridge::{Call, Caller};
-use crate::fork_safety::{Owned, lock};
-use crate::loan::Loan;
-use crate::value::{CallResult, Raise, Value};
+use crate::bridge::call::{Call, Caller};
+use crate::bridge::value::{CallResult, Raise, Value};
+use crate::process::fork_safety::{Owned, lock};
+use crate::work::loan::Loan;
 
 /// A call that one thread waits for. Dropping it cancels the call.
 pub(crate) struct Running(Owned<Task>);

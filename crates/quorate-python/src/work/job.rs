@@ -6,12 +6,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use pyo3::prelude::*;
 use quorate_lock::internal::when_ready;
 
-use crate::bridge::Call;
+use crate::bridge::call::Call;
+use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
-use crate::loan::Borrower;
-use crate::offer::Offer;
 use crate::state::seconds;
-use crate::value::{CallResult, Raise, Value};
+use crate::work::loan::Borrower;
+use crate::work::offer::Offer;
 
 #[derive(Clone, FromPyObject)]
 pub(crate) struct JobSettings {

@@ -1,5 +1,8 @@
 //! What only a node offers: its status, health checks, failover and multi-master data.
 
+pub(crate) mod config;
+pub(crate) mod merged;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,15 +14,15 @@ use quorate_health::{ComponentType, Recovery};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::bridge::Call;
-use crate::config::Config;
+use crate::bridge::call::Call;
+use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
-use crate::fork_safety::Owned;
-use crate::loan::Borrower;
-use crate::merged::Merged;
-use crate::offer::Offer;
+use crate::node::config::Config;
+use crate::node::merged::Merged;
+use crate::process::fork_safety::Owned;
 use crate::state::{State, seconds};
-use crate::value::{CallResult, Raise, Value};
+use crate::work::loan::Borrower;
+use crate::work::offer::Offer;
 
 /// Stops the node when it is dropped, for example because its start was cancelled.
 #[pyclass(frozen)]

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use pyo3::prelude::*;
 use quorate::merged::{Write, WriteError};
 
-use crate::bridge::Call;
-use crate::fork_safety::Owned;
-use crate::value::{CallResult, Raise, Value};
+use crate::bridge::call::Call;
+use crate::bridge::value::{CallResult, Raise, Value};
+use crate::process::fork_safety::Owned;
 
 #[pyclass(frozen)]
 pub(crate) struct Merged(Owned<quorate::merged::Merged>);

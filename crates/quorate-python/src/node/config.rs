@@ -4,10 +4,10 @@ use pyo3::prelude::*;
 use quorate::ConfigError;
 use quorate::internal::{api_options, claim_drain_grace, set_api_served};
 
-use crate::bridge::Call;
-use crate::fork_safety::Process;
+use crate::bridge::call::Call;
+use crate::bridge::value::{Raise, Value};
 use crate::node::Node;
-use crate::value::{Raise, Value};
+use crate::process::fork_safety::Process;
 
 type Pairs = Vec<(String, String)>;
 

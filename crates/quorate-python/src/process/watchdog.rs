@@ -16,7 +16,7 @@ use signal_hook::flag::register_usize;
 use signal_hook::low_level::unregister;
 use tokio::time::{sleep, timeout};
 
-use crate::fork_safety::{Owned, Process};
+use crate::process::fork_safety::{Owned, Process};
 use crate::state::seconds;
 
 /// Watches one call of `serve`.

@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex};
 use pyo3::prelude::*;
 use tokio::sync::watch;
 
-use crate::fork_safety::{Owned, Process, lock};
-use crate::value::{Raise, Value};
+use crate::bridge::value::{Raise, Value};
+use crate::process::fork_safety::{Owned, Process, lock};
 
 /// The ID of a call, and `ok`, an event or a class of errors, with its value.
 type Message = (u64, &'static str, Value);

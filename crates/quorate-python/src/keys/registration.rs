@@ -11,10 +11,10 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::bridge::{Call, Caller};
-use crate::fork_safety::{Owned, lock};
-use crate::loan::give_up;
-use crate::value::{CallResult, Raise, Value};
+use crate::bridge::call::{Call, Caller};
+use crate::bridge::value::{CallResult, Raise, Value};
+use crate::process::fork_safety::{Owned, lock};
+use crate::work::loan::give_up;
 
 /// Dropping it withdraws the key in the background.
 #[pyclass(frozen)]

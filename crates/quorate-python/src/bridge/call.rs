@@ -9,10 +9,10 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::blocking::Running;
-use crate::fork_safety::{Owned, Process, lock};
-use crate::queue::{Mailbox, Queue};
-use crate::value::{CallResult, Raise, Value};
+use crate::bridge::blocking::Running;
+use crate::bridge::queue::{Mailbox, Queue};
+use crate::bridge::value::{CallResult, Raise, Value};
+use crate::process::fork_safety::{Owned, Process, lock};
 
 /// Where the events and the result of a running call go.
 #[derive(Clone)]

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use pyo3::prelude::*;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::bridge::Call;
-use crate::fork_safety::{Owned, lock};
-use crate::shared_task::SharedTask;
-use crate::value::{CallResult, Raise, Value};
+use crate::bridge::call::Call;
+use crate::bridge::shared_task::SharedTask;
+use crate::bridge::value::{CallResult, Raise, Value};
+use crate::process::fork_safety::{Owned, lock};
 
 /// Leaving its `with` block cancels the call, which frees the keys for other callers. `__exit__` is native, so that no
 /// signal handler can prevent that.

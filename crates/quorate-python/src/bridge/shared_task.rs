@@ -9,7 +9,7 @@ use futures_util::future::{MaybeDone, maybe_done};
 use quorate_core::BoxFuture;
 use tokio::task::AbortHandle;
 
-use crate::fork_safety::{Process, lock};
+use crate::process::fork_safety::{Process, lock};
 
 /// Dropping it cancels the task.
 pub(crate) struct SharedTask {

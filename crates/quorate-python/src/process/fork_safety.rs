@@ -6,9 +6,9 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use pyo3::prelude::*;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::bridge::value::Raise;
 use crate::connection::Connections;
-use crate::log::{self, Log};
-use crate::value::Raise;
+use crate::process::log::{self, Log};
 
 /// The runtime, the log and the connections of a process.
 pub(crate) struct Process {

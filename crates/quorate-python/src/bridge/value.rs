@@ -8,14 +8,14 @@ use pyo3::types::PyBytes;
 use quorate::ErrorKind;
 use quorate_core::internal::with_causes;
 
-use crate::loan::Loan;
-use crate::mirror::Mirror;
+use crate::keys::mirror::Mirror;
+use crate::keys::registration::Registration;
+use crate::keys::transaction::TxAttempt;
+use crate::keys::update::UpdateAttempt;
+use crate::keys::watch::Watch;
 use crate::node::Node;
-use crate::registration::Registration;
 use crate::state::State;
-use crate::transaction::TxAttempt;
-use crate::update::UpdateAttempt;
-use crate::watch::Watch;
+use crate::work::loan::Loan;
 
 /// What a call returns to Python: a value, or an exception to raise.
 pub(crate) type CallResult = Result<Value, Raise>;

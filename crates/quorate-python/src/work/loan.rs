@@ -13,10 +13,10 @@ use quorate_lock::Lock;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::bridge::{Call, Caller};
-use crate::fork_safety::{Owned, lock};
+use crate::bridge::call::{Call, Caller};
+use crate::bridge::value::{Raise, Value};
+use crate::process::fork_safety::{Owned, lock};
 use crate::state::{State, seconds};
-use crate::value::{Raise, Value};
 
 /// Work that Python has been asked to do.
 #[pyclass(frozen)]

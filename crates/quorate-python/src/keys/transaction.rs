@@ -6,11 +6,11 @@ use pyo3::prelude::*;
 use quorate::parts::Local;
 use quorate_dist_state::internal::BytesTx;
 
-use crate::attempts::{Attempts, Function, Response};
-use crate::bridge::Call;
-use crate::fork_safety::Owned;
+use crate::bridge::call::Call;
+use crate::bridge::value::{CallResult, Raise, Value};
+use crate::keys::attempts::{Attempts, Function, Response};
+use crate::process::fork_safety::Owned;
 use crate::state::{copy, seconds};
-use crate::value::{CallResult, Raise, Value};
 
 pub(crate) fn start(state: quorate::State) -> Attempts {
     Attempts::start(|function| async move { state.transact(|tx| run(function.clone(), tx)).await })

@@ -8,8 +8,8 @@ use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-use crate::fork_safety::{Process, lock};
-use crate::queue::Mailbox;
+use crate::bridge::queue::Mailbox;
+use crate::process::fork_safety::{Process, lock};
 
 /// Further lines are dropped, and counted.
 const LINES_MAX: usize = 1_024;

@@ -1,5 +1,8 @@
 //! [`Connection`]: a node or a remote client, and its shutdown.
 
+pub(crate) mod cluster;
+pub(crate) mod database;
+
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -11,10 +14,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::bridge::Call;
-use crate::fork_safety::{Process, lock};
-use crate::value::{CallResult, Raise, Value};
-use crate::watchdog::watch_exit;
+use crate::bridge::call::Call;
+use crate::bridge::value::{CallResult, Raise, Value};
+use crate::process::fork_safety::{Process, lock};
+use crate::process::watchdog::watch_exit;
 
 /// Python's handles and the running locks and jobs share it. A client disconnects when the last of them is gone.
 pub(crate) struct Connection {

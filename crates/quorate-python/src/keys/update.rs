@@ -6,9 +6,9 @@ use bytes::Bytes;
 use pyo3::prelude::*;
 use quorate_dist_state::internal::update_bytes;
 
-use crate::attempts::{Attempts, Response};
+use crate::bridge::value::{Raise, Value};
+use crate::keys::attempts::{Attempts, Response};
 use crate::state::copy;
-use crate::value::{Raise, Value};
 
 pub(crate) fn start(state: quorate::State, key: Bytes, ttl: Option<Duration>) -> Attempts {
     Attempts::start(|function| {

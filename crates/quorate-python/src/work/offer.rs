@@ -7,11 +7,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::bridge::Call;
+use crate::bridge::call::Call;
+use crate::bridge::value::{CallResult, Value};
 use crate::connection::Connection;
-use crate::fork_safety::Process;
-use crate::loan::{Borrower, give_up};
-use crate::value::{CallResult, Value};
+use crate::process::fork_safety::Process;
+use crate::work::loan::{Borrower, give_up};
 
 pub(crate) struct Offer {
     pub(crate) connection: Arc<Connection>,

@@ -7,10 +7,10 @@ use futures_util::FutureExt as _;
 use pyo3::prelude::*;
 use quorate_dist_state::internal::mirror_bytes;
 
-use crate::bridge::Call;
+use crate::bridge::call::Call;
+use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
-use crate::fork_safety::{Owned, Process};
-use crate::value::{CallResult, Raise, Value};
+use crate::process::fork_safety::{Owned, Process};
 
 /// Its keys don't include the prefix. `get` and `list` may be called once `loaded` has succeeded.
 #[pyclass(frozen)]

@@ -6,11 +6,11 @@ use pyo3::prelude::*;
 use quorate::{Changes, Watched};
 use tokio::time::timeout;
 
-use crate::bridge::Call;
+use crate::bridge::call::Call;
+use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
-use crate::fork_safety::{Owned, Process, lock};
+use crate::process::fork_safety::{Owned, Process, lock};
 use crate::state::seconds;
-use crate::value::{CallResult, Raise, Value};
 
 #[pyclass(frozen)]
 pub(crate) struct Watch(Owned<Arc<Reader>>);

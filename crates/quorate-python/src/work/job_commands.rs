@@ -2,7 +2,7 @@
 
 use quorate_lock::JobError;
 
-use crate::value::{CallResult, Raise, Value};
+use crate::bridge::value::{CallResult, Raise, Value};
 
 type Jobs = quorate_lock::Jobs<quorate::State>;
 

@@ -7,10 +7,10 @@ use quorate::internal::connect_within;
 use quorate::parts::adopt;
 use quorate_client::Client;
 
-use crate::bridge::Call;
+use crate::bridge::call::Call;
+use crate::bridge::value::{Raise, Value};
 use crate::connection::Connection;
 use crate::state::{State, seconds};
-use crate::value::{Raise, Value};
 
 #[pyfunction]
 pub(crate) fn connect(
