@@ -49,9 +49,9 @@ where
     let ready = ready.into_inner().unwrap_or_else(PoisonError::into_inner);
     let default = if rules.is_continuous() { RESTART } else { FINISH_WITHIN };
     let finish_within = finish_within.unwrap_or(default);
-    let placement = spread
-        .as_ref()
-        .map(|spread| spread.offer(&name, rules.is_continuous(), ttl, service.clone()));
+    let can_retry = rules.attempts.is_none_or(|attempts| attempts > 1);
+    let placement =
+        spread.as_ref().map(|spread| spread.offer(&name, can_retry, ttl, service.clone()));
     let store = RetryingStore::new(service, &name);
     let offer = Offer {
         store,

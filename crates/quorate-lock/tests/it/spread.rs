@@ -272,7 +272,7 @@ async fn the_failures_at_a_broken_home_do_not_use_up_the_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_home_costs_a_scheduled_job_only_one_run() {
+async fn a_broken_home_costs_a_job_with_a_single_attempt_only_one_run() {
     let store = MemoryLocks::new();
     let runs = Arc::new(Mutex::new(Vec::new()));
     for is_broken in [false, true] {
@@ -288,6 +288,53 @@ async fn a_broken_home_costs_a_scheduled_job_only_one_run() {
     sleep(seconds(2_700)).await;
     let failed = runs.lock().iter().filter(|is_broken| **is_broken).count();
     assert_eq!((failed, runs.lock().len()), (1, 10));
+}
+
+#[tokio::test(start_paused = true)]
+async fn scheduled_jobs_return_to_a_home_that_has_recovered() {
+    let store = MemoryLocks::new();
+    let recovers_at = Instant::now() + seconds(30);
+    let runs = Arc::new(Mutex::new(Vec::new()));
+    for name in ["a", "b"] {
+        let spread = Spread::new(store.clone(), "reports");
+        for job in ["w", "x", "y", "z"] {
+            let runs = Arc::clone(&runs);
+            tokio::spawn(spread.job(job).every(seconds(20)).try_run(move |_| {
+                runs.lock().push(name);
+                let fails = name == "b" && Instant::now() < recovers_at;
+                std::future::ready(if fails { Err("broken".into()) } else { Ok(()) })
+            }));
+        }
+    }
+    sleep(seconds(200)).await;
+    runs.lock().clear();
+    sleep(seconds(20)).await;
+    runs.lock().sort_unstable();
+    assert_eq!(*runs.lock(), ["a", "a", "b", "b"]);
+}
+
+#[test]
+fn the_first_member_that_is_back_after_an_outage_removes_nobody_at_once() {
+    in_simulated_time(async {
+        let service = Service::default();
+        let lock = reserved_names::spread_member("shards", 0);
+        let other = service.store.try_lock(&lock, "other", seconds(600)).await.unwrap().unwrap();
+        service.write_plan(&[&["0"]]).await;
+        let outage = Instant::now() + seconds(1)..Instant::now() + seconds(2);
+        let store = FaultyStore::new(service.store.clone(), move |_| {
+            let error = quorate_core::Unanswered::Unknown("an outage".to_owned());
+            outage.contains(&Instant::now()).then_some(Fault::Fails(error))
+        });
+        tokio::spawn(Spread::new(store, "shards").job("1").try_run(|_| std::future::pending()));
+        sleep(seconds(2)).await;
+        service.store.release(&lock, other).await.unwrap();
+        for (wait, members) in [(5, 2), (3, 1)] {
+            sleep(seconds(wait)).await;
+            let plan = service.store.get(&reserved_names::spread_plan("shards")).await.unwrap();
+            let plan: serde_json::Value = serde_json::from_slice(&plan.unwrap().0).unwrap();
+            assert_eq!(plan["members"].as_object().unwrap().len(), members);
+        }
+    });
 }
 
 #[tokio::test(start_paused = true)]
@@ -478,8 +525,9 @@ async fn a_job_moves_at_once_to_a_home_that_it_has_had_before() {
     service.add_stuck_member().await;
     service.write_plan(&[&["0"]]).await;
     let _a = service.start("a", 0..1);
-    sleep(seconds(1)).await;
-    for _ in 0..2 {
+    // The first time it is still waiting, and the second time it runs the job in place of its home.
+    for wait in [1, 5] {
+        sleep(seconds(wait)).await;
         service.write_plan(&[&[], &["0"]]).await;
         sleep(seconds(1)).await;
         assert_eq!(service.loads(), "a:1");

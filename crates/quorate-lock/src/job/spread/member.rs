@@ -65,6 +65,8 @@ struct PlanCopy {
     is_lost: bool,
     /// For [`LockService::changed`].
     seen: u64,
+    /// When the store last failed. The locks of the others may have lapsed in the same outage.
+    failed_at: Option<Instant>,
 }
 
 impl Member {
@@ -158,6 +160,7 @@ impl Member {
                 Ok(true) => warn_at = BootClock.now() + WARN_AFTER,
                 Ok(false) => continue,
                 Err(error) => {
+                    copy.failed_at = Some(BootClock.now());
                     if BootClock.now() >= warn_at {
                         tracing::warn!(spread = &*self.spread, %error, "cannot update the plan, so jobs may be unbalanced");
                         warn_at = BootClock.now() + WARN_EVERY;
@@ -212,8 +215,10 @@ impl Member {
         let mut plan = copy.plan.clone();
         let own = self.standing(own, settling, &plan);
         plan.offer(own, offered);
+        let have_had_time = copy.failed_at.is_none_or(|at| BootClock.now().since(at) >= self.ttl);
         if let Some((id, slot)) = plan.member_after(own.id)
             && self.service.holder(&self.lock(slot)).await?.is_none_or(|(_, token)| token.0 != id)
+            && have_had_time
             && !mutant!("spread-keeps-dead-members")
         {
             plan.remove(id);

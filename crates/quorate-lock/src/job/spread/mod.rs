@@ -127,7 +127,7 @@ impl SpreadShare {
     pub(crate) fn offer(
         &self,
         job: &str,
-        is_continuous: bool,
+        can_retry: bool,
         takeover: Duration,
         service: impl LockService + 'static,
     ) -> Placement {
@@ -135,7 +135,7 @@ impl SpreadShare {
         let start = || Arc::new(self.start(Arc::new(service), takeover));
         let roster = current.upgrade().unwrap_or_else(start);
         *current = Arc::downgrade(&roster);
-        Placement::new(roster, job, is_continuous)
+        Placement::new(roster, job, can_retry)
     }
 
     fn start(&self, service: Arc<dyn LockService>, takeover: Duration) -> Roster {

@@ -26,8 +26,8 @@ pub(crate) struct Placement {
     roster: Arc<Roster>,
     offer: Mutex<Option<Offered>>,
     job: String,
-    /// A scheduled job never returns to a home that didn't run it, because each try could cost it a run.
-    is_continuous: bool,
+    /// A job with a single attempt never returns to a home that didn't run it, because each try could cost it a run.
+    can_retry: bool,
     stay: Mutex<Stay>,
 }
 
@@ -50,14 +50,14 @@ struct Stay {
 }
 
 impl Placement {
-    pub(super) fn new(roster: Arc<Roster>, job: &str, is_continuous: bool) -> Self {
+    pub(super) fn new(roster: Arc<Roster>, job: &str, can_retry: bool) -> Self {
         roster.offers.send_modify(|offers| *offers.entry(job.to_owned()).or_default() += 1);
         let offer = Offered { roster: Arc::clone(&roster), job: job.to_owned() };
         Self {
             roster,
             offer: Mutex::new(Some(offer)),
             job: job.to_owned(),
-            is_continuous,
+            can_retry,
             stay: Mutex::default(),
         }
     }
@@ -103,11 +103,14 @@ impl Placement {
     /// first call, so that the job gets to run here first.
     pub(crate) fn is_handover_due(&self) -> bool {
         let return_at = self.return_at();
+        if self.is_home() {
+            self.stay.lock().in_place_of = None;
+        }
         let Some(home) = self.other_home() else { return false };
         let Stay { in_place_of, was_healthy, .. } = *self.stay.lock();
         let is_new_home = in_place_of != Some(home);
         let has_become_unhealthy = was_healthy && !self.is_healthy();
-        let may_return = self.is_continuous && BootClock.now() >= return_at;
+        let may_return = self.can_retry && BootClock.now() >= return_at;
         (is_new_home || has_become_unhealthy || may_return) && !mutant!("spread-never-hands-over")
     }
 
