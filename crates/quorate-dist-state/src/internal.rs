@@ -8,6 +8,7 @@ pub use crate::running::{
     collection::mirror::mirror_bytes,
     collection::service_registration::Registration,
     collection::transact::bytes_tx::BytesTx,
+    collection::unknown_fields::{Undecided, Versions, keep_unknown_fields},
     collection::update_steps::update_bytes,
     compare_and_swap::swap_with_ttl,
     error::error_at,

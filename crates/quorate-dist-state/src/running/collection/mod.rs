@@ -10,7 +10,7 @@ mod non_finite;
 pub(crate) mod service_registration;
 pub(crate) mod transact;
 mod ttl;
-pub(super) mod unknown_fields;
+pub(crate) mod unknown_fields;
 mod update;
 pub(crate) mod update_steps;
 

@@ -20,7 +20,7 @@ use super::json::{Json, Outline, Position};
 pub(super) fn unknown_fields<'a>(
     stored: &'a Json<'a>,
     written: &'a Json<'a>,
-    round_trip: RoundTrip,
+    round_trip: RoundTrip<'a>,
 ) -> Result<BTreeSet<Position>, Position> {
     let mut unknown = BTreeSet::new();
     let mut candidates = Candidates::default();
@@ -157,7 +157,7 @@ fn shape(versions: &[&Json<'_>]) -> u64 {
 struct Probes<'a> {
     stored: &'a str,
     written: &'a Json<'a>,
-    round_trip: RoundTrip,
+    round_trip: RoundTrip<'a>,
 }
 
 impl Probes<'_> {

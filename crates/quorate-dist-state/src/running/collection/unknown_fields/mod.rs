@@ -24,23 +24,27 @@ use serde::de::DeserializeOwned;
 use self::json::Json;
 
 /// The three versions of a value as JSON.
-#[derive(Clone, Copy)]
-pub(super) struct Versions<'a> {
-    pub(super) stored: &'a str,
+#[derive(Debug, Clone, Copy)]
+pub struct Versions<'a> {
+    /// As it is stored.
+    pub stored: &'a str,
     /// As the type encodes it before the change.
-    pub(super) before: &'a str,
-    pub(super) after: &'a str,
+    pub before: &'a str,
+    /// As the type encodes it after the change.
+    pub after: &'a str,
 }
 
 /// Why the rule doesn't determine what to store. Each variant has the path of a stored field.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Undecided {
+pub enum Undecided {
+    /// This unknown field has no certain place in the changed value.
     #[error(
         "this program doesn't know the stored field {0:?}, and cannot tell where it belongs after the update. To keep \
          the field, give its struct `#[serde(flatten)] rest: serde_json::Map<String, serde_json::Value>`. To remove it, \
          declare it with `#[serde(default, skip_serializing)]` and the type `serde::de::IgnoredAny`"
     )]
     Place(String),
+    /// Nothing shows whether the type knows this field.
     #[error(
         "the stored value differs so much from how this program writes it that its unknown fields cannot be found, for \
          example at {0:?}. Rewrite it with `set`, from a program that knows all its fields"
@@ -52,19 +56,30 @@ pub(super) enum Undecided {
 pub(super) fn with_unknown_fields<T: Serialize + DeserializeOwned>(
     versions: Versions<'_>,
 ) -> Result<Option<String>, Undecided> {
-    if versions.stored == versions.before {
-        return Ok(None);
-    }
-    apply_rule(versions, |text| {
+    keep_unknown_fields(versions, &|text| {
         let value: T = serde_json::from_str(text).ok()?;
-        Some(Json::new(&serde_json::to_string(&value).ok()?).structure())
+        serde_json::to_string(&value).ok()
     })
 }
 
-/// Decodes a text as the value's type, and returns the [structure](Json::structure) of what that writes.
-type RoundTrip = fn(&str) -> Option<u64>;
+/// As `with_unknown_fields`, for any type system. `reencode` decodes a text as the value's type, and encodes it again.
+pub fn keep_unknown_fields(
+    versions: Versions<'_>,
+    reencode: &dyn Fn(&str) -> Option<String>,
+) -> Result<Option<String>, Undecided> {
+    if versions.stored == versions.before {
+        return Ok(None);
+    }
+    apply_rule(versions, &|text| Some(Json::new(&reencode(text)?).structure()))
+}
 
-fn apply_rule(versions: Versions<'_>, round_trip: RoundTrip) -> Result<Option<String>, Undecided> {
+/// Decodes a text as the value's type, and returns the [structure](Json::structure) of what that writes.
+type RoundTrip<'a> = &'a dyn Fn(&str) -> Option<u64>;
+
+fn apply_rule(
+    versions: Versions<'_>,
+    round_trip: RoundTrip<'_>,
+) -> Result<Option<String>, Undecided> {
     let stored = Json::new(versions.stored);
     let before = Json::new(versions.before);
     let after = Json::new(versions.after);
