@@ -3,9 +3,10 @@
 
 pub use crate::change_hints::ChangeHints;
 pub use crate::guard::lend;
+pub use crate::job::in_thread;
 pub use crate::job::problems::JobJudge;
 pub use crate::job::spread::{IsHealthy, ProcessJobs, on_this_process};
-pub use crate::job::when_ready;
+pub use crate::job::thread_work::ThreadWork;
 pub use crate::paused_time::{check_interval, follow_tokio_clock};
 pub use crate::renewal::extend_lock;
 pub use crate::store_id::STORE_ID_PREFIX;

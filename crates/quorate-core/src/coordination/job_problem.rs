@@ -28,3 +28,6 @@ pub enum JobProblem {
 
 /// The cause of an overdue job without a holder.
 pub const NOT_OFFERED: &str = "no process offers it";
+
+/// The cause of an overdue job whose work cannot be stopped.
+pub const STUCK: &str = "its attempt should have ended, but the function has not returned";

@@ -10,7 +10,7 @@ pub use self::backoff::Backoff;
 pub use self::error_chain::with_causes;
 pub use self::supervisor::{Supervisor, TaskPanic, catch_panic};
 pub use crate::coordination::guard_status::GuardStatus;
-pub use crate::coordination::job_problem::{FailingJob, JobProblem, NOT_OFFERED};
+pub use crate::coordination::job_problem::{FailingJob, JobProblem, NOT_OFFERED, STUCK};
 pub use crate::fault_injection::limit::limit;
 #[cfg(feature = "rare")]
 pub use crate::fault_injection::limit::shrink_limits;

@@ -161,6 +161,9 @@ fn print_jobs(jobs: &[Value]) {
                 "{name}: `quoratectl jobs retry` resumes the run that was given up"
             ));
         }
+        if job["is_stuck"] == true {
+            print_line(&format!("{name}: is stuck, because its function has not returned"));
+        }
         if job["ignores_commands"] == true {
             print_line(&format!(
                 "{name}: its holder is still taking over, or runs an older release that ignores commands and limits"

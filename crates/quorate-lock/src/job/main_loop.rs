@@ -11,6 +11,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::Instrument as _;
 
+use super::Job;
 use super::clocks::{Clocks, warn_of_fast_holder};
 use super::commands::Commands;
 use super::index::JobIndex;
@@ -21,7 +22,7 @@ use super::record_writer::{RecordError, RecordWriter, Stored};
 use super::rules::{Inherited, Order, Rules, Schedule, Step, obsolete_retry};
 use super::spread::placement::{HOME_HEAD_START, Placement};
 use super::store_retries::{RetryingStore, edit, parse_or_default};
-use super::{Job, Readiness};
+use super::thread_work::ThreadWork;
 use crate::change_hints::ChangeHints;
 use crate::guard::Lock;
 use crate::paused_time::check_interval;
@@ -44,9 +45,9 @@ where
     W: Future<Output = Result<(), String>> + Send,
 {
     let Job {
-        service, name, node, ttl, timeout, finish_within, index, spread, until, ready, ..
+        service, name, node, ttl, timeout, finish_within, index, spread, until, thread, ..
     } = job;
-    let ready = ready.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let thread = thread.into_inner().unwrap_or_else(PoisonError::into_inner);
     let default = if rules.is_continuous() { RESTART } else { FINISH_WITHIN };
     let finish_within = finish_within.unwrap_or(default);
     let can_retry = rules.attempts.is_none_or(|attempts| attempts > 1);
@@ -62,6 +63,7 @@ where
         finish_within,
         index,
         placement,
+        thread,
         is_stopping: watch::Sender::new(false),
     };
     let signal = until.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -82,7 +84,7 @@ where
     let ended = tokio::select! {
         biased;
         never = shutdown => never,
-        ended = Box::pin(offer.serve(&mut work, ready)) => ended,
+        ended = Box::pin(offer.serve(&mut work)) => ended,
     };
     if let Some(placement) = offer.placement {
         placement.leave().await;
@@ -105,12 +107,14 @@ struct Offer<S> {
     index: Arc<JobIndex>,
     /// `None` unless the job is part of a spread.
     placement: Option<Placement>,
+    /// `None` if dropping the work's future stops it.
+    thread: Option<ThreadWork>,
     is_stopping: watch::Sender<bool>,
 }
 
 impl<S: LockService + Clone + 'static> Offer<S> {
     /// Competes for the lock, and runs the job whenever it has won, until a shutdown begins.
-    async fn serve<F, W>(&self, work: &mut F, mut ready: Readiness) -> Result<(), Unanswered>
+    async fn serve<F, W>(&self, work: &mut F) -> Result<(), Unanswered>
     where
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
@@ -124,7 +128,9 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 if !pause.is_zero() {
                     sleep(pause).await;
                 }
-                ready().await;
+                if let Some(thread) = &self.thread {
+                    thread.until_callable(&self.store.job).await;
+                }
                 if number == 0 {
                     self.check_name().await?;
                     _announced = Some(self.index.announce(&self.store.job));
@@ -483,7 +489,7 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
-        let Offer { timeout, finish_within, .. } = self.offer;
+        let Offer { timeout, thread, .. } = self.offer;
         let lock = &self.job_lock.guard;
         let attempt = Attempt {
             lock: lock.clone(),
@@ -492,14 +498,6 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             number: run.attempt,
         };
         let span = tracing::info_span!("quorate.job", name = self.job(), attempt = run.attempt);
-        let interrupted = async {
-            tokio::select! {
-                biased;
-                () = lock.told_to_end() => {}
-                () = self.offer.handover(self.offer.rules.is_continuous()) => self.job_lock.end(),
-            }
-            sleep(*finish_within).await;
-        };
         let timed_out = async {
             let Some(timeout) = timeout else { return pending().await };
             sleep(*timeout).await;
@@ -507,17 +505,38 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         };
         let work = async { work(attempt).await };
         let is_stopping = || *self.offer.is_stopping.borrow();
-        Ok(tokio::select! {
+        let ending = tokio::select! {
             biased;
             ending = run_attempt(lock, work, is_stopping).instrument(span) => ending,
             ending = timed_out => ending,
-            () = interrupted => Ending::Interrupted,
+            interrupted = self.time_to_finish_is_over(writer) => {
+                interrupted?;
+                Ending::Interrupted
+            }
             cancelled = self.obey_commands(run) => {
                 cancelled?;
                 Ending::Cancelled
             }
             Err(error) = self.forgive_failures(writer) => return Err(error),
-        })
+        };
+        if let Some(thread) = thread {
+            thread.wait_for_return(self.job(), writer, *timeout).await?;
+        }
+        Ok(ending)
+    }
+
+    /// Returns when the work has been told to end, and has had its time to finish.
+    async fn time_to_finish_is_over(&self, writer: &RecordWriter) -> Result<(), RecordError> {
+        tokio::select! {
+            biased;
+            () = self.job_lock.guard.told_to_end() => {}
+            () = self.offer.handover(self.offer.rules.is_continuous()) => self.job_lock.end(),
+        }
+        match &self.offer.thread {
+            Some(thread) => match thread.follow_finish(self.job(), writer).await? {},
+            None => sleep(self.offer.finish_within).await,
+        }
+        Ok(())
     }
 
     /// Follows the commands during an attempt. Returns when the run is cancelled.

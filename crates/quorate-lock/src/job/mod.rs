@@ -24,6 +24,7 @@ mod rules;
 pub(crate) mod spread;
 mod status;
 mod store_retries;
+pub(crate) mod thread_work;
 
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -48,6 +49,7 @@ use self::rules::{Rules, Schedule};
 pub use self::spread::Spread;
 use self::spread::SpreadShare;
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
+use self::thread_work::ThreadWork;
 use crate::guard::Lock;
 use crate::paused_time::check_interval;
 use crate::runnable::{BoxedWork, Runnable};
@@ -67,17 +69,14 @@ pub struct Job<S> {
     finish_within: Option<Duration>,
     index: Arc<JobIndex>,
     spread: Option<Arc<SpreadShare>>,
-    /// These two are in a mutex only so that a job stays `Sync`.
+    /// These two are in a mutex only so that a job stays `Sync` and unwind safe.
     until: Mutex<Option<BoxFuture<'static, ()>>>,
-    ready: Mutex<Readiness>,
+    thread: Mutex<Option<ThreadWork>>,
 }
 
 // No code of a caller runs while the index or a spread is locked, so a panic leaves them intact.
 impl<S: UnwindSafe> UnwindSafe for Job<S> {}
 impl<S: RefUnwindSafe> RefUnwindSafe for Job<S> {}
-
-/// Returns a future that completes once the work can be called.
-type Readiness = Box<dyn FnMut() -> BoxFuture<'static, ()> + Send>;
 
 impl<S: fmt::Debug> fmt::Debug for Job<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -105,7 +104,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
             index: Arc::default(),
             spread: None,
             until: Mutex::new(None),
-            ready: Mutex::new(Box::new(|| Box::pin(async {}))),
+            thread: Mutex::new(None),
         }
     }
 
@@ -229,15 +228,12 @@ impl<S: LockService + Clone + 'static> Runnable for Job<S> {
     }
 }
 
-/// Competes for the lock only after the future of `ready` has completed, each time. It is for work that may outlast
-/// its dropped future, and would otherwise use up attempts without being called.
-pub fn when_ready<S: LockService + Clone + 'static>(
-    mut job: Job<S>,
-    ready: impl FnMut() -> BoxFuture<'static, ()> + Send + 'static,
-) -> Job<S> {
-    job.ready = Mutex::new(Box::new(ready));
-    job
+/// Declares that the work of `job` may outlast its dropped future. `thread` replaces [`Job::finish_within`].
+pub fn in_thread<S: LockService + Clone + 'static>(job: Job<S>, thread: ThreadWork) -> Job<S> {
+    Job { thread: Mutex::new(Some(thread)), ..job.finish_within(NEVER) }
 }
+
+const NEVER: Duration = Duration::from_secs(1 << 30);
 
 /// The default TTL of a job's lock.
 const TTL: Duration = Duration::from_secs(10);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_core::Instant;
-use quorate_core::internal::{FailingJob, JobProblem, NOT_OFFERED};
+use quorate_core::internal::{FailingJob, JobProblem, NOT_OFFERED, STUCK};
 
 use super::record::{Outcome, PastRun};
 use super::status::{JobState, JobStatus};
@@ -43,6 +43,9 @@ fn problem_of(
     not_offered_for: Duration,
     wall_ms: u64,
 ) -> Option<(JobProblem, String)> {
+    if job.is_stuck {
+        return Some((JobProblem::Overdue, STUCK.to_owned()));
+    }
     if job.is_paused {
         return None;
     }

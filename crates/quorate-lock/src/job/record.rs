@@ -131,6 +131,12 @@ pub(super) struct OpenRun {
     /// Set before the work is called, so that a successor can tell that the node died.
     #[serde(default)]
     pub(super) running: bool,
+    /// Whether the running attempt has been told to end, so that it is no failure if its process exits first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) was_told_to_end: bool,
+    /// Whether the running attempt should have ended, but its work cannot be stopped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_stuck: bool,
     /// When the latest attempt began.
     #[serde(default)]
     pub(super) began: u64,

@@ -33,6 +33,8 @@ pub struct JobStatus {
     pub failed_attempts: u32,
     /// Whether the current run has failed attempts only because its nodes died or lost the job's lock.
     pub has_only_lost_nodes: bool,
+    /// Whether the running attempt should have ended, but its Python function has not returned.
+    pub is_stuck: bool,
     /// How many due times have been missed in all.
     pub missed: u64,
     /// Whether the job is paused. An attempt may still be running.
@@ -148,6 +150,7 @@ impl JobStatus {
             has_only_lost_nodes: run
                 .as_ref()
                 .is_some_and(|run| run.failures > 0 && run.lost_nodes >= run.failures),
+            is_stuck: state == JobState::Running && run.as_ref().is_some_and(|run| run.is_stuck),
             is_paused: commands.paused,
             is_run_requested: commands.run.is_some()
                 || given_up_run.as_ref().is_some_and(|run| commands.reopens(run)),

@@ -1,5 +1,7 @@
 //! Locks and jobs over the lock service in memory.
 
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 #[cfg(feature = "cron")]
 mod commands;
 mod conformance;
@@ -13,6 +15,7 @@ mod renewals;
 mod scheduled;
 mod sources;
 mod spread;
+mod thread_work;
 
 #[path = "../../../quorate-core/tests/support/clocks.rs"]
 mod clocks;

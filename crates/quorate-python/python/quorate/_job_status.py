@@ -60,6 +60,8 @@ class JobStatus:
     is_run_requested: bool
     #: The last ten runs, the newest first.
     history: tuple[PastRun, ...]
+    #: Whether the running attempt should have ended, but its function has not returned.
+    is_stuck: bool = False
 
 
 def status_of(fields: Mapping[str, Any]) -> JobStatus:

@@ -26,14 +26,14 @@ class PlainRun(_locks.Run, _sync_locks.Run):
         return _sync_locks.Run.ends(self, timeout)
 
 
-class _EitherKeys:
+class _Either:
+    """Calls the blocking or the async method, depending on the calling thread."""
+
     def __init__(self, blocking: Any, awaited: Any) -> None:
         self._blocking = blocking
         self._awaited = awaited
 
     def __getattr__(self, name: str) -> Any:
-        if name == "json":
-            return _EitherKeys(self._blocking.json, self._awaited.json)
         blocking = getattr(self._blocking, name)
         awaited = getattr(self._awaited, name)
 
@@ -43,6 +43,17 @@ class _EitherKeys:
             return (awaited if is_in_event_loop() else blocking)(*arguments, **named)
 
         return call
+
+
+class _EitherKeys(_Either):
+    @property
+    def json(self) -> Any:
+        return _EitherKeys(self._blocking.json, self._awaited.json)
+
+    def collection(self, *arguments: object, **named: object) -> Any:
+        """A collection may be created in one thread and used in another."""
+        blocking = self._blocking.collection(*arguments, **named)
+        return _Either(blocking, self._awaited.collection(*arguments, **named))
 
     def set(self, key: object, value: object, *, ttl: float | None = None) -> Any:
         if is_in_event_loop():

@@ -1,6 +1,6 @@
 //! The advice for jobs that need an operator.
 
-use quorate_core::internal::{FailingJob, JobProblem, NOT_OFFERED};
+use quorate_core::internal::{FailingJob, JobProblem, NOT_OFFERED, STUCK};
 
 use super::Advice;
 use crate::problem::Problem;
@@ -53,6 +53,10 @@ fn job_advice(job: &FailingJob) -> (String, String) {
         JobProblem::Overdue if job.cause == NOT_OFFERED => (
             "is overdue",
             format!("Start its program, or remove the job: `quoratectl jobs forget {argument}`"),
+        ),
+        JobProblem::Overdue if job.cause == STUCK => (
+            "is stuck",
+            format!("If it hangs, restart its process, which `quoratectl jobs show {argument}` names"),
         ),
         JobProblem::Overdue => ("is overdue", format!("See `quoratectl jobs show {argument}`")),
     };

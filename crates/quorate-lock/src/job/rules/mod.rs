@@ -202,6 +202,9 @@ impl Rules {
             run.running = false;
             return;
         }
+        if run.was_told_to_end {
+            return self.end_attempt(record, Ending::Interrupted, now);
+        }
         let is_first_failure = run.failures == 0;
         run.running = false;
         run.lost_nodes = run.lost_nodes.saturating_add(1);
@@ -410,6 +413,8 @@ pub(super) fn obsolete_retry(record: &Record, commands: Commands) -> Option<u64>
 /// Marks the next attempt of `run` as running. `request` is the operator's request that it fulfils.
 const fn begin_attempt(run: &mut OpenRun, request: Option<u64>, now: u64) {
     run.running = true;
+    run.was_told_to_end = false;
+    run.is_stuck = false;
     run.began = now;
     run.retry_at = None;
     run.request = request;
