@@ -21,11 +21,19 @@ mod _native {
     #[pymodule_export]
     use super::bridge::call::Call;
     #[pymodule_export]
+    use super::bridge::fork_safety::{descriptors, note_fork, process_id};
+    #[pymodule_export]
+    use super::bridge::loan::Loan;
+    #[pymodule_export]
+    use super::bridge::log::log_lines;
+    #[pymodule_export]
     use super::bridge::queue::Queue;
     #[pymodule_export]
     use super::connection::cluster::{connect, connect_url};
     #[pymodule_export]
     use super::connection::database::Database;
+    #[pymodule_export]
+    use super::connection::watchdog::Watchdog;
     #[pymodule_export]
     use super::connection::{finish_all_jobs, stop_all};
     #[pymodule_export]
@@ -39,6 +47,8 @@ mod _native {
     #[pymodule_export]
     use super::keys::transaction::TxAttempt;
     #[pymodule_export]
+    use super::keys::unknown_fields::with_unknown_fields;
+    #[pymodule_export]
     use super::keys::update::UpdateAttempt;
     #[pymodule_export]
     use super::keys::watch::Watch;
@@ -49,15 +59,7 @@ mod _native {
     #[pymodule_export]
     use super::node::merged::Merged;
     #[pymodule_export]
-    use super::process::fork_safety::{descriptors, note_fork, process_id};
-    #[pymodule_export]
-    use super::process::log::log_lines;
-    #[pymodule_export]
-    use super::process::watchdog::Watchdog;
-    #[pymodule_export]
     use super::state::State;
     #[pymodule_export]
     use super::work::job::check_schedule;
-    #[pymodule_export]
-    use super::work::loan::Loan;
 }

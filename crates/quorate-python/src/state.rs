@@ -5,25 +5,25 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pyo3::prelude::*;
-use quorate::LockError;
+use quorate::{ErrorKind, LockError};
 use quorate_core::LockService as _;
 use quorate_dist_state::internal::swap_with_ttl;
 use quorate_dist_state::running::Link as _;
-use quorate_dist_state::{Query, ReadLevel};
+use quorate_dist_state::{Found, Query, ReadLevel};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::bridge::call::Call;
-use crate::bridge::value::{Raise, Value};
+use crate::bridge::fork_safety::Owned;
+use crate::bridge::loan::{Borrower, give_up};
+use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
 use crate::keys::attempts::Attempts;
 use crate::keys::mirror::Mirror;
 use crate::keys::watch::Watch;
 use crate::keys::{registration, transaction, update};
-use crate::process::fork_safety::Owned;
 use crate::work::job::{self, JobSettings};
 use crate::work::job_commands;
-use crate::work::loan::{Borrower, give_up};
 
 #[pyclass(frozen)]
 pub(crate) struct State(Owned<Handle>);
@@ -55,6 +55,17 @@ impl State {
         })
     }
 
+    fn read(&self, key: &[u8], level: ReadLevel) -> Result<Call, Raise> {
+        let query = Query::Get { key: copy(key) };
+        let state = self.state()?;
+        Ok(Call::new(async move {
+            match state.read(query, level).await? {
+                Found::Item(item) => Ok(Value::bytes(item.map(|item| item.value))),
+                _ => Err(Raise("Failed", "the response was not for this read".to_owned())),
+            }
+        }))
+    }
+
     fn connection(&self) -> Result<Arc<Connection>, Raise> {
         match self.0.get()? {
             Handle::Open(connection) => Ok(connection.clone()),
@@ -65,13 +76,16 @@ impl State {
 
 #[pymethods]
 impl State {
-    fn get(&self, key: &[u8], is_dirty: bool) -> Result<Call, Raise> {
-        let key = copy(key);
-        let state = self.state()?;
-        Ok(Call::new(async move {
-            let item = if is_dirty { state.get_dirty(key).await } else { state.get(key).await };
-            Ok(Value::bytes(item?.map(|item| item.value)))
-        }))
+    fn get(&self, key: &[u8]) -> Result<Call, Raise> {
+        self.read(key, ReadLevel::Linearizable)
+    }
+
+    fn get_dirty(&self, key: &[u8]) -> Result<Call, Raise> {
+        self.read(key, ReadLevel::Dirty)
+    }
+
+    fn get_local(&self, key: &[u8]) -> Result<Call, Raise> {
+        self.read(key, ReadLevel::Local)
     }
 
     fn set(&self, key: &[u8], value: &[u8], ttl: Option<f64>) -> Result<Call, Raise> {
@@ -93,6 +107,17 @@ impl State {
         Ok(Call::new(async move {
             Ok(Value::Seconds(state.ttl(key).await?.map(|left| left.as_secs_f64())))
         }))
+    }
+
+    fn touch(&self, key: String, ttl: f64) -> Result<Call, Raise> {
+        // Neither this call nor `persist` decodes the value.
+        let keys = self.state()?.collection::<()>("").with_ttl(seconds(ttl));
+        Ok(Call::new(async move { has_found(keys.touch(&key).await) }))
+    }
+
+    fn persist(&self, key: String) -> Result<Call, Raise> {
+        let keys = self.state()?.collection::<()>("");
+        Ok(Call::new(async move { has_found(keys.persist(&key).await) }))
     }
 
     fn delete(&self, key: &[u8]) -> Result<Call, Raise> {
@@ -168,7 +193,7 @@ impl State {
                 return Err(Raise("Failed", "a witness has no keys to watch".to_owned()));
             }
             let (_, now) = state.read_at(Query::Revision, ReadLevel::Linearizable).await?;
-            Ok(Value::Watch(Watch::new(connection, state.changes(prefix, now))))
+            Ok(Value::object(Watch::new(connection, state.changes(prefix, now))))
         }))
     }
 
@@ -178,6 +203,7 @@ impl State {
         name: String,
         ttl: f64,
         wait: f64,
+        owner: Option<String>,
         max_stall: Option<f64>,
     ) -> Result<Call, Raise> {
         let what = format!("the lock {name:?}");
@@ -185,6 +211,7 @@ impl State {
         Ok(Call::with_events(None, move |caller| async move {
             let borrower = Borrower::new(caller.clone());
             let state = connection.state();
+            let state = owner.map_or_else(|| state.clone(), |owner| state.owner(owner));
             let timeout = state.timeout();
             let returned = Notify::new();
             let held = async {
@@ -205,7 +232,9 @@ impl State {
                 biased;
                 () = caller.stalled(max_stall.map(seconds)) => Err(Raise("LockLost", give_up(&what))),
                 held = held => held.map(|()| Value::NONE).map_err(|error| {
+                    let is_deadlock = matches!(error, LockError::Deadlock { .. });
                     let Raise(class, text) = error.into();
+                    let class = if is_deadlock { "Deadlock" } else { class };
                     Raise(class, format!("could not acquire {what}: {text}"))
                 }),
                 () = release_overdue => Ok(Value::NONE),
@@ -241,6 +270,13 @@ impl State {
     fn stop(&self) -> Result<Call, Raise> {
         let connection = self.connection()?;
         Ok(Call::new(async move { connection.stop().await }))
+    }
+}
+
+fn has_found(result: Result<(), quorate::Error>) -> CallResult {
+    match result {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(Raise::of_key(error)),
+        result => Ok(Value::Bool(result.is_ok())),
     }
 }
 

@@ -14,8 +14,8 @@ pub use crate::runtime::handles::failover::{
     failover_stop_max, report_program_failure, report_stop_failure, set_primary_optional,
 };
 pub use crate::runtime::handles::node::{
-    current_config, expiry_lag, request_durations, set_api_certificate, sync_durations,
-    time_stalled,
+    current_config, expiry_lag, leaderless_for, request_durations, set_api_certificate,
+    sync_durations, time_stalled,
 };
 pub use crate::runtime::handles::shutdown::{claim_drain_grace, hold_port, stop_without_drain};
 pub use crate::runtime::link::connect::connect_within;

@@ -21,6 +21,10 @@ class LockHeld(Error):
     """Somebody else held the lock until the timeout."""
 
 
+class Deadlock(LockHeld):
+    """The `owner` would have waited for itself through others, so the call did not wait."""
+
+
 class LockLost(Error):
     """The lock is no longer held, and somebody else may have it."""
 
@@ -37,5 +41,5 @@ class Interrupted(BaseException):
     """Unwinds the function of a transaction, which `transact` then repeats or gives up."""
 
 
-for _class in (Error, Failed, Contended, Unknown, LockHeld, LockLost, ConfigError, Forked):
+for _class in (Error, *Error.__subclasses__(), Contended, Deadlock):
     _class.__module__ = "quorate"

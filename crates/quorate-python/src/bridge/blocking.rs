@@ -13,9 +13,9 @@ use pyo3::prelude::*;
 use tokio::task::AbortHandle;
 
 use crate::bridge::call::{Call, Caller};
+use crate::bridge::fork_safety::{Owned, lock};
+use crate::bridge::loan::Loan;
 use crate::bridge::value::{CallResult, Raise, Value};
-use crate::process::fork_safety::{Owned, lock};
-use crate::work::loan::Loan;
 
 /// A call that one thread waits for. Dropping it cancels the call.
 pub(crate) struct Running(Owned<Task>);

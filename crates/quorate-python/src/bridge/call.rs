@@ -10,9 +10,10 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::bridge::blocking::Running;
+use crate::bridge::fork_safety::{Owned, lock};
 use crate::bridge::queue::{Mailbox, Queue};
 use crate::bridge::value::{CallResult, Raise, Value};
-use crate::process::fork_safety::{Owned, Process, lock};
+use crate::process::Process;
 
 /// Where the events and the result of a running call go.
 #[derive(Clone)]

@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex};
 use pyo3::prelude::*;
 use tokio::sync::watch;
 
+use crate::bridge::fork_safety::{Owned, lock};
 use crate::bridge::value::{Raise, Value};
-use crate::process::fork_safety::{Owned, Process, lock};
+use crate::process::Process;
 
 /// The ID of a call, and `ok`, an event or a class of errors, with its value.
 type Message = (u64, &'static str, Value);

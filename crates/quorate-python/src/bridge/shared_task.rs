@@ -9,7 +9,8 @@ use futures_util::future::{MaybeDone, maybe_done};
 use quorate_core::BoxFuture;
 use tokio::task::AbortHandle;
 
-use crate::process::fork_safety::{Process, lock};
+use crate::bridge::fork_safety::lock;
+use crate::process::Process;
 
 /// Dropping it cancels the task.
 pub(crate) struct SharedTask {

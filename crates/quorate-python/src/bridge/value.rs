@@ -3,19 +3,13 @@
 use std::error::Error as _;
 
 use bytes::Bytes;
+use pyo3::IntoPyObjectExt as _;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use quorate::ErrorKind;
 use quorate_core::internal::with_causes;
 
-use crate::keys::mirror::Mirror;
-use crate::keys::registration::Registration;
-use crate::keys::transaction::TxAttempt;
-use crate::keys::update::UpdateAttempt;
-use crate::keys::watch::Watch;
-use crate::node::Node;
-use crate::state::State;
-use crate::work::loan::Loan;
+use crate::bridge::loan::Loan;
 
 /// What a call returns to Python: a value, or an exception to raise.
 pub(crate) type CallResult = Result<Value, Raise>;
@@ -29,13 +23,7 @@ pub(crate) enum Value {
     Text(String),
     List(Vec<Self>),
     Loan(Loan),
-    Mirror(Mirror),
-    Node(Node),
-    Registration(Registration),
-    State(State),
-    TxAttempt(TxAttempt),
-    UpdateAttempt(UpdateAttempt),
-    Watch(Watch),
+    Object(Object),
 }
 
 impl Value {
@@ -43,6 +31,10 @@ impl Value {
 
     pub(crate) fn bytes(bytes: impl Into<Option<Bytes>>) -> Self {
         Self::Bytes(bytes.into().map(Binary))
+    }
+
+    pub(crate) fn object(class: impl for<'py> IntoPyObject<'py> + Send + 'static) -> Self {
+        Self::Object(Object(Box::new(|py| class.into_py_any(py))))
     }
 
     pub(crate) fn json(value: &impl serde::Serialize) -> CallResult {
@@ -59,6 +51,21 @@ impl<'py> IntoPyObject<'py> for Binary {
 
     fn into_pyobject(self, py: Python<'py>) -> Result<Self::Output, Self::Error> {
         Ok(PyBytes::new(py, &self.0))
+    }
+}
+
+/// An instance of one of our classes, which becomes a Python object in the thread that receives it.
+pub(crate) struct Object(Box<Conversion>);
+
+type Conversion = dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send;
+
+impl<'py> IntoPyObject<'py> for Object {
+    type Target = PyAny;
+    type Output = Bound<'py, PyAny>;
+    type Error = PyErr;
+
+    fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
+        Ok((self.0)(py)?.into_bound(py))
     }
 }
 

@@ -42,5 +42,5 @@ pub(crate) fn connect_url(url: String, timeout: f64) -> Call {
 }
 
 fn opened(state: quorate::State) -> Value {
-    Value::State(State::open(Connection::open(state, None)))
+    Value::object(State::open(Connection::open(state, None)))
 }

@@ -9,9 +9,9 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::bridge::call::Call;
+use crate::bridge::fork_safety::{Owned, lock};
 use crate::bridge::value::{Raise, Value};
 use crate::connection::Connection;
-use crate::process::fork_safety::{Owned, lock};
 use crate::state::{State, seconds};
 
 #[pyclass(frozen)]
@@ -45,7 +45,7 @@ impl Database {
         let connector = self.0.get()?.clone();
         Ok(Call::new(async move {
             let connected = timeout(connector.wait, connector.connection()).await;
-            Ok(Value::State(State::open(connected.map_err(|_| connector.why_late())??)))
+            Ok(Value::object(State::open(connected.map_err(|_| connector.why_late())??)))
         }))
     }
 }

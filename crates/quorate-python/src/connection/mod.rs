@@ -2,6 +2,7 @@
 
 pub(crate) mod cluster;
 pub(crate) mod database;
+pub(crate) mod watchdog;
 
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -15,9 +16,10 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::bridge::call::Call;
+use crate::bridge::fork_safety::lock;
 use crate::bridge::value::{CallResult, Raise, Value};
-use crate::process::fork_safety::{Process, lock};
-use crate::process::watchdog::watch_exit;
+use crate::connection::watchdog::watch_exit;
+use crate::process::Process;
 
 /// Python's handles and the running locks and jobs share it. A client disconnects when the last of them is gone.
 pub(crate) struct Connection {

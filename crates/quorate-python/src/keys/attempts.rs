@@ -6,9 +6,9 @@ use pyo3::prelude::*;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::bridge::call::Call;
+use crate::bridge::fork_safety::{Owned, lock};
 use crate::bridge::shared_task::SharedTask;
 use crate::bridge::value::{CallResult, Raise, Value};
-use crate::process::fork_safety::{Owned, lock};
 
 /// Leaving its `with` block cancels the call, which frees the keys for other callers. `__exit__` is native, so that no
 /// signal handler can prevent that.

@@ -8,9 +8,10 @@ use pyo3::prelude::*;
 use quorate_dist_state::internal::mirror_bytes;
 
 use crate::bridge::call::Call;
+use crate::bridge::fork_safety::Owned;
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
-use crate::process::fork_safety::{Owned, Process};
+use crate::process::Process;
 
 /// Its keys don't include the prefix. `get` and `list` may be called once `loaded` has succeeded.
 #[pyclass(frozen)]
@@ -67,7 +68,7 @@ impl Mirror {
                 changed = next.cache.changed() => changed.is_ok(),
             };
             if has_changed {
-                return Ok(Value::Mirror(Self(Owned::new(next))));
+                return Ok(Value::object(Self(Owned::new(next))));
             }
             next.connection.end_of_watch().await
         }))

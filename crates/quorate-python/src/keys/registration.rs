@@ -12,9 +12,9 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::bridge::call::{Call, Caller};
+use crate::bridge::fork_safety::{Owned, lock};
+use crate::bridge::loan::give_up;
 use crate::bridge::value::{CallResult, Raise, Value};
-use crate::process::fork_safety::{Owned, lock};
-use crate::work::loan::give_up;
 
 /// Dropping it withdraws the key in the background.
 #[pyclass(frozen)]
@@ -47,7 +47,7 @@ pub(crate) async fn start(
         task.end().await?;
         return Err(Raise("Failed", "cannot register during a shutdown".to_owned()));
     }
-    Ok(Value::Registration(Registration(Owned::new(Mutex::new(Some(task))))))
+    Ok(Value::object(Registration(Owned::new(Mutex::new(Some(task))))))
 }
 
 #[pymethods]

@@ -7,9 +7,9 @@ use quorate::parts::Local;
 use quorate_dist_state::internal::BytesTx;
 
 use crate::bridge::call::Call;
+use crate::bridge::fork_safety::Owned;
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::keys::attempts::{Attempts, Function, Response};
-use crate::process::fork_safety::Owned;
 use crate::state::{copy, seconds};
 
 pub(crate) fn start(state: quorate::State) -> Attempts {
@@ -20,7 +20,7 @@ pub(crate) fn start(state: quorate::State) -> Attempts {
 async fn run(function: Function, tx: quorate::Tx) -> Result<(), quorate::Error> {
     let owner = Arc::new(BytesTx::new(tx));
     let tx = Owned::new(Arc::downgrade(&owner));
-    function.run(|response| Value::TxAttempt(TxAttempt { tx, response })).await;
+    function.run(|response| Value::object(TxAttempt { tx, response })).await;
     Ok(())
 }
 

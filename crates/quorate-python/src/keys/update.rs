@@ -13,9 +13,7 @@ use crate::state::copy;
 pub(crate) fn start(state: quorate::State, key: Bytes, ttl: Option<Duration>) -> Attempts {
     Attempts::start(|function| {
         update_bytes(state, key, ttl, move |stored| {
-            function
-                .clone()
-                .run(|response| Value::UpdateAttempt(UpdateAttempt { stored, response }))
+            function.clone().run(|response| Value::object(UpdateAttempt { stored, response }))
         })
     })
 }

@@ -7,9 +7,10 @@ use quorate::{Changes, Watched};
 use tokio::time::timeout;
 
 use crate::bridge::call::Call;
+use crate::bridge::fork_safety::{Owned, lock};
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
-use crate::process::fork_safety::{Owned, Process, lock};
+use crate::process::Process;
 use crate::state::seconds;
 
 #[pyclass(frozen)]

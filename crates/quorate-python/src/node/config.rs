@@ -7,7 +7,7 @@ use quorate::internal::{api_options, claim_drain_grace, set_api_served};
 use crate::bridge::call::Call;
 use crate::bridge::value::{Raise, Value};
 use crate::node::Node;
-use crate::process::fork_safety::Process;
+use crate::process::Process;
 
 type Pairs = Vec<(String, String)>;
 
@@ -74,7 +74,7 @@ impl Config {
                 warn_of_unserved_api(&node, &api_options);
                 node
             };
-            Ok(Value::Node(Node::new(node, timeout)))
+            Ok(Value::object(Node::new(node, timeout)))
         })
     }
 }

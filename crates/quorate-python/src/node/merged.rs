@@ -5,8 +5,8 @@ use pyo3::prelude::*;
 use quorate::merged::{Write, WriteError};
 
 use crate::bridge::call::Call;
+use crate::bridge::fork_safety::Owned;
 use crate::bridge::value::{CallResult, Raise, Value};
-use crate::process::fork_safety::Owned;
 
 #[pyclass(frozen)]
 pub(crate) struct Merged(Owned<quorate::merged::Merged>);

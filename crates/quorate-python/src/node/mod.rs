@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pyo3::prelude::*;
-use quorate::internal::{reconfigure, set_primary_optional};
+use quorate::internal::{leaderless_for, reconfigure, set_primary_optional};
 use quorate::{Check, FailoverError, NodeId, NotReady, Origin};
 use quorate_core::LockService as _;
 use quorate_health::{ComponentType, Recovery};
@@ -15,13 +15,13 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::bridge::call::Call;
+use crate::bridge::fork_safety::Owned;
+use crate::bridge::loan::Borrower;
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
 use crate::node::config::Config;
 use crate::node::merged::Merged;
-use crate::process::fork_safety::Owned;
 use crate::state::{State, seconds};
-use crate::work::loan::Borrower;
 use crate::work::offer::Offer;
 
 /// Stops the node when it is dropped, for example because its start was cancelled.
@@ -117,6 +117,10 @@ impl Node {
         Ok(matches!(self.node.get()?.readiness(), Err(NotReady::Stopping)))
     }
 
+    fn leaderless_for(&self) -> Result<Option<f64>, Raise> {
+        Ok(leaderless_for(self.node.get()?).map(|time| time.as_secs_f64()))
+    }
+
     fn info(&self) -> CallResult {
         let node = self.node.get()?;
         let cluster = node.cluster().info();
@@ -175,6 +179,7 @@ impl Node {
             what: "the primary".to_owned(),
             max_stall: max_stall.map(seconds),
             finish_within: seconds(finish_within),
+            withdraws_when_stuck: true,
         };
         Ok(offer.call(move |borrower| {
             let lender = borrower.clone();

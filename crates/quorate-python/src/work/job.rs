@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use pyo3::prelude::*;
-use quorate_lock::internal::when_ready;
+use quorate_lock::Missed;
+use quorate_lock::internal::{ThreadWork, in_thread};
 
 use crate::bridge::call::Call;
+use crate::bridge::loan::Borrower;
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
 use crate::state::seconds;
-use crate::work::loan::Borrower;
-use crate::work::offer::Offer;
+use crate::work::offer::{CLEANUP, Offer};
 
 #[derive(Clone, FromPyObject)]
 pub(crate) struct JobSettings {
@@ -23,6 +24,7 @@ pub(crate) struct JobSettings {
     finish_within: f64,
     timeout: Option<f64>,
     attempts: Option<u32>,
+    missed: String,
     spread: Option<String>,
 }
 
@@ -39,17 +41,22 @@ pub(crate) fn offer(
     let state = connection.state();
     let what = format!("the job {:?}", settings.name);
     let finish_within = seconds(settings.finish_within);
-    let offer = Offer { connection, what, max_stall, finish_within };
+    let offer = Offer { connection, what, max_stall, finish_within, withdraws_when_stuck: false };
     offer.call(move |borrower| compete(state.clone(), settings.clone(), borrower))
 }
 
 async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrower) -> CallResult {
     let JobSettings { name, every, cron, zone, takeover, timeout, attempts, spread, .. } = settings;
+    let missed = match settings.missed.as_str() {
+        "all" => Missed::All,
+        "skip" => Missed::Skip,
+        _ => Missed::Once,
+    };
     let job = match spread {
         Some(spread) => state.spread(spread).job(name),
         None => state.job(name),
     };
-    let mut job = job.takeover(seconds(takeover)).finish_within(NEVER);
+    let mut job = job.takeover(seconds(takeover));
     if let Some(every) = every {
         job = job.every(seconds(every));
     }
@@ -60,10 +67,12 @@ async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrowe
         job = job.attempts(attempts);
     }
     let function = borrower.clone();
-    let job = when_ready(job.until(borrower.winds_down()), move || {
+    // A shutdown leaves a late function behind first, and reports that as an error.
+    let thread = ThreadWork::new(seconds(settings.finish_within) + CLEANUP * 2, move || {
         let function = function.clone();
         Box::pin(async move { drop(function.turn().await) })
     });
+    let job = in_thread(job.until(borrower.winds_down()), thread);
     let wait = state.timeout();
     if let Some(cron) = cron {
         let work = |run: quorate_lock::Run<_>| {
@@ -72,7 +81,7 @@ async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrowe
             let lent = borrower.clone().lend(run, Some((due, key)), wait);
             async { Ok(lent.await?) }
         };
-        job.cron(&cron, &zone).try_run(work).await?;
+        job.cron(&cron, &zone).missed(missed).try_run(work).await?;
     } else {
         let work = |lock| {
             let lent = borrower.clone().lend(lock, None, wait);
@@ -82,6 +91,3 @@ async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrowe
     }
     Ok(Value::NONE)
 }
-
-/// Python enforces `finish_within`, because dropping a Rust future would release the lock of a working thread.
-const NEVER: Duration = Duration::from_secs(1 << 30);

@@ -2,5 +2,4 @@
 
 pub(crate) mod job;
 pub(crate) mod job_commands;
-pub(crate) mod loan;
 pub(crate) mod offer;

@@ -8,10 +8,10 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::bridge::call::Call;
+use crate::bridge::loan::{Borrower, give_up};
 use crate::bridge::value::{CallResult, Value};
 use crate::connection::Connection;
-use crate::process::fork_safety::Process;
-use crate::work::loan::{Borrower, give_up};
+use crate::process::Process;
 
 pub(crate) struct Offer {
     pub(crate) connection: Arc<Connection>,
@@ -19,6 +19,8 @@ pub(crate) struct Offer {
     pub(crate) what: String,
     pub(crate) max_stall: Option<Duration>,
     pub(crate) finish_within: Duration,
+    /// Whether to stop competing while the function outlasts its future. A job waits for that by itself.
+    pub(crate) withdraws_when_stuck: bool,
 }
 
 impl Offer {
@@ -70,23 +72,14 @@ impl Offer {
         compete: impl Fn(Borrower) -> F,
     ) -> CallResult {
         let what = &self.what;
-        // A shutdown reports a late function first, as an error.
-        let limit = self.finish_within + CLEANUP * 2;
-        let warn_late = || {
-            tracing::warn!(
-                "{what} was told to finish {limit:?} ago, and can't move or stop until its function returns. Check \
-                 run.is_ending more often"
-            );
-        };
         loop {
             let competing = compete(borrower.clone());
             tokio::select! {
                 biased;
                 () = borrower.caller.stalled(self.max_stall) => drop(give_up(what)),
                 outcome = competing => return outcome,
-                never = borrower.watch_finishing(limit, warn_late) => match never {},
-                () = borrower.stuck() => tracing::warn!(
-                    "{what} has lost its lock or timed out, but its function is still running. This process can't \
+                () = borrower.stuck(), if self.withdraws_when_stuck => tracing::warn!(
+                    "{what} has lost its lock, but its function is still running. This process can't \
                      run it again until the function returns"
                 ),
             }
@@ -122,4 +115,4 @@ impl Offer {
 }
 
 /// How long a shutdown waits for a run after its time to finish.
-const CLEANUP: Duration = Duration::from_secs(3);
+pub(crate) const CLEANUP: Duration = Duration::from_secs(3);

@@ -222,6 +222,13 @@ pub fn current_config<S>(node: &Node<S>) -> Arc<Config> {
     node.inner.current_config.get()
 }
 
+/// For how long it has known no leader; `None` while it knows one.
+#[must_use]
+pub fn leaderless_for<S>(node: &Node<S>) -> Option<Duration> {
+    let time = node.inner.published.leaderless_for(BootClock.now());
+    (!time.is_zero()).then_some(time)
+}
+
 /// How long the reads and writes take, by kind. The histograms keep counting.
 #[must_use]
 pub fn request_durations<S>(node: &Node<S>) -> [(&'static str, DurationHistogram); 2] {

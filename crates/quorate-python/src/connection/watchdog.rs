@@ -16,7 +16,8 @@ use signal_hook::flag::register_usize;
 use signal_hook::low_level::unregister;
 use tokio::time::{sleep, timeout};
 
-use crate::process::fork_safety::{Owned, Process};
+use crate::bridge::fork_safety::Owned;
+use crate::process::Process;
 use crate::state::seconds;
 
 /// Watches one call of `serve`.

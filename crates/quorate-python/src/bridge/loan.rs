@@ -1,7 +1,6 @@
 //! Lends a lock, a run of a job or the primary role to Python. The guard stays in its Rust task, so no Python object can
 //! keep it alive by accident.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
@@ -14,8 +13,8 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::bridge::call::{Call, Caller};
+use crate::bridge::fork_safety::{Owned, lock};
 use crate::bridge::value::{Raise, Value};
-use crate::process::fork_safety::{Owned, lock};
 use crate::state::{State, seconds};
 
 /// Work that Python has been asked to do.
@@ -131,8 +130,6 @@ pub(crate) struct Borrower {
     turn: Arc<Semaphore>,
     /// A lock was lost before its function had ended.
     orphaned: Arc<Notify>,
-    /// Whether the function has been told to finish, and is still running.
-    is_finishing: watch::Sender<bool>,
     wind_down: watch::Receiver<bool>,
     lifetime: watch::Sender<()>,
 }
@@ -146,8 +143,7 @@ impl Borrower {
     pub(crate) fn until(caller: Caller, wind_down: watch::Receiver<bool>) -> Self {
         let turn = Arc::new(Semaphore::new(1));
         let orphaned = Arc::default();
-        let is_finishing = watch::Sender::new(false);
-        Self { caller, turn, orphaned, is_finishing, wind_down, lifetime: watch::Sender::default() }
+        Self { caller, turn, orphaned, wind_down, lifetime: watch::Sender::default() }
     }
 
     /// Returns when the function is still running a second after it has lost its lock.
@@ -156,19 +152,6 @@ impl Borrower {
             self.orphaned.notified().await;
             if timeout(Duration::from_secs(1), self.turn()).await.is_err() {
                 return;
-            }
-        }
-    }
-
-    /// Calls `late` whenever the function is still running `limit` after it was told to finish.
-    pub(crate) async fn watch_finishing(&self, limit: Duration, late: impl Fn()) -> Infallible {
-        // The sender is in `self`, so these waits never fail.
-        let mut is_finishing = self.is_finishing.subscribe();
-        loop {
-            let _ = is_finishing.wait_for(|it| *it).await;
-            if timeout(limit, is_finishing.changed()).await.is_err() {
-                late();
-                let _ = is_finishing.changed().await;
             }
         }
     }
@@ -224,7 +207,6 @@ impl Borrower {
             // The event comes first, so that an event loop still sees who is waiting in `ends`.
             self.caller.send("ending", Value::NONE);
             is_ending.send_replace(true);
-            self.is_finishing.send_replace(true);
             pending().await
         };
         tokio::select! {
@@ -270,8 +252,7 @@ struct Lost<'a> {
 
 impl Drop for Lost<'_> {
     fn drop(&mut self) {
-        let Borrower { caller, turn, orphaned, is_finishing, .. } = self.borrower;
-        is_finishing.send_replace(false);
+        let Borrower { caller, turn, orphaned, .. } = self.borrower;
         caller.send("lost", Value::NONE);
         self.is_ending.send_replace(true);
         if turn.available_permits() == 0 {

@@ -8,8 +8,9 @@ use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
+use crate::bridge::fork_safety::lock;
 use crate::bridge::queue::Mailbox;
-use crate::process::fork_safety::{Process, lock};
+use crate::process::Process;
 
 /// Further lines are dropped, and counted.
 const LINES_MAX: usize = 1_024;
