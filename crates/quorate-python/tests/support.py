@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import importlib.util
 import logging
 import os
 import signal
@@ -11,9 +12,11 @@ import tempfile
 import textwrap
 import unittest
 import urllib.request
+from pathlib import Path
 
 import quorate
 
+ROOT = Path(__file__).parents[3]
 DEADLINE = 40
 IS_FULL_SIZE = "QUORATE_FULL_SIZE" in os.environ
 
@@ -113,6 +116,11 @@ class Case(unittest.IsolatedAsyncioTestCase):
             with open(summary, "a") as file:
                 print(line, file=file)
         self.skipTest(why)
+
+    def need(self, *modules):
+        for module in modules:
+            if not importlib.util.find_spec(module):
+                self.skip_loudly(f"{module} is not installed")
 
     async def node(self, name="n1", **settings):
         settings = {"data_dir": f"{self.directory}/{name}", "bind": address(), **settings}

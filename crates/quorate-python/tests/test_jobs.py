@@ -4,8 +4,10 @@ import asyncio
 import concurrent.futures
 import contextlib
 import functools
+import glob
 import inspect
 import signal
+import time
 from urllib.request import Request
 
 import quorate
@@ -115,45 +117,101 @@ class Outcomes(JobCase):
         worker.go()
         self.assertEqual(await worker.line(), "called")
 
-    async def test_p4_a_timeout_fails_the_run_and_fences_its_function(self):
+    async def test_p4_a_run_that_times_out_is_retried_only_after_its_function_has_ended(self):
+        api = address()
+        self.server = await self.node("operated", api=api, failover=False)
         source = """
-            import contextlib
-            runs = []
-            async def write_late(run):
-                while await cluster.get(name) is None:
-                    await asyncio.sleep(0.01)
-                try:
-                    await run.state.set(name, "late")
-                except quorate.LockLost:
-                    print("fenced", len(runs))
             async def work(run):
-                runs.append(run)
-                if len(runs) > 1:
-                    return print("retried")
+                print("began")
                 try:
-                    await asyncio.sleep(4)
+                    await asyncio.sleep(2)
                 finally:
-                    if coroutine := write_late(run):
-                        # The retry may come after the time to clean up.
-                        task = asyncio.create_task(coroutine)
-                        while not task.done():
-                            with contextlib.suppress(asyncio.CancelledError):
-                                await asyncio.shield(task)
+                    if name != "async":
+                        input()
+                    print("ended", run.is_ending, time.monotonic())
             serve(every=3600, timeout=1, takeover=600)"""
 
         async def check(kind):
             async def retry(run):
-                await run.state.set(kind, "retried elsewhere")
-                raise OSError("back to the worker")
+                retried.set_result(time.monotonic())
 
+            retried = asyncio.Future()
             worker = await self.worker(kind, source)
-            await worker.logs("timed out after 1s")
+            await worker.line()
             other = asyncio.create_task(self.server.job(kind, retry, every=3600).run())
-            self.assertEqual(await worker.line(), "fenced 1")
-            other.cancel()
-            self.assertEqual(await worker.line(), "retried")
+            self.addCleanup(other.cancel)
+            if kind != "async":
+                async with asyncio.timeout(DEADLINE):
+                    while f"job {kind} is stuck" not in await fetch(f"http://{api}/v1/cluster"):
+                        await asyncio.sleep(0.1)
+                self.assertTrue((await self.server.jobs.get(kind)).is_stuck)
+                worker.go()
+            _, is_ending, ended = (await worker.line()).split()
+            await worker.logs("timed out after 1s")
+            await worker.exit(signal.SIGKILL if retried.done() else signal.SIGTERM)
+            self.assertEqual(is_ending, "True")
+            self.assertGreater(await soon(retried), float(ended))
 
         await self.each_kind(check)
+
+    async def test_p4_a_run_that_a_shutdown_leaves_behind_is_no_failed_attempt(self):
+        source = """
+            def work(run):
+                print(run.key(""))
+                time.sleep(600)
+            serve(cron="* * * * * *", attempts=1, finish_within=0, takeover=5)"""
+        keys = []
+        for _ in range(2):
+            worker = await self.worker("blocking", source)
+            keys.append(await worker.line())
+            await self.succeeds(worker, signal.SIGTERM)
+        self.assertEqual(*keys)
+
+    async def test_the_log_names_the_tasks_that_outlive_a_run(self):
+        async def poll():
+            await asyncio.Event().wait()
+
+        async def work(run):
+            self.addCleanup(asyncio.create_task(poll(), name="poller").cancel)
+            self.addCleanup(asyncio.create_task(asyncio.sleep(0), name="brief").cancel)
+
+        self.addCleanup(asyncio.create_task(poll(), name="unrelated").cancel)
+        with self.assertLogs("quorate", "WARNING") as logs:
+            self.addCleanup(asyncio.create_task(self.server.job("j", work, every=600).run()).cancel)
+            [line] = await until(lambda: [it for it in logs.output if "still running" in it])
+        self.assertRegex(line, r"a run of 'j' has ended.*`: poller \(\S+\.poll\)$")
+
+    async def test_a_cron_job_may_skip_or_make_up_for_its_missed_runs(self):
+        async def days_since_first_due(missed):
+            dues = asyncio.Queue()
+            job = self.server.job(missed, dues.put, cron=cron, missed=missed)
+            self.addCleanup(asyncio.create_task(job.run()).cancel)
+            async with asyncio.timeout(DEADLINE):
+                while dues.empty():
+                    if missed == "skip" and (await self.server.jobs.get(missed)).missed == 3:
+                        return None
+                    await asyncio.sleep(0.05)
+            return (time.time() - dues.get_nowait().due.timestamp()) // 86_400
+
+        libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+        if not libraries:
+            self.skip_loudly("libfaketime is not installed")
+        past = {"LD_PRELOAD": libraries[0], "FAKETIME": "-3d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+        source = """
+            async def main():
+                cluster = quorate.connect(bind, timeout=40)
+                jobs = [cluster.job(it, print, cron=cron, missed=it) for it in kinds]
+                await cluster.serve(*jobs)"""
+        kinds, cron = ["once", "all", "skip"], f"0 {(time.gmtime().tm_hour + 12) % 24} * * *"
+        bind = self.server.info().address
+        earlier = await self.program(source, past, bind=bind, cron=cron, kinds=kinds)
+        async with asyncio.timeout(DEADLINE):
+            while sum(job.next_due is not None for job in await self.server.jobs.list()) < 3:
+                await asyncio.sleep(0.05)
+        await self.succeeds(earlier, signal.SIGTERM)
+        self.assertEqual(await asyncio.gather(*map(days_since_first_due, kinds)), [0, 2, None])
+        self.assertRaisesRegex(ValueError, "once", self.server.job, "j", print, missed="never")
+        self.assertRaisesRegex(ValueError, "cron", self.server.job, "j", print, missed="skip")
 
     async def test_p4_an_error_after_ends_is_an_interruption_that_is_not_counted(self):
         source = """
@@ -496,6 +554,36 @@ class Shutdown(JobCase):
 
         await self.each_kind(check, ["blocking", "plain"])
 
+    async def test_p7_serve_ends_although_a_library_has_replaced_its_handler(self):
+        source = """
+            import signal
+            async def work(run):
+                loop = asyncio.get_running_loop()
+                loop.add_signal_handler(signal.SIGTERM, print, "the library has noticed")
+                installed = signal.getsignal(signal.SIGTERM)
+                while signal.getsignal(signal.SIGTERM) is installed:
+                    await asyncio.sleep(0.01)
+                print("polling")
+                await run.ends()
+            serve()"""
+        worker = await self.worker("async", source)
+        await worker.line()
+        self.assertEqual(await self.succeeds(worker, signal.SIGTERM), "the library has noticed\n")
+
+    async def test_p7_a_plain_handler_that_was_replaced_is_called_too(self):
+        source = """
+            import signal
+            async def work(run):
+                signal.signal(signal.SIGTERM, library := lambda *_: os.write(1, b"noticed\\n"))
+                while signal.getsignal(signal.SIGTERM) is library:
+                    await asyncio.sleep(0.01)
+                print("polling")
+                await run.ends()
+            serve()"""
+        worker = await self.worker("async", source)
+        await worker.line()
+        self.assertEqual(await self.succeeds(worker, signal.SIGTERM), "noticed\n")
+
     async def test_p7_serve_leaves_a_function_behind_that_hangs(self):
         source = """
             def work(run):
@@ -647,4 +735,4 @@ class Spreads(JobCase):
         worker = await self.worker("blocking", source)
         await worker.line()
         await self.server.jobs.pause("blocking")
-        await worker.logs("can't move or stop until its function returns")
+        await worker.logs("can't move or stop until it returns")

@@ -9,11 +9,11 @@ import threading
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeAlias
 
-from . import _bridge, _deferred, _native, _runs, _sync_locks
+from . import _bridge, _deferred, _leftover_tasks, _native, _runs, _sync_locks
 from ._cancellation import CLEANUP, Cancellation
 from ._locks import Run
 from ._plain_run import PlainRun, Written
-from ._signals import SIGNAL_POLL, stop_at_signal
+from ._signals import SIGNAL_POLL, stop_at_signal, take_back_signals
 
 #: An async function gets a `quorate.Run`, and a plain one a `quorate.sync.Run`.
 Work: TypeAlias = Callable[[Run], object] | Callable[[_sync_locks.Run], object]
@@ -31,6 +31,7 @@ class Job:
         work: Callable[[Any], object],
         call: Callable[[], _native.Call],
         offers: dict[str, "Offer"],
+        connect: Callable[[str], Awaitable[None]],
     ) -> None:
         self.name = settings.name
         self._settings = settings
@@ -38,12 +39,14 @@ class Job:
         self._work = work
         self._call = call
         self._offers = offers
+        self._connect = connect
 
     def __repr__(self) -> str:
         return f"<quorate.Job {self.name!r}>"
 
     async def run(self) -> None:
         """Like `serve`, for a framework that handles signals itself: cancel it to shut it down."""
+        await self._connect(self.name)
         await Offer(self).ended()
 
     async def _run_until(self, stop: asyncio.Event) -> None:
@@ -193,6 +196,7 @@ class _Attempt:
             self._loop.call_soon(self._cancel)
 
     def _ended(self, task: asyncio.Task[BaseException | None]) -> None:
+        _leftover_tasks.report_later(self.run)
         error = asyncio.CancelledError() if task.cancelled() else task.exception()
         if error is None:
             error = task.result()
@@ -217,12 +221,13 @@ async def _error_of(begin: Callable[[], Awaitable[object]]) -> BaseException | N
     return None
 
 
-async def serve(state: _native.State, jobs: Sequence[Job]) -> None:
+async def serve(connect: Callable[[], Awaitable[_native.State]], jobs: Sequence[Job]) -> None:
     for job in jobs:
         if not isinstance(job, Job):
             if asyncio.iscoroutine(job):
                 job.close()
             raise TypeError("serve takes jobs: wrap the function in job(..) or as_primary(..)")
+    state = await connect()
     loop = asyncio.get_running_loop()
     stop = asyncio.Event()
     finish_within = max((job._settings.finish_within for job in jobs), default=0)
@@ -233,6 +238,7 @@ async def serve(state: _native.State, jobs: Sequence[Job]) -> None:
             task.add_done_callback(lambda _: stop.set())
         try:
             while not stop.is_set():
+                take_back_signals()
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(SIGNAL_POLL):
                         await stop.wait()

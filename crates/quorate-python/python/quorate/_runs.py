@@ -13,6 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from types import CodeType, FrameType
+from typing import Literal, TypeAlias, TypedDict, get_args
 
 from . import _arguments, _exit, _native
 from ._arguments import seconds
@@ -25,6 +26,22 @@ _current: contextvars.ContextVar[HeldRun] = contextvars.ContextVar("quorate run"
 
 #: The code of the signal handlers that this process is known to have had.
 _handlers: set[CodeType] = set()
+
+#: The runs for due times that a cron job has missed.
+Missed: TypeAlias = Literal["once", "all", "skip"]
+
+
+class JobOptions(TypedDict, total=False):
+    """The keyword arguments of `job`."""
+
+    every: float | None
+    cron: str | None
+    zone: str
+    takeover: float
+    finish_within: float
+    timeout: float | None
+    attempts: int | None
+    missed: Missed
 
 
 @dataclass(frozen=True)
@@ -39,6 +56,7 @@ class JobSettings:
     finish_within: float = 10
     timeout: float | None = None
     attempts: int | None = None
+    missed: Missed = "once"
     spread: str | None = None
 
     def __post_init__(self) -> None:
@@ -56,6 +74,10 @@ class JobSettings:
             seconds("timeout", self.timeout)
         if self.attempts is not None:
             _arguments.integer("attempts", self.attempts, 1, 2**32 - 1)
+        if self.missed not in get_args(Missed):
+            raise ValueError(f'missed must be "once", "all" or "skip", not {self.missed!r}')
+        if self.missed != "once" and self.cron is None:
+            raise ValueError("missed applies only to a job with cron=")
         _exit.finish_jobs_before_pools()
 
     @property
@@ -83,6 +105,10 @@ def context_of(run: HeldRun, starter: contextvars.Context) -> contextvars.Contex
     context = starter.copy()
     context.run(_current.set, run)
     return context
+
+
+def run_of(context: contextvars.Context) -> HeldRun | None:
+    return context.get(_current)
 
 
 def is_calling(run: HeldRun | None) -> bool:

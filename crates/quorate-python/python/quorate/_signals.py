@@ -56,15 +56,33 @@ def stop_at_signal(stop: Callable[[], object], finish_within: float) -> Iterator
             _restore_handlers()
 
 
-def _install_handlers() -> None:
-    def handle(number: int, _: object) -> None:
+def take_back_signals() -> None:
+    """Libraries install handlers of their own, which then run in addition to that of `serve`."""
+    if threading.current_thread() is not threading.main_thread():
+        return
+    for number in list(_replaced):
+        current = signal.getsignal(number)
+        if not isinstance(current, _Handler) and current != signal.SIG_IGN:
+            is_default = not callable(current) or current is signal.default_int_handler
+            signal.signal(number, _Handler(None if is_default else current))
+
+
+class _Handler:
+    def __init__(self, displaced: Any) -> None:
+        self._displaced = displaced
+
+    def __call__(self, number: int, frame: object) -> None:
         _restore_handlers()
         for listener in _listeners:
             listener(number)
+        if self._displaced:
+            self._displaced(number, frame)
 
+
+def _install_handlers() -> None:
     for number in _SIGNALS:
         if number not in _replaced:
-            _replaced[number] = signal.signal(number, handle)
+            _replaced[number] = signal.signal(number, _Handler(None))
 
 
 def _restore_handlers() -> None:

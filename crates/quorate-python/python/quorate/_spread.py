@@ -1,10 +1,11 @@
 """Jobs that spread over the processes."""
 
 from collections.abc import Callable
+from typing import Unpack
 
 from . import _arguments
 from ._jobs import Job, Work
-from ._runs import JobSettings
+from ._runs import JobOptions, JobSettings
 
 
 class Spread:
@@ -17,21 +18,6 @@ class Spread:
     def __repr__(self) -> str:
         return f"<quorate.Spread {self.name!r}>"
 
-    def job(
-        self,
-        name: str,
-        work: Work,
-        *,
-        every: float | None = None,
-        cron: str | None = None,
-        zone: str = "UTC",
-        takeover: float = 10,
-        finish_within: float = 10,
-        timeout: float | None = None,
-        attempts: int | None = None,
-    ) -> Job:
+    def job(self, name: str, work: Work, **options: Unpack[JobOptions]) -> Job:
         """Like `Client.job`. A continuous job moves as in a shutdown, and others between runs."""
-        settings = JobSettings(
-            name, every, cron, zone, takeover, finish_within, timeout, attempts, self.name
-        )
-        return self._new_job(settings, work)
+        return self._new_job(JobSettings(name, spread=self.name, **options), work)

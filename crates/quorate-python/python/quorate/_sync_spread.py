@@ -1,9 +1,10 @@
 """The blocking client's jobs that spread over the processes."""
 
 from collections.abc import Callable
+from typing import Unpack
 
 from . import _arguments
-from ._runs import JobSettings
+from ._runs import JobOptions, JobSettings
 from ._sync_jobs import Job
 from ._sync_locks import Run
 
@@ -20,21 +21,6 @@ class Spread:
     def __repr__(self) -> str:
         return f"<quorate.sync.Spread {self.name!r}>"
 
-    def job(
-        self,
-        name: str,
-        work: Callable[[Run], object],
-        *,
-        every: float | None = None,
-        cron: str | None = None,
-        zone: str = "UTC",
-        takeover: float = 10,
-        finish_within: float = 10,
-        timeout: float | None = None,
-        attempts: int | None = None,
-    ) -> Job:
+    def job(self, name: str, work: Callable[[Run], object], **options: Unpack[JobOptions]) -> Job:
         """See `quorate.Spread.job`."""
-        settings = JobSettings(
-            name, every, cron, zone, takeover, finish_within, timeout, attempts, self.name
-        )
-        return self._new_job(settings, work)
+        return self._new_job(JobSettings(name, spread=self.name, **options), work)
