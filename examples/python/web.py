@@ -1,7 +1,8 @@
-"""A WSGI app whose workers share a counter and a job. It is also its own gunicorn configuration:
+"""A WSGI app whose workers share a counter. Its job runs in a process of its own:
 
 python -m quorate &
-gunicorn --preload --workers=3 --config=web.py web:app
+gunicorn --workers=3 web:app &
+python web.py
 """
 
 import os
@@ -22,6 +23,5 @@ def report(run: quorate.sync.Run) -> None:
     print(f"report for {run.due:%H:%M:%S}", flush=True)
 
 
-def post_worker_init(_: object) -> None:
-    """gunicorn calls this in each worker. One of them runs the job."""
-    cluster.job("report", report, cron="*/2 * * * * *").start()
+if __name__ == "__main__":
+    cluster.serve(cluster.job("report", report, cron="*/2 * * * * *"))

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import quorate
 from backends import PASSWORD, BackendCase
-from support import DEADLINE, address
+from support import DEADLINE, address, soon, until
 
 
 class Urls(BackendCase):
@@ -53,6 +53,85 @@ class Urls(BackendCase):
                     await quorate.connect(target, timeout=3 if closed in target else DEADLINE)
                 logging.getLogger("quorate").info(traceback.format_exception(caught.exception))
                 self.assertNotRegex(str(logs.output), r"\bsword|fish")
+
+
+class FirstCall(BackendCase):
+    async def test_each_kind_of_call_connects(self):
+        async def enter(manager):
+            async with manager:
+                pass
+
+        async def transact(tx):
+            await tx.set("k", "v")
+
+        await self.use("node")
+        for call in (
+            lambda client: client.json.update("n", lambda count: count + 1, default=0),
+            lambda client: client.transact(transact),
+            lambda client: client.jobs.list(),
+            lambda client: client.mirror().list(),
+            lambda client: enter(client.watch()),
+            lambda client: enter(client.lock("l")),
+            lambda client: enter(client.register("r", "")),
+        ):
+            client = quorate.connect(self.url, timeout=DEADLINE)
+            await call(client)
+            await client.close()
+        self.assertEqual(await client.get("k"), b"v", "it connects again")
+        await client.close()
+
+    async def test_a_client_and_its_job_may_start_during_an_outage(self):
+        bind, ran = address(), asyncio.Event()
+
+        async def work(run):
+            ran.set()
+
+        client = quorate.connect(bind, timeout=0.5)
+        with self.assertLogs("quorate", "WARNING") as logs:
+            job = asyncio.create_task(client.job("j", work).run())
+            with self.assertRaises(quorate.Failed):
+                await client.get("k")
+            await until(lambda: "can't connect" in str(logs.output))
+        await self.node(bind=bind)
+        await soon(ran.wait())
+        await client.close()
+        await soon(job)
+
+    async def test_a_block_connects_at_once_and_its_end_is_final(self):
+        with self.assertRaises(quorate.Failed):
+            await self.enterAsyncContext(quorate.connect(address(), timeout=0.1))
+        async with quorate.connect("memory://") as client:
+            await client.set("k", "v")
+        with self.assertRaisesRegex(quorate.Failed, "client is not open"):
+            await client.get("k")
+
+    async def test_the_first_calls_share_a_connection_even_if_one_is_cancelled(self):
+        client = quorate.connect("memory://")
+        cancelled, *calls = [asyncio.create_task(client.set(str(n), "")) for n in range(9)]
+        await asyncio.sleep(0)
+        cancelled.cancel()
+        await asyncio.gather(*calls)
+        self.assertEqual(len(await client.list()), 8)
+        self.assertEqual(await quorate.connect("memory://").list(), {})
+
+    async def test_closing_ends_a_job_that_is_still_connecting(self):
+        client = quorate.connect(address(), timeout=0.1)
+        job = asyncio.create_task(client.job("j", print).run())
+        await asyncio.sleep(0)
+        await client.close()
+        with self.assertRaisesRegex(quorate.Failed, "was closed"):
+            await soon(job)
+
+    async def test_a_forked_child_connects_by_itself(self):
+        await self.use("node")
+        source = """
+            client = quorate.connect(url, timeout=40)
+            asyncio.run(client.set("k", "v"))
+            if os.fork() == 0:
+                print(asyncio.run(client.get("k")))
+            else:
+                os.wait()"""
+        self.assertEqual(await self.succeeds(await self.program(source, url=self.url)), "b'v'\n")
 
 
 class Postgres(BackendCase):

@@ -307,3 +307,19 @@ class Jobs(Case):
         task.cancel()
         await soon(asyncio.wait([task]))
         self.assertEqual(await node.get("k"), b"cleaned up")
+
+
+class Owners(Case):
+    async def test_an_owner_shares_its_locks_and_does_not_wait_in_a_cycle(self):
+        async def cross(owner, first, second):
+            async with node.lock(first, owner=owner), node.lock(first, owner=owner, timeout=0):
+                await both.wait()
+                async with node.lock(second, owner=owner, timeout=DEADLINE):
+                    pass
+
+        node, both = await self.node(), asyncio.Barrier(2)
+        crossing = cross("x", "a", "b"), cross("y", "b", "a")
+        ends = await asyncio.gather(*crossing, return_exceptions=True)
+        [error] = filter(None, ends)
+        self.assertIsInstance(error, quorate.Deadlock)
+        self.assertRegex(str(error), "deadlock of (x, y|y, x)")

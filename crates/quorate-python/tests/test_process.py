@@ -62,7 +62,9 @@ class Process(Case):
                 client = await quorate.connect(bind)
                 async with node.lock("l", ttl=600) as lock:
                     if os.fork() == 0:
-                        for call in (node.info, lock.check, client.watch, lambda: node.lock("m")):
+                        blocks = client.watch(), node.lock("m")
+                        entries = [lambda it=it: it.__aenter__().send(None) for it in blocks]
+                        for call in (node.info, lock.check, *entries):
                             try:
                                 call()
                             except quorate.Forked as error:

@@ -1,14 +1,13 @@
 """What a node and a remote client have in common."""
 
 import os
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Self
 
 from . import _arguments, _bridge, _jobs, _native, _runs
 from ._arguments import Data, seconds
 from ._cached import cached_property
-from ._connecting import openers
 from ._errors import Failed
 from ._held import lock_arguments
 from ._job_commands import Jobs
@@ -21,7 +20,9 @@ from ._watch import Watch
 
 
 class Client(Keys):
-    """Keys, watches, locks and jobs. Open it with `async with`, or await it and call `close`."""
+    """Keys, watches, locks and jobs. `async with` opens and closes it."""
+
+    _KIND = "client"
 
     def __init__(self, opening: Callable[[], _native.Call], max_stall: float | None) -> None:
         super().__init__(self._open_state)
@@ -36,7 +37,7 @@ class Client(Keys):
     @cached_property
     def jobs(self) -> Jobs:
         """Lists and controls the jobs of all processes."""
-        return Jobs(self._state)
+        return Jobs(self._ready)
 
     def __await__(self) -> Generator[Any, None, Self]:
         return self.__aenter__().__await__()
@@ -45,9 +46,7 @@ class Client(Keys):
         if self._is_closed_by_run:
             await self.close()
         if self._native is None:
-            self._native = await self._open()
-            self._process = os.getpid()
-            self._mirrors.start(self._native)
+            self._adopt(await self._open())
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -72,23 +71,31 @@ class Client(Keys):
 
     def watch(self, prefix: Data = "") -> Watch:
         """Watches the keys that begin with `prefix`: `async with`, and then `async for`."""
-        return Watch(self._state().watch(_arguments.data("prefix", prefix)))
+        start = _arguments.data("prefix", prefix)
+
+        async def opening() -> _native.Call:
+            return (await self._ready()).watch(start)
+
+        return Watch(opening)
 
     def mirror(self, prefix: Data = "") -> Mirror:
         """A local copy of the keys that begin with `prefix`. Create it once, and keep it."""
-        mirror = Mirror(self._open_state, prefix)
+        mirror = Mirror(self._opened, prefix)
         self._mirrors.add(mirror, self._native)
         return mirror
 
     def lock(
-        self, name: str, *, ttl: float = 10, timeout: float = 5
+        self, name: str, *, ttl: float = 10, timeout: float = 5, owner: str | None = None
     ) -> AbstractAsyncContextManager[Lock]:
         """Holds a lock during an `async with` block. Raises `LockHeld` after `timeout`.
 
         If this process dies, the lock is free after `ttl`. If it is lost, the block is cancelled
         and raises `LockLost`.
+
+        Calls with the same `owner` share their locks, and raise `Deadlock` rather than wait in a
+        cycle. Tasks that must exclude one another need different owners, or none.
         """
-        return self._request(name, ttl, timeout)
+        return self._request(name, ttl, timeout, owner)
 
     def job(
         self,
@@ -102,16 +109,18 @@ class Client(Keys):
         finish_within: float = 10,
         timeout: float | None = None,
         attempts: int | None = None,
+        missed: _runs.Missed = "once",
     ) -> _jobs.Job:
         """A job that runs in one process at a time: periodically, by `cron`, or continuously.
 
         An async `work` is called with a `Run`, and a plain one in a thread with a `sync.Run`. If it
         raises or takes longer than `timeout`, the run is retried, until `attempts` have failed.
         Another process continues `takeover` after a crash. At a shutdown, a run has
-        `finish_within` to end.
+        `finish_within` to end. For the due times that a cron job has `missed`, it runs "once", for
+        "all" of them, or not at all ("skip").
         """
         settings = _runs.JobSettings(
-            name, every, cron, zone, takeover, finish_within, timeout, attempts
+            name, every, cron, zone, takeover, finish_within, timeout, attempts, missed
         )
         return self._job(settings, work)
 
@@ -125,15 +134,31 @@ class Client(Keys):
         def offer() -> _native.Call:
             return self._state().job(settings, self._max_stall)
 
-        return _jobs.Job(settings, work, offer, self._offers)
+        return _jobs.Job(settings, work, offer, self._offers, self._keep_connecting)
 
     async def serve(self, *jobs: _jobs.Job) -> None:
         """Offers the jobs until SIGTERM or Ctrl-C, and then lets their current runs finish."""
-        await _jobs.serve(self._state(), jobs)
+        await _jobs.serve(self._ready, jobs)
 
-    def _request(self, name: str, ttl: float, timeout: float) -> LockRequest:
-        arguments = lock_arguments(name, ttl, timeout)
-        return LockRequest(name, self._state().lock(*arguments, self._max_stall))
+    def _request(self, name: str, ttl: float, timeout: float, owner: str | None) -> LockRequest:
+        arguments = lock_arguments(name, ttl, timeout, owner)
+
+        async def call() -> _native.Call:
+            return (await self._ready()).lock(*arguments, self._max_stall)
+
+        return LockRequest(name, call)
+
+    def _adopt(self, state: _native.State) -> None:
+        self._native = state
+        self._process = os.getpid()
+        self._mirrors.start(state)
+
+    async def _opened(self) -> _native.State:
+        """Like `_ready`, for local reads, which the function of a transaction may make."""
+        return self._open_state()
+
+    async def _keep_connecting(self, job: str) -> None:
+        """Returns when the job can be offered."""
 
     async def _open(self) -> _native.State:
         state: _native.State = await _bridge.run(self._opening())
@@ -141,27 +166,5 @@ class Client(Keys):
 
     def _open_state(self) -> _native.State:
         if self._native is None:
-            kind = type(self).__name__.lower()
-            raise Failed(f"this {kind} is not open: use it inside its `async with` block")
+            raise Failed(f"this {self._KIND} is not open: use it inside its `async with` block")
         return self._native
-
-
-def connect(
-    addresses: str | Iterable[str],
-    *,
-    token: str | None = None,
-    tls_ca: str | os.PathLike[str] | None = None,
-    cluster_name: str = "quorate",
-    timeout: float = 5,
-    max_stall: float | None = 30,
-) -> Client:
-    """A client of a cluster or of a PostgreSQL database.
-
-    `addresses` lists the cluster ports of nodes, between which the client fails over. It can also
-    be one URL: `quorate://TOKEN@host:7946,host:7946/CLUSTER?tls_ca=FILE`, or `postgresql://..` as
-    libpq reads it.
-
-    `timeout` limits connecting, and each read and write. For `max_stall`, see `Node`.
-    """
-    new_opener = openers(addresses, token, tls_ca, cluster_name, timeout)
-    return Client(lambda: new_opener()(), max_stall)

@@ -62,8 +62,12 @@ class HeldRun(HeldLock):
         return self._loan.run
 
 
-def lock_arguments(name: str, ttl: float, timeout: float) -> tuple[str, float, float]:
-    return text("name", name), seconds("ttl", ttl), seconds("timeout", timeout, may_be_zero=True)
+def lock_arguments(
+    name: str, ttl: float, timeout: float, owner: str | None
+) -> tuple[str, float, float, str | None]:
+    wait = seconds("timeout", timeout, may_be_zero=True)
+    named = None if owner is None else text("owner", owner)
+    return text("name", name), seconds("ttl", ttl), wait, named
 
 
 def loss_of(name: str) -> LockLost:

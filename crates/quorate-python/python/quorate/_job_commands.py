@@ -1,7 +1,7 @@
 """The operator's commands for jobs."""
 
 import json
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from . import _bridge, _native
 from ._arguments import text
@@ -15,16 +15,17 @@ class Jobs:
     if there is no such job, or if it doesn't apply.
     """
 
-    def __init__(self, state: Callable[[], _native.State]) -> None:
+    def __init__(self, state: Callable[[], Awaitable[_native.State]]) -> None:
         self._state = state
 
     async def list(self) -> list[JobStatus]:
         """All jobs, by name."""
-        return [status_of(it) for it in json.loads(await _bridge.run(self._state().list_jobs()))]
+        call = (await self._state()).list_jobs()
+        return [status_of(it) for it in json.loads(await _bridge.run(call))]
 
     async def get(self, name: str) -> JobStatus:
         """The status of one job."""
-        call = self._state().job_status(text("name", name))
+        call = (await self._state()).job_status(text("name", name))
         return status_of(json.loads(await _bridge.run(call)))
 
     async def pause(self, name: str) -> None:
@@ -52,4 +53,4 @@ class Jobs:
         await self._command("forget", name)
 
     async def _command(self, command: str, name: str) -> None:
-        await _bridge.run(self._state().command_job(command, text("name", name)))
+        await _bridge.run((await self._state()).command_job(command, text("name", name)))

@@ -6,7 +6,7 @@ import functools
 import inspect
 import os
 import threading
-from collections.abc import Callable, Container
+from collections.abc import Awaitable, Callable, Container
 from concurrent.futures import Future
 from datetime import UTC, tzinfo
 from types import TracebackType
@@ -170,8 +170,9 @@ class Run(Lock, HeldRun):
 class LockRequest:
     """Acquires a lock for an `async with` block, and cancels the block if the lock is lost."""
 
-    def __init__(self, name: str, call: _native.Call) -> None:
-        self._name, self._call = name, call
+    def __init__(self, name: str, call: Callable[[], Awaitable[_native.Call]]) -> None:
+        self._name = name
+        self._call = call
         self._process: int | None = None
         self._lock: Lock | None = None
         self._cancellation: Cancellation | None = None
@@ -199,10 +200,12 @@ class LockRequest:
     async def acquire(self) -> Lock:
         if self._process is not None:
             raise used_request()
-        self._process, loop = os.getpid(), asyncio.get_running_loop()
+        self._process = os.getpid()
+        call = await self._call()
+        loop = asyncio.get_running_loop()
         self._answered: asyncio.Future[None] = loop.create_future()
         self._ended: asyncio.Future[_bridge.Outcome] = loop.create_future()
-        _bridge.start(self._call, self._handle)
+        _bridge.start(call, self._handle)
         try:
             await self._answered
             if self._lock is None or not self._lock.is_held:
@@ -212,7 +215,7 @@ class LockRequest:
                 raise Failed(f'the lock "{self._name}" expired as it arrived: raise its ttl')
         except BaseException:
             # Gives back the lock, or the place in its queue.
-            self._call.cancel()
+            call.cancel()
             raise
         return self._lock
 

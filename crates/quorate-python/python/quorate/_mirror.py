@@ -1,9 +1,9 @@
 """Local copies of the keys below a prefix."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
-from . import _bridge, _json
+from . import _bridge, _json, _native
 from ._arguments import Data
 from ._mirror_cache import Cache, MirrorBase
 
@@ -14,6 +14,10 @@ class Mirror(MirrorBase):
     Only the first read waits. Later ones may be stale: usually by milliseconds, but during an
     outage for as long as that lasts. They see each transaction as a whole or not at all.
     """
+
+    def __init__(self, state: Callable[[], Awaitable[_native.State]], prefix: Data) -> None:
+        super().__init__(prefix)
+        self._state = state
 
     @property
     def json(self) -> "JsonMirror":
@@ -37,12 +41,12 @@ class Mirror(MirrorBase):
 
         It ends when the node or the client is closed.
         """
-        position = self._cache().native
+        position = self._cache_of(await self._state()).native
         while position := await _bridge.run(position.changed()):
             yield
 
     async def _loaded(self) -> Cache:
-        cache = self._cache()
+        cache = self._cache_of(await self._state())
         if not cache.is_loaded:
             await _bridge.run(cache.native.loaded())
             cache.is_loaded = True

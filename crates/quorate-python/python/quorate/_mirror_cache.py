@@ -1,7 +1,6 @@
 """What the mirrors of both APIs have in common."""
 
 import weakref
-from collections.abc import Callable
 
 from . import _native
 from ._arguments import Data, data
@@ -10,13 +9,9 @@ from ._arguments import Data, data
 class MirrorBase:
     """Starts again after a fork, or when its client has been reopened."""
 
-    def __init__(self, state: Callable[[], _native.State], prefix: Data) -> None:
-        self._state = state
+    def __init__(self, prefix: Data) -> None:
         self._prefix = data("prefix", prefix).decode()
         self._started: Cache | None = None
-
-    def _cache(self) -> "Cache":
-        return self._cache_of(self._state())
 
     def _cache_of(self, state: _native.State) -> "Cache":
         if self._started is None or self._started.state is not state:

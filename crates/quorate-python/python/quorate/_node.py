@@ -44,6 +44,8 @@ class Node(Client):
     settings enable it.
     """
 
+    _KIND = "node"
+
     def __init__(
         self,
         node_id: str | None = None,
@@ -132,7 +134,7 @@ class Node(Client):
         def offer() -> _native.Call:
             return self._open_node().as_primary(settings.finish_within, self._max_stall)
 
-        return Job(settings, work, offer, self._offers)
+        return Job(settings, work, offer, self._offers, self._keep_connecting)
 
     def add_check(
         self,

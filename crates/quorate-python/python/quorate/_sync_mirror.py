@@ -1,9 +1,9 @@
 """The mirrors of the blocking client."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
-from . import _json
+from . import _json, _native
 from ._arguments import Data
 from ._blocking import wait
 from ._mirror_cache import Cache, MirrorBase
@@ -11,6 +11,10 @@ from ._mirror_cache import Cache, MirrorBase
 
 class Mirror(MirrorBase):
     """See `quorate.Mirror`. Like its client, it can be created before a fork."""
+
+    def __init__(self, state: Callable[[], _native.State], prefix: Data) -> None:
+        super().__init__(prefix)
+        self._state = state
 
     @property
     def json(self) -> "JsonMirror":
@@ -26,12 +30,12 @@ class Mirror(MirrorBase):
         self._loaded().native.check()
 
     def changes(self) -> Iterator[None]:
-        position = self._cache().native
+        position = self._cache_of(self._state()).native
         while position := wait(position.changed()):
             yield
 
     def _loaded(self) -> Cache:
-        cache = self._cache()
+        cache = self._cache_of(self._state())
         if not cache.is_loaded:
             wait(cache.native.loaded())
             cache.is_loaded = True

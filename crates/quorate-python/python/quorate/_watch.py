@@ -1,6 +1,7 @@
 """Watches the keys below a prefix."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Self
 
@@ -28,8 +29,8 @@ class Gap:
 class Watch:
     """Yields every change since `async with`, in order. A cancelled read loses nothing."""
 
-    def __init__(self, opening: _native.Call) -> None:
-        self._opening: _native.Call | None = opening
+    def __init__(self, opening: Callable[[], Awaitable[_native.Call]]) -> None:
+        self._opening: Callable[[], Awaitable[_native.Call]] | None = opening
         self._watch: _native.Watch | None = None
         self._reading: tuple[_native.Call, asyncio.Future[_bridge.Outcome]] | None = None
 
@@ -37,7 +38,7 @@ class Watch:
         opening, self._opening = self._opening, None
         if opening is None:
             raise used_watch()
-        self._watch = await _bridge.run(opening)
+        self._watch = await _bridge.run(await opening())
         return self
 
     async def __aexit__(self, *_: object) -> None:
