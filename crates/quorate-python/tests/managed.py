@@ -16,6 +16,13 @@ state = DistributedStateManager.get_instance()
 logging.basicConfig(filename=log, level=logging.INFO)
 def plain(value):
     return value.decode() if isinstance(value, bytes) else vars(value)
+events = []
+async def work(run):
+    events.append("begins")
+    await run.ends()
+    await asyncio.sleep(0.5)
+    await run.state.json.set("finished", run.token)
+    events.append("ends")
 async def main():
     configure(config)
     while line := await asyncio.to_thread(sys.stdin.readline):

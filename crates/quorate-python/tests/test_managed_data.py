@@ -95,6 +95,38 @@ class Data(ManagedCase):
         written = "await state.set_state('k', 5) and await state.get_state('k')"
         self.assertEqual(await leader(written), 5)
 
+    async def test_a_node_without_a_leader_answers_eventual_reads_and_reports_its_lag(self):
+        *others, alone = await self.cluster(REPLICATION_CONSISTENCY="eventual")
+        await alone("state.set_state('k', 1)")
+        await alone.until("await quorate.managers._shared.node.get_local('k')")
+        await asyncio.gather(*(member.kill() for member in others))
+        self.assertEqual(await alone.until("state.get_state('k')"), 1)
+        status = await alone(REPLICATION)
+        self.assertGreater(status.pop("nodes")[alone.name]["lag_seconds"], 0)
+        expected = {"mode": "master_slave", "consistency": "eventual", "master_node": None}
+        self.assertEqual(status, expected)
+
+    async def test_the_locks_exclude_the_tasks_of_one_process_and_detect_their_deadlocks(self):
+        source = """
+            from quorate import managers
+            state = managers.DistributedStateManager()
+            async def cross(first, second, both):
+                token = await state.acquire_lock(first)
+                again = await state.acquire_lock(first, timeout_seconds=0)
+                await both.wait()
+                other = await state.acquire_lock(second, timeout_seconds=600)
+                await state.release_lock(first, token)
+                return again, other is not None
+            async def main():
+                managers.configure({"CLUSTER_PORT": port, "CLUSTER_DATA_DIR": "data"})
+                await state.enable()
+                both = asyncio.Barrier(2)
+                ends = await asyncio.gather(cross("a", "b", both), cross("b", "a", both))
+                print(sorted(ends, key=str))
+                await managers.shutdown()"""
+        program = await self.program(source, port=int(address().partition(":")[2]))
+        self.assertEqual(await self.succeeds(program), "[(None, False), (None, True)]\n")
+
     async def test_multi_master_data_takes_writes_on_both_sides_and_the_keys_stay(self):
         alone, *others = members = await self.cluster()
         await alone("state.set_state('k', 'before')")
@@ -152,13 +184,14 @@ class Data(ManagedCase):
         self.assertTrue(await n2("state.delete_state('counter')"))
         self.assertIsNone(await n3("state.get_state('counter')"))
 
-        # Each waits for the lock of the other, for longer than a TTL. The timeouts end the deadlock.
+        # Each would wait for the other's lock, so one is refused. The other waits beyond a TTL.
         first = await n2("state.acquire_lock('a', ttl_seconds=6)")
         second = await n3("state.acquire_lock('b', ttl_seconds=6)")
         began = time.monotonic()
         crossed = n2("state.acquire_lock('b', 6, 7)"), n3("state.acquire_lock('a', 6, 7)")
         self.assertEqual(await asyncio.gather(*crossed), [None, None])
         self.assertGreater(time.monotonic() - began, 6.5)
+        self.assertEqual((n2.log() + n3.log()).count("would cause a deadlock"), 1)
         self.assertTrue(await n2(f"state.release_lock('a', {first})"))
         self.assertGreater(await n1("state.acquire_lock('a', timeout_seconds=0)"), first)
 

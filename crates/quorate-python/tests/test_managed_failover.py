@@ -2,10 +2,11 @@
 
 import asyncio
 import json
+import signal
 import time
 
 from managed import ManagedCase, Refused, everywhere
-from support import address, fetch
+from support import address, fetch, soon
 
 STATUS = "(await failover.get_failover_status())"
 
@@ -138,6 +139,52 @@ class Failover(ManagedCase):
         await n2("failover.switch_over()")
         moved = time.monotonic()
         self.assertLess(json.loads(await n1.program.line())["result"], moved)
+
+    async def test_sigterm_hands_the_role_over_and_then_has_its_usual_effect(self):
+        # A lease that no test could wait for.
+        n1, n2, _ = members = await self.members(FAILOVER_HEALTH_CHECK_INTERVAL=200)
+        await self.enable(members, "PRIMARY SECONDARY STANDBY")
+        await self.terminate(n1)
+        await n2.until("failover.is_primary")
+
+    async def terminate(self, member):
+        member.program.process.send_signal(signal.SIGTERM)
+        self.assertEqual(await soon(member.program.process.wait()), -signal.SIGTERM)
+
+    async def test_a_handler_of_the_program_replaces_the_handover(self):
+        for is_first in (True, False):
+            node = await self.member(f"n{is_first}")
+            await node("bool(signal := __import__('signal'))")
+            install = "bool(signal.signal(signal.SIGTERM, lambda *_: events.append('signal')))"
+            for call in [install, "failover.enable()"][:: 1 if is_first else -1]:
+                await node(call)
+            node.program.process.send_signal(signal.SIGTERM)
+            await node.until("events")
+            self.assertTrue(await node("failover.is_primary"))
+
+    async def test_as_primary_keeps_the_role_where_it_is_and_delays_its_moves(self):
+        for mode in ("automatic", "manual"):
+            await self.asyncSetUp()
+            n1, n2, _ = members = await self.members(FAILOVER_MODE=mode, **POLICY)
+            await self.enable(members, "PRIMARY SECONDARY STANDBY")
+            for member in (n2, n1):
+                await member("bool(task := asyncio.create_task(failover.as_primary(work)))")
+            await n1.until("events and failover.is_primary")
+            self.assertEqual(await n2("events"), [])
+            with self.assertRaisesRegex(Refused, "only once"):
+                await n1("failover.as_primary(work)")
+
+            await n1("failover.enable(policy=FailoverPolicy(failure_threshold=4))")
+            await n1.until("events == ['begins', 'ends', 'begins']")
+            await n1.until(f"{STATUS}['secondary_nodes']")
+            await n2("failover.switch_over()")
+            self.assertEqual((await n1("events"))[-1], "ends")
+            await n2.until("events")
+            epoch = (await n2(STATUS))["epoch"]
+            await self.terminate(n2)
+            self.assertEqual(await n1.until("state.get_state('finished')"), epoch)
+            await n1("shutdown()")
+            await n1.until("task.done() and task.result() is None")
 
     async def test_a_critical_check_moves_the_role(self):
         n1, n2, _ = members = await self.members(FAILOVER_HEALTH_CHECK_INTERVAL=2)

@@ -1,11 +1,13 @@
 """The locks of `acquire_lock`, which last until they are released by name."""
 
 import asyncio
+import secrets
+import weakref
 from dataclasses import dataclass
 from typing import Any
 
 from . import _bridge
-from ._errors import LockHeld
+from ._errors import Deadlock, LockHeld
 from ._locks import Lock
 from ._log import logger
 from ._node import Node
@@ -17,6 +19,7 @@ class _Held:
     ttl: float
     #: The task that has asked for the lock.
     task: asyncio.Task[Any] | None
+    owner: "_Owner | None"
 
     def task_ended(self, task: asyncio.Task[Any]) -> None:
         task.get_loop().call_later(self.ttl, self._warn)
@@ -27,9 +30,19 @@ class _Held:
             logger.warning(text, self.lock.name)
 
 
+class _Owner:
+    """Each task is an owner, so that a cycle of waiting tasks is detected."""
+
+    def __init__(self, node: Node, task: asyncio.Task[Any]) -> None:
+        self.name = f"{node.info().node_id}/{task.get_name()[:64]}/{secrets.token_hex(8)}"
+        #: The locks that it holds or waits for.
+        self.locks: set[str] = set()
+
+
 class ManagedLocks:
     def __init__(self) -> None:
         self._held: dict[str, _Held] = {}
+        self._owners: weakref.WeakKeyDictionary[object, _Owner] = weakref.WeakKeyDictionary()
 
     @property
     def is_any_held(self) -> bool:
@@ -38,14 +51,34 @@ class ManagedLocks:
     async def acquire(
         self, node: Node, name: str, ttl: float, timeout: float, task: asyncio.Task[Any] | None
     ) -> int | None:
+        owner = self._enter_owner(node, name, task)
+        lock = None
         try:
-            lock = await node._request(name, ttl, timeout).acquire()
+            lock = await node._request(name, ttl, timeout, owner.name if owner else None).acquire()
+        except Deadlock as error:
+            logger.warning("%s", error)
+            return None
         except LockHeld:
             return None
-        held = self._held[name] = _Held(lock, ttl, task)
+        finally:
+            if owner and lock is None:
+                owner.locks.discard(name)
+        held = self._held[name] = _Held(lock, ttl, task, owner)
         if task:
             task.add_done_callback(held.task_ended)
         return lock.token
+
+    def _enter_owner(self, node: Node, name: str, task: asyncio.Task[Any] | None) -> _Owner | None:
+        """An owner would get its own lock again, so a second call for it has none."""
+        if task is None:
+            return None
+        if task not in self._owners:
+            self._owners[task] = _Owner(node, task)
+        owner = self._owners[task]
+        if name in owner.locks:
+            return None
+        owner.locks.add(name)
+        return owner
 
     async def release(self, name: str, token: int) -> bool:
         """Returns whether the lock was still held. Cancelling this doesn't stop the release."""
@@ -58,6 +91,8 @@ class ManagedLocks:
         was_held = held.lock.is_held
         held.lock._close()
         await _bridge.run(held.lock._loan.released())
+        if held.owner:
+            held.owner.locks.discard(name)
         return was_held
 
     async def release_all(self) -> None:

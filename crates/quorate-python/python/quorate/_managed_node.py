@@ -1,15 +1,19 @@
 """The one node that the managers share."""
 
 import asyncio
+import json
+import time
 from collections.abc import Mapping
 from typing import Any
 
 from . import _presets, _settings
 from ._checks import Check
-from ._errors import ConfigError, Failed
+from ._errors import ConfigError, Error, Failed
+from ._jobs import Work
 from ._log import logger
 from ._managed_locks import ManagedLocks
-from ._managed_role import ManagedRole
+from ._managed_role import HANDOVER, ManagedRole, WorkingRole
+from ._managed_sigterm import Sigterm
 from ._node import Node
 from ._turns import Turns
 
@@ -18,6 +22,10 @@ PATIENCE = 10.0
 
 #: If only the settings enable failover, `FailoverManager.enable` has this long to name the role.
 _ROLE_DELAY = 1.0
+
+#: How long SIGTERM waits for the release of the role, after the program has had its time.
+_RELEASE_WITHIN = 5.0
+_POLL = 0.02
 
 _FAILOVER_SETTINGS = (
     "FAILOVER_ROLE",
@@ -44,7 +52,10 @@ class ManagedNode:
         self._enabled: dict[str, Any] = {}
         self._running: Node | None = None
         self._checks: dict[str, Check] = {}
-        self._role: ManagedRole | None = None
+        self._role: ManagedRole | WorkingRole | None = None
+        #: Whether `as_primary` decides when this process competes for the role.
+        self._has_work = False
+        self._sigterm = Sigterm(self._hand_over)
         self._has_served_data = False
         self._loop: asyncio.AbstractEventLoop | None = None
         self._changing = Turns()
@@ -88,6 +99,41 @@ class ManagedNode:
         given = {key: value for key, value in settings.items() if value is not None}
         # A change that was cancelled halfway could leave failover stopped.
         await asyncio.shield(self._enable(given, default_id))
+
+    async def as_primary(self, work: Work) -> None:
+        """Offers `work` again whenever new settings have ended the offer."""
+        self.node.as_primary(work)  # Checks the function.
+        if self._has_work:
+            raise Failed("as_primary is already running in this process: call it only once")
+        self._has_work = True
+        try:
+            while role := await self._offer_work(work):
+                await role.ended()
+        finally:
+            self._has_work = False
+
+    async def _offer_work(self, work: Work) -> WorkingRole | None:
+        async with self._changing.take():
+            if self._sigterm.has_arrived:
+                await asyncio.Event().wait()  # The process is about to end.
+            if self._running is None or self._running._open_node().is_stopping():
+                return None
+            earlier = self._role
+            role = self._role = WorkingRole(self._running.as_primary(work))
+            if earlier:
+                earlier.wind_down()
+            self._sigterm.install()
+            return role
+
+    def _hand_over(self) -> None:
+        """Gives up the role, and blocks until the others can take it."""
+        node, role = self._running, self._role
+        if node is None or role is None:
+            return
+        role.wind_down()
+        end = time.monotonic() + HANDOVER + _RELEASE_WITHIN
+        while time.monotonic() < end and (role.is_working or _is_named_as_primary(node)):
+            time.sleep(_POLL)
 
     async def shutdown(self) -> None:
         await asyncio.shield(self._shut_down())
@@ -141,8 +187,9 @@ class ManagedNode:
             logger.warning("%s%s", why, advice)
 
     def _offer_role(self, delay: float) -> None:
-        if self._role is None and self.node.options["failover.enabled"]:
+        if self._role is None and not self._has_work and self.node.options["failover.enabled"]:
             self._role = ManagedRole(self.node._open_node(), delay, lambda: self._loop)
+            self._sigterm.install()
 
     def _enter_loop(self) -> None:
         """Each test of a test suite may have an event loop of its own."""
@@ -196,6 +243,7 @@ class ManagedNode:
             self._running = None
             self._role = None
             self._has_served_data = False
+            self._sigterm.uninstall()
 
     def _warn_of_surprises(self) -> None:
         options = self.node.options
@@ -223,6 +271,17 @@ class ManagedNode:
         if text not in self._warned:
             self._warned.add(text)
             logger.warning("%s", text)
+
+
+def _is_named_as_primary(node: Node) -> bool:
+    try:
+        native = node._open_node()
+        if native.leaderless_for() is not None:
+            return False
+        status = json.loads(native.failover_status().wait())
+        return bool(status["primary_node"] == node.info().node_id)
+    except Error:
+        return False
 
 
 def _build(given: dict[str, Any], enabled: dict[str, Any]) -> Node:

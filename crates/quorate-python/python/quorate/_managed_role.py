@@ -1,4 +1,4 @@
-"""Holds the primary role for the managers, whose programs only ask `is_primary`."""
+"""Holds the primary role for the managers, whose programs ask `is_primary` or call `as_primary`."""
 
 import asyncio
 import contextlib
@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 from . import _log, _native
 from ._errors import Error
+from ._jobs import Offer
 
 #: How long the role waits for the program after it has been asked to move.
 HANDOVER = 10.0
@@ -28,17 +29,24 @@ class ManagedRole:
     ) -> None:
         self._loan: _native.Loan | None = None
         self._loop = loop
-        arguments = (node.as_primary(HANDOVER, None), delay)
+        self._call = node.as_primary(HANDOVER, None)
         name = "quorate primary"
-        threading.Thread(target=self._compete, name=name, args=arguments, daemon=True).start()
+        threading.Thread(target=self._compete, name=name, args=[delay], daemon=True).start()
 
     @property
     def is_primary(self) -> bool:
         return self._loan is not None and not self._loan.is_ending()
 
-    def _compete(self, call: _native.Call, delay: float) -> None:
+    @property
+    def is_working(self) -> bool:
+        return self._loan is not None and not self._loan.is_returned()
+
+    def wind_down(self) -> None:
+        self._call.wind_down()
+
+    def _compete(self, delay: float) -> None:
         time.sleep(delay)
-        inbox = _native.Inbox(call)
+        inbox = _native.Inbox(self._call)
         try:
             while loan := inbox.next_loan():
                 self._loan = loan
@@ -57,3 +65,11 @@ class ManagedRole:
                 loop.call_soon_threadsafe(turned.set)
                 while loop.is_running() and not turned.wait(0.05):
                     pass
+
+
+class WorkingRole(Offer):
+    """Competes with the function of `as_primary`."""
+
+    @property
+    def is_primary(self) -> bool:
+        return self.run is not None and not self.run.is_ending

@@ -14,6 +14,7 @@ from typing import Any, Self, TypeVar
 from . import ConfigError, Failed, Leader, LockHeld, LockLost, Merged, Node, Run  # noqa: F401
 from ._blocking import is_in_event_loop
 from ._checks import Check
+from ._jobs import Work
 from ._log import logger
 from ._managed_node import PATIENCE, ManagedNode
 from ._presets import PRESETS
@@ -117,6 +118,13 @@ class FailoverManager(_Manager):
         """Whether this process is the primary right now."""
         return _shared.is_primary
 
+    async def as_primary(self, work: Work) -> None:
+        """Calls `work` whenever this process is the primary, until `shutdown` or a cancellation.
+
+        The role moves only once `work` has ended. See `quorate.Node.as_primary`.
+        """
+        await _shared.as_primary(work)
+
     async def get_failover_status(self) -> dict[str, Any]:
         status = await _shared.node.failover.status()
         state, secondaries = FailoverState[status.state], list(status.secondary_nodes)
@@ -160,9 +168,12 @@ class ReplicationManager(_Manager):
         return Merged(lambda: _shared.data_node._open_node())
 
     async def get_replication_status(self) -> dict[str, Any]:
-        status = dataclasses.asdict(await _shared.node.replication())
-        nodes = {name: {"lag_seconds": lag} for name, lag in status.pop("lag_seconds").items()}
-        return status | {"nodes": nodes}
+        """Without a leader, `master_node` is None, and `nodes` has only this node.
+
+        Its lag is then the time for which it has known no leader.
+        """
+        node = _shared.node
+        return await _unless_leaderless(lambda: _replicas(node), lambda: _own_replica(node))
 
 
 class DistributedStateManager(_Manager):
@@ -180,9 +191,11 @@ class DistributedStateManager(_Manager):
         return True
 
     async def get_state(self, key: str) -> Any:
-        is_eventual = _shared.node.options["replication.consistency"] == "eventual"
+        """With the consistency EVENTUAL, it reads the local copy while there is no leader."""
         keys = _shared.data_node.json
-        return await (keys.get_dirty(key) if is_eventual else keys.get(key))
+        if _shared.node.options["replication.consistency"] != "eventual":
+            return await keys.get(key)
+        return await _unless_leaderless(lambda: keys.get_dirty(key), lambda: keys.get_local(key))
 
     async def delete_state(self, key: str) -> bool:
         return await _shared.data_node.delete(key)
@@ -204,7 +217,7 @@ class DistributedStateManager(_Manager):
     def acquire_lock(
         self, resource_key: str, ttl_seconds: float = 30, timeout_seconds: float = 10
     ) -> Coroutine[Any, Any, int | None]:
-        """Returns a fencing token, or None if the lock stayed busy.
+        """Returns a fencing token, or None if the lock stayed busy or waiting would deadlock.
 
         The lock is extended until `release_lock`. If this process dies, it is free after its TTL.
         """
@@ -246,3 +259,32 @@ class HealthMonitor(_Manager):
             "total_components": len(parts),
             "components": parts,
         }
+
+
+async def _unless_leaderless(
+    ask_leader: Callable[[], Awaitable[_T]], answer_here: Callable[[], Awaitable[_T]]
+) -> _T:
+    """The leader may also be lost during the call."""
+    node = _shared.node._open_node()
+    if node.leaderless_for() is None:
+        try:
+            return await ask_leader()
+        except Failed:
+            if node.leaderless_for() is None:
+                raise
+    return await answer_here()
+
+
+async def _replicas(node: Node) -> dict[str, Any]:
+    status = dataclasses.asdict(await node.replication())
+    nodes = {name: {"lag_seconds": lag} for name, lag in status.pop("lag_seconds").items()}
+    return status | {"nodes": nodes}
+
+
+async def _own_replica(node: Node) -> dict[str, Any]:
+    return {
+        "mode": node.options["replication.mode"],
+        "consistency": node.options["replication.consistency"],
+        "master_node": None,
+        "nodes": {node.info().node_id: {"lag_seconds": node._open_node().leaderless_for() or 0.0}},
+    }
