@@ -302,7 +302,7 @@ class BothApis(Case):
             for body, error in [
                 ("async with cluster.lock('busy', timeout=0): pass", 'LockHeld: .*lock "busy"'),
                 ("await cluster.set('k', 1)", "TypeError: .*model_dump_json"),
-                ("await cluster.json.set('k', cluster)", "TypeError: .*dataclasses.asdict"),
+                ("await cluster.json.set('k', object())", "TypeError: .*use a collection"),
                 ("await cluster.set('k', bytes(9_000_000))", "Failed: "),
                 ("cluster.job('j', print, attempts=0)", "ValueError: attempts must be"),
                 ("cluster.job('j', print, cron='*/90 * * * *')", "ConfigError: .*use `every`"),

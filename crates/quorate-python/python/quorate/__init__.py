@@ -9,8 +9,19 @@
 All times are in seconds. The manual is docs/guides/python.md.
 """
 
-from ._client import Client, connect
-from ._errors import ConfigError, Contended, Error, Failed, Forked, LockHeld, LockLost, Unknown
+from ._client import Client
+from ._collections import Collection, TxCollection
+from ._errors import (
+    ConfigError,
+    Contended,
+    Deadlock,
+    Error,
+    Failed,
+    Forked,
+    LockHeld,
+    LockLost,
+    Unknown,
+)
 from ._job_commands import Jobs
 from ._job_status import CurrentRun, JobStatus, PastRun
 from ._jobs import Job
@@ -19,6 +30,7 @@ from ._locks import Lock, Run
 from ._merged import Merged
 from ._mirror import JsonMirror, Mirror
 from ._node import Failover, Node
+from ._remote_client import connect
 from ._spread import Spread
 from ._status import Component, FailoverStatus, Health, Info, Leader, Move, Replication
 from ._transactions import JsonTx, Tx
@@ -27,10 +39,12 @@ from ._watch import Change, Gap, Watch
 __all__ = [
     "Change",
     "Client",
+    "Collection",
     "Component",
     "ConfigError",
     "Contended",
     "CurrentRun",
+    "Deadlock",
     "Error",
     "Failed",
     "Failover",
@@ -59,6 +73,7 @@ __all__ = [
     "Run",
     "Spread",
     "Tx",
+    "TxCollection",
     "Unknown",
     "Watch",
     "connect",

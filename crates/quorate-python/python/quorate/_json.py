@@ -5,9 +5,13 @@ from typing import Any, NoReturn
 
 
 def encode(value: object) -> bytes:
-    text = json.dumps(
-        value, sort_keys=True, separators=(",", ":"), allow_nan=False, default=_refuse
-    )
+    try:
+        text = json.dumps(
+            value, sort_keys=True, separators=(",", ":"), allow_nan=False, default=_refuse
+        )
+    except TypeError:
+        _check_keys(value, set())
+        raise
     return text.encode()
 
 
@@ -37,10 +41,26 @@ def is_same(stored: bytes | None, value: object) -> bool:
     return stored is not None and encode(decode(stored)) == encode(decode(encode(value)))
 
 
+def _check_keys(value: object, seen: set[int]) -> None:
+    """Numbers alone are stored as text. They fail once they meet keys that were read back."""
+    if id(value) in seen or not isinstance(value, dict | list | tuple):
+        return
+    seen.add(id(value))
+    if isinstance(value, dict):
+        others = [key for key in value if not isinstance(key, str)]
+        if others and not all(isinstance(key, int | float) for key in value):
+            raise TypeError(
+                f"the keys of a dict must be str in JSON, not {type(others[0]).__name__}, and are "
+                "read back as str: use str(key)"
+            ) from None
+    for part in value.values() if isinstance(value, dict) else value:
+        _check_keys(part, seen)
+
+
 def _refuse(value: object) -> NoReturn:
     raise TypeError(
         f"{type(value).__name__} is not JSON serializable: pass dicts, lists, text and numbers, "
-        'such as dataclasses.asdict(value), or model_dump(mode="json") of a pydantic model'
+        "or use a collection for dataclasses and Pydantic models"
     )
 
 

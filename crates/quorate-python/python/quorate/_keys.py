@@ -6,6 +6,8 @@ from typing import Any, TypeVar
 
 from . import _arguments, _bridge, _json, _misuse, _native, _transactions, _updates
 from ._arguments import Data, data, optional_data
+from ._collections import Collection
+from ._schema import Schema
 from ._transactions import JsonTx, Tx
 
 T = TypeVar("T")
@@ -27,36 +29,63 @@ class Keys:
         """The same calls for dicts, lists, text, numbers and None."""
         return JsonKeys(self)
 
+    def collection(self, prefix: str, model: type[T], *, ttl: float | None = None) -> Collection[T]:
+        """The dataclasses or Pydantic models below `prefix`. With `ttl`, their keys expire."""
+        return Collection(self, Schema(prefix, model, ttl))
+
     async def get(self, key: Data) -> bytes | None:
         """The value, or None. It includes every write that was acknowledged before the call."""
-        value: bytes | None = await _bridge.run(self._state().get(data("key", key), False))
+        state = await self._ready()
+        value: bytes | None = await _bridge.run(state.get(data("key", key)))
         return value
 
     async def get_dirty(self, key: Data) -> bytes | None:
         """Like `get`, but also sees `eventual` writes, which may yet be rolled back."""
-        value: bytes | None = await _bridge.run(self._state().get(data("key", key), True))
+        state = await self._ready()
+        value: bytes | None = await _bridge.run(state.get_dirty(data("key", key)))
+        return value
+
+    async def get_local(self, key: Data) -> bytes | None:
+        """The value in the copy of the queried node. It needs no leader, and may be stale."""
+        state = await self._ready()
+        value: bytes | None = await _bridge.run(state.get_local(data("key", key)))
         return value
 
     async def set(self, key: Data, value: Data, *, ttl: float | None = None) -> None:
         """Sets the key. It expires after `ttl`, and is otherwise permanent."""
         arguments = data("key", key), data("value", value), _arguments.ttl(ttl)
-        await _bridge.run(self._state().set(*arguments))
+        state = await self._ready()
+        await _bridge.run(state.set(*arguments))
 
     async def ttl(self, key: Data) -> float | None:
         """The time until the key expires, or None if it is permanent or absent."""
-        left: float | None = await _bridge.run(self._state().ttl(data("key", key)))
+        state = await self._ready()
+        left: float | None = await _bridge.run(state.ttl(data("key", key)))
         return left
+
+    async def touch(self, key: str, ttl: float) -> bool:
+        """Restarts the TTL, and returns whether the key exists. A permanent key stays permanent."""
+        arguments = _arguments.text("key", key), _arguments.seconds("ttl", ttl)
+        state = await self._ready()
+        return bool(await _bridge.run(state.touch(*arguments)))
+
+    async def persist(self, key: str) -> bool:
+        """Makes the key permanent, and returns whether it exists."""
+        state = await self._ready()
+        return bool(await _bridge.run(state.persist(_arguments.text("key", key))))
 
     async def delete(self, key: Data) -> bool:
         """Deletes the key, and returns whether it existed."""
-        return bool(await _bridge.run(self._state().delete(data("key", key))))
+        state = await self._ready()
+        return bool(await _bridge.run(state.delete(data("key", key))))
 
     async def list(self, prefix: Data = "") -> dict[bytes, bytes]:
         """All keys that begin with `prefix`, in order, with their values.
 
         The result shows them as they were at one moment.
         """
-        return dict(await _bridge.run(self._state().list(data("prefix", prefix))))
+        state = await self._ready()
+        return dict(await _bridge.run(state.list(data("prefix", prefix))))
 
     async def compare_and_swap(
         self, key: Data, expected: Data | None, new: Data | None, *, ttl: float | None = None
@@ -77,7 +106,8 @@ class Keys:
         `function` may run several times, so it should have no side effects. If it raises, nothing
         is written. The key keeps its deadline. If it has none, it expires after `ttl`.
         """
-        return await _updates.update(self._state(), key, _updates.of_bytes(function), ttl)
+        state = await self._ready()
+        return await _updates.update(state, key, _updates.of_bytes(function), ttl)
 
     async def transact(self, function: Callable[[Tx], Awaitable[T]]) -> T:
         """Runs `function(tx)` as a strictly serializable transaction, and returns its result.
@@ -86,7 +116,8 @@ class Keys:
         again if a key that it has read changes first, so it should have no side effects.
         """
         _arguments.function("function", function, "tx")
-        return await _transactions.transact(self._state(), function)
+        state = await self._ready()
+        return await _transactions.transact(state, function)
 
     @asynccontextmanager
     async def register(self, key: Data, value: Data) -> AsyncIterator[None]:
@@ -96,7 +127,8 @@ class Keys:
         loop is blocked beyond `max_stall`. The block begins once the key is written, or else after
         the timeout; outages are logged and retried. Any other write makes the key permanent.
         """
-        call = self._state().register(data("key", key), data("value", value), self._max_stall)
+        state = await self._ready()
+        call = state.register(data("key", key), data("value", value), self._max_stall)
         registration = await _bridge.run(call)
         try:
             yield
@@ -104,10 +136,15 @@ class Keys:
             if withdrawal := registration.withdraw():
                 await _bridge.run(withdrawal)
 
+    async def _ready(self) -> _native.State:
+        """The state for one call. A remote client connects here."""
+        return self._state()
+
     async def _swap(
         self, key: Data, expected: bytes | None, new: bytes | None, ttl: float | None
     ) -> tuple[bool, bytes | None]:
-        call = self._state().compare_and_swap(data("key", key), expected, new, _arguments.ttl(ttl))
+        state = await self._ready()
+        call = state.compare_and_swap(data("key", key), expected, new, _arguments.ttl(ttl))
         swapped, current = await _bridge.run(call)
         return swapped, current
 
@@ -124,6 +161,9 @@ class JsonKeys:
     async def get_dirty(self, key: Data) -> Any:
         return _json.decode(await self._keys.get_dirty(key))
 
+    async def get_local(self, key: Data) -> Any:
+        return _json.decode(await self._keys.get_local(key))
+
     async def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:
         # A subclass may override `set` without this parameter.
         expiry = {} if ttl is None else {"ttl": ttl}
@@ -131,6 +171,12 @@ class JsonKeys:
 
     async def ttl(self, key: Data) -> float | None:
         return await self._keys.ttl(key)
+
+    async def touch(self, key: str, ttl: float) -> bool:
+        return await self._keys.touch(key, ttl)
+
+    async def persist(self, key: str) -> bool:
+        return await self._keys.persist(key)
 
     async def delete(self, key: Data) -> bool:
         return await self._keys.delete(key)

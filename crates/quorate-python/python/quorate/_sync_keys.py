@@ -8,6 +8,8 @@ from ._arguments import Data, data, optional_data
 from ._blocking import refuse_event_loop, wait
 from ._cached import cached_property
 from ._errors import Failed
+from ._schema import Schema
+from ._sync_collections import Collection
 from ._sync_registration import Registration
 from ._sync_transactions import JsonTx, Tx
 from ._watch import Change, Gap, item_of, used_watch
@@ -29,11 +31,17 @@ class Keys:
         # Not `self`, because a reference cycle would delay the closing of a dropped client.
         return JsonKeys(Keys(self._state))
 
+    def collection(self, prefix: str, model: type[T], *, ttl: float | None = None) -> Collection[T]:
+        return Collection(self, Schema(prefix, model, ttl))
+
     def get(self, key: Data) -> bytes | None:
-        return self._get(data("key", key), is_dirty=False)
+        return self._read(_native.State.get, data("key", key))
 
     def get_dirty(self, key: Data) -> bytes | None:
-        return self._get(data("key", key), is_dirty=True)
+        return self._read(_native.State.get_dirty, data("key", key))
+
+    def get_local(self, key: Data) -> bytes | None:
+        return self._read(_native.State.get_local, data("key", key))
 
     def set(self, key: Data, value: Data, *, ttl: float | None = None) -> None:
         arguments = data("key", key), data("value", value), _arguments.ttl(ttl)
@@ -43,6 +51,14 @@ class Keys:
         key = data("key", key)
         left: float | None = wait(self._state().ttl(key))
         return left
+
+    def touch(self, key: str, ttl: float) -> bool:
+        arguments = _arguments.text("key", key), _arguments.seconds("ttl", ttl)
+        return bool(wait(self._state().touch(*arguments)))
+
+    def persist(self, key: str) -> bool:
+        key = _arguments.text("key", key)
+        return bool(wait(self._state().persist(key)))
 
     def delete(self, key: Data) -> bool:
         key = data("key", key)
@@ -72,8 +88,10 @@ class Keys:
         arguments = data("key", key), data("value", value)
         return Registration(lambda: self._state().register(*arguments, None))
 
-    def _get(self, key: bytes, is_dirty: bool) -> bytes | None:
-        value: bytes | None = wait(self._state().get(key, is_dirty))
+    def _read(
+        self, read: Callable[[_native.State, bytes], _native.Call], key: bytes
+    ) -> bytes | None:
+        value: bytes | None = wait(read(self._state(), key))
         return value
 
     def _swap(
@@ -96,11 +114,20 @@ class JsonKeys:
     def get_dirty(self, key: Data) -> Any:
         return _json.decode(self._keys.get_dirty(key))
 
+    def get_local(self, key: Data) -> Any:
+        return _json.decode(self._keys.get_local(key))
+
     def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:
         self._keys.set(key, _json.encode(value), ttl=ttl)
 
     def ttl(self, key: Data) -> float | None:
         return self._keys.ttl(key)
+
+    def touch(self, key: str, ttl: float) -> bool:
+        return self._keys.touch(key, ttl)
+
+    def persist(self, key: str) -> bool:
+        return self._keys.persist(key)
 
     def delete(self, key: Data) -> bool:
         return self._keys.delete(key)

@@ -36,6 +36,9 @@ class Tx:
     def delete(self, key: Data) -> bool:
         return self._attempt.delete(self._load(key))
 
+    def persist(self, key: Data) -> bool:
+        return self._attempt.persist(self._load(key))
+
     def _load(self, key: Data) -> bytes:
         loaded = data("key", key)
         self._attempt.load_blocking(loaded)
@@ -66,6 +69,9 @@ class JsonTx:
 
     def delete(self, key: Data) -> bool:
         return self._tx.delete(key)
+
+    def persist(self, key: Data) -> bool:
+        return self._tx.persist(key)
 
 
 def transact(state: _native.State, function: Callable[[Tx], T]) -> T:

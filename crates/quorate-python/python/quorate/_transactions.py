@@ -15,7 +15,7 @@ T = TypeVar("T")
 Write = TypeVar("Write", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
-def _must_be_awaited(write: Write) -> Write:
+def must_be_awaited(write: Write) -> Write:
     """Otherwise a forgotten `await` would commit only the rest of the transaction."""
 
     @functools.wraps(write)
@@ -50,20 +50,24 @@ class Tx:
     async def get(self, key: Data) -> bytes | None:
         return self._attempt.value(await self._load(key))
 
-    @_must_be_awaited
+    @must_be_awaited
     async def set(self, key: Data, value: Data, *, ttl: float | None = None) -> None:
         self._attempt.set(data("key", key), data("value", value), _arguments.ttl(ttl))
 
-    @_must_be_awaited
+    @must_be_awaited
     async def update(
         self, key: Data, function: Callable[[bytes | None], Data], *, ttl: float | None = None
     ) -> bytes:
         transform = _updates.of_bytes(function)
         return self._attempt.update(await self._load(key), transform, _arguments.ttl(ttl))
 
-    @_must_be_awaited
+    @must_be_awaited
     async def delete(self, key: Data) -> bool:
         return self._attempt.delete(await self._load(key))
+
+    @must_be_awaited
+    async def persist(self, key: Data) -> bool:
+        return self._attempt.persist(await self._load(key))
 
     async def _load(self, key: Data) -> bytes:
         loaded = data("key", key)
@@ -81,11 +85,11 @@ class JsonTx:
     async def get(self, key: Data) -> Any:
         return _json.decode(await self._tx.get(key))
 
-    @_must_be_awaited
+    @must_be_awaited
     async def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:
         await self._tx.set(key, _json.encode(value), ttl=ttl)
 
-    @_must_be_awaited
+    @must_be_awaited
     async def update(
         self,
         key: Data,
@@ -97,9 +101,13 @@ class JsonTx:
         transform = _updates.of_json(function, default)
         return _json.decode(await self._tx.update(key, transform, ttl=ttl))
 
-    @_must_be_awaited
+    @must_be_awaited
     async def delete(self, key: Data) -> bool:
         return await self._tx.delete(key)
+
+    @must_be_awaited
+    async def persist(self, key: Data) -> bool:
+        return await self._tx.persist(key)
 
 
 async def transact(state: _native.State, function: Callable[[Tx], Awaitable[T]]) -> T:

@@ -61,6 +61,13 @@ class Attempt:
             native.update(key, new, ttl)
         return new
 
+    def persist(self, key: bytes) -> bool:
+        with self._using() as native:
+            value = native.value(key)
+            if value is not None:
+                native.set(key, value, None)
+        return value is not None
+
     def delete(self, key: bytes) -> bool:
         with self._using() as native:
             existed = native.value(key) is not None

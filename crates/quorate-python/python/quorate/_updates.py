@@ -26,7 +26,7 @@ _CANDIDATES = 128
 
 def of_bytes(function: Callable[[bytes | None], Data]) -> Transform:
     _arguments.function("function", function, "value")
-    return lambda stored: _arguments.data("the new value", _new_value(function(stored)))
+    return lambda stored: _arguments.data("the new value", new_value(function(stored)))
 
 
 def of_json(function: Callable[[Any], object], default: object) -> Transform:
@@ -36,12 +36,12 @@ def of_json(function: Callable[[Any], object], default: object) -> Transform:
 
     def transform(stored: bytes | None) -> bytes:
         value = _json.decode(absent if stored is None else stored)
-        return _json.encode(_new_value(function(value)))
+        return _json.encode(new_value(function(value)))
 
     return transform
 
 
-def _new_value(result: object) -> object:
+def new_value(result: object) -> object:
     if inspect.iscoroutine(result):
         result.close()
         raise TypeError("the function of an update can't be async: use transact for that")

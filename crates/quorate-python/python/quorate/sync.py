@@ -19,7 +19,8 @@ from ._blocking import refuse_event_loop
 from ._cached import cached_property
 from ._held import lock_arguments
 from ._mirror_cache import Mirrors
-from ._runs import JobSettings
+from ._runs import JobSettings, Missed
+from ._sync_collections import Collection, TxCollection
 from ._sync_job_commands import Jobs
 from ._sync_jobs import Connection, Job
 from ._sync_keys import JsonKeys, Keys, Watch
@@ -31,6 +32,7 @@ from ._sync_transactions import JsonTx, Tx
 
 __all__ = [
     "Client",
+    "Collection",
     "Job",
     "Jobs",
     "JsonKeys",
@@ -43,6 +45,7 @@ __all__ = [
     "Run",
     "Spread",
     "Tx",
+    "TxCollection",
     "Watch",
     "connect",
 ]
@@ -95,9 +98,11 @@ class Client(Keys):
         self._mirrors.add(mirror, self._connection().open_state)
         return mirror
 
-    def lock(self, name: str, *, ttl: float = 10, timeout: float = 5) -> LockRequest:
+    def lock(
+        self, name: str, *, ttl: float = 10, timeout: float = 5, owner: str | None = None
+    ) -> LockRequest:
         """Holds a lock during a `with` block. Raises `LockLost` at its end if the lock was lost."""
-        arguments = lock_arguments(name, ttl, timeout)
+        arguments = lock_arguments(name, ttl, timeout, owner)
         return LockRequest(name, lambda: self._state().lock(*arguments, None))
 
     def job(
@@ -112,9 +117,12 @@ class Client(Keys):
         finish_within: float = 10,
         timeout: float | None = None,
         attempts: int | None = None,
+        missed: Missed = "once",
     ) -> Job:
-        """See `quorate.Client.job`. Call `start` on the result in each worker, or `serve` it."""
-        settings = JobSettings(name, every, cron, zone, takeover, finish_within, timeout, attempts)
+        """See `quorate.Client.job`. Pass the result to `serve`, or call its `start`."""
+        settings = JobSettings(
+            name, every, cron, zone, takeover, finish_within, timeout, attempts, missed
+        )
         return self._job(settings, work)
 
     def spread(self, name: str) -> Spread:

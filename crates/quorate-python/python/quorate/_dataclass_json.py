@@ -1,0 +1,204 @@
+"""Converts dataclasses to plain JSON data, and reads them back according to their type hints."""
+
+import collections.abc
+import dataclasses
+import enum
+import json
+import types
+import typing
+from collections.abc import Callable
+from datetime import date, datetime, time
+from decimal import Decimal
+from typing import Any, TypeAlias
+from uuid import UUID
+
+#: Makes a value of one type from plain data, or raises `Mismatch`.
+Reader: TypeAlias = Callable[[Any], Any]
+
+_FROM_TEXT: dict[type, Callable[[str], object]] = {
+    datetime: datetime.fromisoformat,
+    date: date.fromisoformat,
+    time: time.fromisoformat,
+    UUID: UUID,
+    Decimal: Decimal,
+}
+
+_SEQUENCES: dict[object, type] = {
+    list: list,
+    set: set,
+    frozenset: frozenset,
+    tuple: tuple,
+    collections.abc.Sequence: list,
+}
+
+
+class Mismatch(ValueError):
+    """The data doesn't have the declared type. The message doesn't quote it."""
+
+
+def is_pydantic(model: type) -> bool:
+    return hasattr(model, "__pydantic_validator__")
+
+
+def to_plain(value: Any) -> object:
+    if isinstance(value, enum.Enum):
+        return to_plain(value.value)
+    if value is None or isinstance(value, str | int | float):
+        return value
+    if is_pydantic(type(value)):
+        serializer = value.__pydantic_serializer__
+        return serializer.to_python(value, mode="json", by_alias=True, round_trip=True)
+    if dataclasses.is_dataclass(value):
+        return {it.name: to_plain(getattr(value, it.name)) for it in dataclasses.fields(value)}
+    if isinstance(value, collections.abc.Mapping):
+        return {str(to_plain(key)): to_plain(part) for key, part in value.items()}
+    if isinstance(value, list | tuple):
+        return [to_plain(part) for part in value]
+    if isinstance(value, set | frozenset):
+        return sorted(map(to_plain, value), key=repr)
+    if isinstance(value, date | time):
+        return value.isoformat()
+    if isinstance(value, UUID | Decimal):
+        return str(value)
+    raise TypeError(f"{type(value).__name__} can't be stored as JSON")
+
+
+def reader_of(model: type) -> Reader:
+    """Raises `TypeError` if a field has a type that JSON can't hold."""
+    return _Readers().of(model)
+
+
+class _Readers:
+    def __init__(self) -> None:
+        #: The readers of each dataclass's fields. A dataclass may contain itself.
+        self._fields: dict[type, dict[str, Reader]] = {}
+
+    def of(self, hint: Any) -> Reader:
+        origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
+        if hint in (Any, object):
+            return lambda data: data
+        if isinstance(hint, typing.NewType):
+            return self.of(hint.__supertype__)
+        if origin in (typing.Union, types.UnionType):
+            return _first_of([self.of(it) for it in arguments])
+        if origin is typing.Literal:
+            return _one_of(arguments)
+        if origin is tuple and arguments and arguments[-1] is not ...:
+            return _tuple_of([self.of(it) for it in arguments])
+        if origin in _SEQUENCES:
+            read = self.of(arguments[0] if arguments else Any)
+            return lambda data: _SEQUENCES[origin](map(read, _expect(list, data)))
+        if origin in (dict, collections.abc.Mapping):
+            return self._dict_of(*arguments or (str, Any))
+        return self._class_of(hint)
+
+    def _class_of(self, hint: Any) -> Reader:
+        if hint is float:
+            return lambda data: float(data) if type(data) is int else _expect(float, data)
+        if hint in (str, int, bool, types.NoneType):
+            return lambda data: _expect(hint, data)
+        if hint in _FROM_TEXT:
+            return lambda data: _convert(hint, _FROM_TEXT[hint], _expect(str, data))
+        if isinstance(hint, type) and issubclass(hint, enum.Enum):
+            return lambda data: _convert(hint, hint, data)
+        if isinstance(hint, type) and is_pydantic(hint):
+            validate = typing.cast(Any, hint).__pydantic_validator__.validate_json
+            return lambda data: _convert(hint, validate, json.dumps(data))
+        if isinstance(hint, type) and dataclasses.is_dataclass(hint):
+            return self._dataclass_of(hint)
+        raise TypeError(f"a dataclass can't store {hint!r} as JSON: use a Pydantic model for that")
+
+    def _dict_of(self, key: Any, value: Any) -> Reader:
+        read_key, read_value = self.of(key), self.of(value)
+        is_number = isinstance(key, type) and issubclass(key, int)
+
+        def read(data: Any) -> object:
+            return {
+                read_key(_convert(int, int, name) if is_number else name): read_value(part)
+                for name, part in _expect(dict, data).items()
+            }
+
+        return read
+
+    def _dataclass_of(self, model: Any) -> Reader:
+        fields = dataclasses.fields(model)
+        if model not in self._fields:
+            self._fields[model] = {}
+            hints = typing.get_type_hints(model)
+            self._fields[model].update({it.name: self.of(hints[it.name]) for it in fields})
+        readers = self._fields[model]
+
+        def read(data: Any) -> object:
+            _expect(dict, data)
+            if missing := [it.name for it in fields if _is_required(it) and it.name not in data]:
+                raise Mismatch(f"the field {missing[0]} is missing")
+            values = {it: _field(it, readers[it.name], data) for it in fields if it.name in data}
+            value = model(**{field.name: it for field, it in values.items() if field.init})
+            for field, it in values.items():
+                if not field.init:
+                    object.__setattr__(value, field.name, it)
+            return value
+
+        return read
+
+
+def _is_required(field: dataclasses.Field[Any]) -> bool:
+    return field.init and field.default is field.default_factory is dataclasses.MISSING
+
+
+def _field(field: dataclasses.Field[Any], read: Reader, data: dict[str, Any]) -> object:
+    try:
+        return read(data[field.name])
+    except Mismatch as error:
+        raise Mismatch(f"{field.name}: {error}") from None
+
+
+def _expect(kind: type, data: Any) -> Any:
+    if type(data) is not kind:
+        raise Mismatch(f"expected {kind.__name__}, not {type(data).__name__}")
+    return data
+
+
+def _convert(kind: type, convert: Reader, data: Any) -> Any:
+    try:
+        return convert(data)
+    except (ValueError, ArithmeticError):
+        raise Mismatch(f"expected a valid {kind.__name__}") from None
+
+
+def _first_of(readers: list[Reader]) -> Reader:
+    """A later dataclass of a union may have all the fields of an earlier one, and more."""
+
+    def read(data: Any) -> object:
+        values, problems = [], []
+        for reader in readers:
+            try:
+                values.append(reader(data))
+            except Mismatch as error:
+                problems.append(str(error))
+        if not values:
+            raise Mismatch("; ".join(problems))
+        if len(values) == 1:
+            return values[0]
+        return next((it for it in values if to_plain(it) == data), values[0])
+
+    return read
+
+
+def _one_of(choices: tuple[object, ...]) -> Reader:
+    def read(data: Any) -> object:
+        for choice in choices:
+            if to_plain(choice) == data:
+                return choice
+        raise Mismatch(f"expected one of {choices}")
+
+    return read
+
+
+def _tuple_of(readers: list[Reader]) -> Reader:
+    def read(data: Any) -> object:
+        if len(_expect(list, data)) != len(readers):
+            raise Mismatch(f"expected {len(readers)} elements")
+        return tuple(reader(part) for reader, part in zip(readers, data, strict=True))
+
+    return read
