@@ -22,7 +22,15 @@ Usage: cargo xtask python [--wheel]
 const PACKAGE: &str = "crates/quorate-python";
 
 /// What the examples in the manual need. `.ci/run` installs them, too.
-const EXAMPLE_PACKAGES: &[&str] = &["fastapi", "gunicorn", "pytest", "pytest-asyncio", "uvicorn"];
+const EXAMPLE_PACKAGES: &[&str] = &[
+    "aiogram",
+    "fastapi",
+    "gunicorn",
+    "pytest",
+    "pytest-asyncio",
+    "python-telegram-bot",
+    "uvicorn",
+];
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let words: Vec<&str> = options.iter().map(String::as_str).collect();
@@ -104,7 +112,7 @@ fn wheel(interpreter: &str) -> bool {
     succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))
         && module(&[&["pip", "install", "--quiet", "mypy"], EXAMPLE_PACKAGES].concat())
         && dist::wheel(interpreter, &folder.join("wheels")).is_ok()
-        && module(&["pip", "install", "--no-index", "--find-links=wheels", "quorate"])
+        && module(&["pip", "install", "--no-index", "--find-links=wheels", "quorate-ha"])
         && module(&["mypy.stubtest", "quorate._native"])
         && tests(command(&python).env("QUORATE_FULL_SIZE", "1"))
 }

@@ -1,15 +1,14 @@
 """The programs of the manual and of `examples/python`."""
 
 import asyncio
-import importlib.util
 import re
 import resource
 import signal
 from pathlib import Path
 
-from support import Case, address, fetch
+import quorate
+from support import DEADLINE, ROOT, Case, address, fetch
 
-ROOT = Path(__file__).parents[3]
 EXAMPLES = ROOT / "examples/python"
 PAGES = [ROOT / "docs/guides/python.md", ROOT / "crates/quorate-python/README.md"]
 BLOCKS = re.findall(r"```python\n(.*?)```", "".join(it.read_text() for it in PAGES), re.DOTALL)
@@ -21,11 +20,6 @@ def block_with(word):
 
 
 class Manual(Case):
-    def need(self, *modules):
-        for module in modules:
-            if not importlib.util.find_spec(module):
-                self.skip_loudly(f"{module} is not installed")
-
     async def assert_visits_count(self, web, visits):
         pages = await asyncio.gather(*(fetch(f"http://{web}/") for _ in range(visits)))
         self.assertEqual(sorted(map(int, pages)), list(range(1, visits + 1)))
@@ -34,15 +28,16 @@ class Manual(Case):
         self.need("gunicorn")
         node, web = await self.node(), address()
         options = ["--preload", "--workers=3", f"--bind={web}", f"--pythonpath={EXAMPLES}"]
-        server = await self.python(
-            *["-m", "gunicorn", *options, f"--config={EXAMPLES}/web.py", "web:app"],
-            CLUSTER_SEED_NODES=node.info().address,
-            HOME=self.directory,
-        )
-        dues = [await server.line() for _ in range(3)]
+        settings = {"CLUSTER_SEED_NODES": node.info().address, "HOME": self.directory}
+        server = await self.python("-m", "gunicorn", *options, "web:app", **settings)
+        first, second = [await self.python(EXAMPLES / "web.py", **settings) for _ in range(2)]
+        await server.logs("Listening at")
         await self.assert_visits_count(web, 300)
-        dues += (await self.succeeds(server, signal.SIGTERM)).splitlines()
-        self.assertEqual(len(dues), len(set(dues)), dues)
+        await self.succeeds(server, signal.SIGTERM)
+        reports = [asyncio.create_task(jobs.line()) for jobs in (first, second)]
+        [done], [waiting] = await asyncio.wait(reports, return_when=asyncio.FIRST_COMPLETED)
+        rest = await self.succeeds((first, second)[reports.index(done)], signal.SIGTERM)
+        self.assertNotIn(await waiting, [await done, *rest.splitlines()])
 
     async def test_the_programs_of_the_manual_run(self):
         blocks = [it for it in BLOCKS if it not in (block_with("FastAPI"), block_with("pytest"))]
@@ -85,36 +80,35 @@ class Manual(Case):
                 self.assertEqual(code, 1)
                 self.assertRegex(errors, "^set .*CLUSTER_SEED_NODES")
 
-    async def test_the_fastapi_app_counts_and_shuts_down_with_one_worker_or_several(self):
-        self.need("fastapi", "uvicorn")
-        embedded = block_with("FastAPI").replace("127.0.0.1:7946", address())
-        client = f"node = quorate.connect({(await self.node()).info().address!r})"
-        connected = re.sub("node = quorate.Node.*", client, embedded)
-        for workers, source in [(1, embedded), (2, connected)]:
-            Path(self.directory, "shop.py").write_text(source)
-            web = address()
-            options = [f"--workers={workers}", f"--port={web.partition(':')[2]}", "--no-access-log"]
-            server = await self.python("-m", "uvicorn", *options, "shop:app")
-            self.assertEqual(await server.line(), "visits so far: None")
-            # The port is open before the workers start, but a single process opens it last.
-            for _ in range(workers):
-                await server.logs("startup complete" if workers > 1 else "Uvicorn running")
-            await self.assert_visits_count(web, 30)
-            _, output, errors = await server.exit(signal.SIGTERM)
-            self.assertEqual(output, "")
-            self.assertEqual(errors.count("Application shutdown complete"), workers, errors)
-            self.assertNotIn("Traceback", errors)
-
-    async def test_the_fastapi_app_exits_when_its_node_fails(self):
-        self.need("fastapi", "uvicorn")
-        source = block_with("FastAPI").replace("127.0.0.1:7946", address())
+    async def test_the_fastapi_app_outlasts_an_outage_in_which_its_workers_are_replaced(self):
+        self.need("fastapi", "gunicorn", "uvicorn")
+        bind, web = address(), address()
+        source = block_with("FastAPI").replace("127.0.0.1:7946", bind)
         Path(self.directory, "shop.py").write_text(source)
-        web = address()
-        server = await self.python("-m", "uvicorn", f"--port={web.partition(':')[2]}", "shop:app")
-        await server.logs("Uvicorn running")
-        resource.prlimit(server.process.pid, resource.RLIMIT_FSIZE, (0, 0))
-        with self.assertRaises(OSError):
+        options = ["-w1", "-kuvicorn.workers.UvicornWorker", f"--bind={web}", "--max-requests=1"]
+        server = await self.python("-m", "gunicorn", *options, "shop:app", HOME=self.directory)
+        await server.logs("startup complete")
+        with self.assertRaisesRegex(OSError, "500"):
             await fetch(f"http://{web}/")
+        await server.logs("startup complete")
+        await self.node(bind=bind)
+        self.assertEqual(await fetch(f"http://{web}/"), "1")
+        jobs = await self.python("shop.py")
+        self.assertEqual(await jobs.line(), "visits so far: 1")
+        await self.succeeds(jobs, signal.SIGTERM)
+
+    async def test_the_login_service_exits_when_its_node_fails(self):
+        self.need("fastapi", "uvicorn")
+        bind, web = address(), address()
+        options = [f"--port={web.partition(':')[2]}", f"--app-dir={EXAMPLES}", "login:app"]
+        settings = {"CLUSTER_PORT": bind.partition(":")[2], "CLUSTER_SEED_NODES": bind}
+        server = await self.python("-m", "uvicorn", *options, **settings)
+        await self.node(seeds=bind, failover=False)
+        await server.logs("Uvicorn running")
+        async with quorate.connect(bind, timeout=DEADLINE) as client:
+            await client.set("is", "formed")
+        # The job renews its lock, so the node writes again.
+        resource.prlimit(server.process.pid, resource.RLIMIT_FSIZE, (0, 0))
         code, _, errors = await server.exit()
         self.assertEqual(code, -signal.SIGTERM, errors)
 
