@@ -21,6 +21,8 @@ struct Known {
     version: u64,
     /// `None` unless the job is periodic.
     last_run_key: Option<LastRunKey>,
+    /// Stays set after a cancelled write, which the store may have applied.
+    is_writing: bool,
 }
 
 /// The separate key of a periodic job, which repeats the record's `done` for older releases.
@@ -106,8 +108,12 @@ impl RecordWriter {
     ) -> Result<Self, RecordError> {
         let done = stored.last_run_began.unwrap_or(0);
         let last_run_key = stored.last_run_key_version.map(|version| LastRunKey { done, version });
-        let known =
-            Known { record: Record::default(), version: stored.record_version, last_run_key };
+        let known = Known {
+            record: Record::default(),
+            version: stored.record_version,
+            last_run_key,
+            is_writing: false,
+        };
         let writer = Self { store, known: Mutex::new(known) };
         writer.change(|record| *record = first).await?;
         Ok(writer)
@@ -157,14 +163,16 @@ impl RecordWriter {
             self.write_last_run_key(&mut known, done).await?;
         }
         let key = reserved_names::job_record(&self.store.job);
-        let on_conflict = if known.last_run_key.is_some() {
-            // A periodic job cancels no writes, so the store must have gone back in time, and the last-run key with it.
+        let follows_cancelled_write = std::mem::replace(&mut known.is_writing, true);
+        let on_conflict = if known.last_run_key.is_some() && !follows_cancelled_write {
+            // The store must have gone back in time, and the last-run key with it.
             OnConflict::Fail
         } else {
             OnConflict::OverwriteOwnRecord { holder: record.holder }
         };
         known.version = self.replace(&key, known.version, &text, on_conflict, on_refusal).await?;
         known.record = record;
+        known.is_writing = false;
         self.write_last_run_key(&mut known, done).await?;
         Ok(result)
     }

@@ -4,17 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::internal::{JobProblem, STUCK};
-use quorate_core::{BootClock, Clock as _};
+use quorate_core::{BootClock, Clock as _, LockService};
 use quorate_lock::internal::{JobJudge, ThreadWork, in_thread};
 use quorate_lock::{Job, JobStatus, Jobs, MemoryLocks, Outcome};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::faulty_store::{Call, Fault, FaultyStore};
+
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Offers `job` with work that takes `time`, in a task that nothing cancels.
-fn offer(job: Job<MemoryLocks>, time: Duration) -> JoinHandle<impl Sized> {
+fn offer(job: Job<impl LockService + Clone + 'static>, time: Duration) -> JoinHandle<impl Sized> {
     let idle = Arc::new(Semaphore::new(1));
     let turn = Arc::clone(&idle);
     let thread = ThreadWork::new(10 * SECOND, move || {
@@ -91,4 +93,17 @@ async fn a_thread_that_outlasts_a_shutdown_keeps_the_lock_and_is_no_failed_attem
     process.abort();
     assert_eq!(time_until_successor(&store).await, 0);
     assert_eq!(status(&store).await.failed_attempts, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_thread_that_returns_while_its_shutdown_is_being_recorded_has_succeeded() {
+    for tenths in 15..35 {
+        let store = MemoryLocks::new();
+        let slow = FaultyStore::new(store.clone(), |call| {
+            matches!(call, Call::CompareAndSwap { .. }).then_some(Fault::LateResponse(SECOND / 4))
+        });
+        let job = Job::new(slow, "j").every(600 * SECOND).until(sleep(2 * SECOND));
+        offer(job, SECOND * tenths / 10).await.unwrap();
+        assert!(status(&store).await.last.is_some(), "{tenths}");
+    }
 }
