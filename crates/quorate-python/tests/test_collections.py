@@ -10,6 +10,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any, Literal, NewType
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import quorate
 from backends import BackendCase, blocking, on_each_backend
@@ -230,10 +231,40 @@ class Models(InMemory):
         with self.assertRaisesRegex(ValueError, "greater than or equal"):
             await self.state.collection("", Model).update("k", sell, default=Model(name="Tea"))
         accounts = self.state.collection("", Account)
-        with self.assertRaisesRegex(ValueError, "stars"):
+        with self.assertRaisesRegex(ValueError, "Account.password would be read back"):
             await accounts.set("k", Account(userName="ada", password="swordfish"))
         await accounts.set("k", Account(userName="ada"))
         self.assertEqual(await self.state.json.list(), {"k": {"userName": "ada", "password": None}})
+
+    async def test_a_value_that_would_lose_something_is_refused(self):
+        pydantic, _ = self.pydantic_models()
+
+        class Lossy(pydantic.BaseModel):
+            stock: int = pydantic.Field(0, serialization_alias="inStock")
+            digest: str = pydantic.Field("", exclude=True)
+            limit: float | None = None
+            votes: dict = {}
+            seen: list[dict] = []
+            time: datetime | None = None
+            _cache: list = pydantic.PrivateAttr(default_factory=list)
+
+        @dataclass
+        class Outer:
+            inner: Lossy
+
+        lossy, outer = self.state.collection("", Lossy), self.state.collection("", Outer)
+        losses = {"stock": 7, "digest": "x", "limit": float("inf"), "votes": {42: 1}}
+        for field, value in [*losses.items(), ("seen", [{"at": {42: 1}}])]:
+            with self.assertRaisesRegex(ValueError, f"^Lossy.{field} would be read back"):
+                await lossy.set("k", Lossy(**{field: value}))
+            with self.assertRaisesRegex(ValueError, f"^Outer.inner.{field} would|JSON compliant"):
+                await outer.set("k", Outer(Lossy(**{field: value})))
+        self.assertEqual(await self.state.list(), {})
+
+        repeated_hour = datetime(2026, 10, 25, 2, 30, tzinfo=ZoneInfo("Europe/Berlin"))
+        whole = Lossy(votes={"42": (1, 2)}, time=repeated_hour)
+        whole._cache.append("private")
+        await lossy.set("k", whole)
 
     async def test_an_error_names_the_key_and_the_field_but_not_the_data(self):
         await self.state.json.set("product/tea", {"name": "Tea", "stock": "swordfish"})

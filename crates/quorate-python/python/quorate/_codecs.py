@@ -16,9 +16,6 @@ class Codec(Protocol):
     def describe(self, error: ValueError) -> str:
         """What `decode` has rejected, without the data."""
 
-    def check(self, value: Any, text: str) -> None:
-        """Raises `ValueError` if `value` can't be read back from its `text`."""
-
 
 def codec_of(model: type) -> Codec:
     if isinstance(model, type) and _dataclass_json.is_pydantic(model):
@@ -50,17 +47,6 @@ class _PydanticCodec:
         first = error.errors()[0]
         return f"{'.'.join(map(str, first['loc'])) or 'the value'}: {first['type']}"
 
-    def check(self, value: Any, text: str) -> None:
-        read_back = self.decode(text)
-        if _MASKED_SECRET in text and read_back != value:
-            raise ValueError(
-                "Pydantic would store stars in place of a secret: declare that field as str, or "
-                "give it a serializer"
-            )
-
-
-_MASKED_SECRET = '"**********"'
-
 
 class _DataclassCodec:
     def __init__(self, model: type) -> None:
@@ -76,6 +62,3 @@ class _DataclassCodec:
     def describe(self, error: ValueError) -> str:
         is_ours = isinstance(error, _dataclass_json.Mismatch | json.JSONDecodeError)
         return str(error) if is_ours else type(error).__name__
-
-    def check(self, value: Any, text: str) -> None:
-        self.decode(text)

@@ -16,7 +16,7 @@ class Collection(Generic[T]):
     """A map from text keys to dataclasses or Pydantic models, each stored as JSON.
 
     A read raises `Failed` if the stored value doesn't fit the model. A write raises `ValueError`
-    if its value could not be read back.
+    if its value would not be read back as it is.
     """
 
     def __init__(self, keys: "Keys", schema: Schema[T]) -> None:

@@ -6,6 +6,7 @@ from typing import Generic, TypeVar, cast
 from . import _arguments, _native, _updates
 from ._codecs import codec_of
 from ._errors import Failed
+from ._read_back import first_difference
 
 T = TypeVar("T")
 
@@ -29,11 +30,16 @@ class Schema(Generic[T]):
         return self.ttl
 
     def encode(self, value: T) -> bytes:
-        """Refuses a value that can't be read back, because one such value fails every `list`."""
+        """Refuses a value that would be read back with a loss, or would fail every `list`."""
         if not isinstance(value, self._model):
             raise TypeError(f"the value must be {self._model.__name__}, not {type(value).__name__}")
         text = self._codec.encode(value)
-        self._codec.check(value, text)
+        if path := first_difference(value, self._codec.decode(text)):
+            raise ValueError(
+                f"{'.'.join([self._model.__name__, *path])} would be read back with another value. "
+                "Declare its exact type, such as dict[int, int], assign what its validator would "
+                "return, and don't make it a secret, exclude it or give it a one-way alias"
+            )
         return text.encode()
 
     def decode(self, key: str, stored: bytes) -> T:
