@@ -80,6 +80,17 @@ class FirstCall(BackendCase):
         self.assertEqual(await client.get("k"), b"v", "it connects again")
         await client.close()
 
+    async def test_serve_waits_for_a_cluster_that_starts_later(self):
+        source = """
+            async def main():
+                client = quorate.connect(bind, timeout=0.5)
+                await client.serve(client.job("j", lambda run: print("ran"), every=600))"""
+        bind = address()
+        program = await self.program(source, bind=bind)
+        await program.logs("can't connect")
+        await self.node(bind=bind)
+        self.assertEqual(await program.line(), "ran")
+
     async def test_a_client_and_its_job_may_start_during_an_outage(self):
         bind, ran = address(), asyncio.Event()
 

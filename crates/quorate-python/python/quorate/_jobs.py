@@ -227,6 +227,8 @@ async def serve(connect: Callable[[], Awaitable[_native.State]], jobs: Sequence[
             if asyncio.iscoroutine(job):
                 job.close()
             raise TypeError("serve takes jobs: wrap the function in job(..) or as_primary(..)")
+    for job in jobs:
+        await job._connect(job.name)
     state = await connect()
     loop = asyncio.get_running_loop()
     stop = asyncio.Event()
