@@ -186,6 +186,16 @@ class Failover(ManagedCase):
             await n1("shutdown()")
             await n1.until("task.done() and task.result() is None")
 
+    async def test_enable_competes_again_after_as_primary_was_cancelled(self):
+        node = await self.member("n1")
+        await node("failover.enable()")
+        await node("bool(task := asyncio.create_task(failover.as_primary(work)))")
+        await node.until("events")
+        await node("task.cancel()")
+        await node.until("task.done() and not failover.is_primary")
+        await node("failover.enable()")
+        await node.until("failover.is_primary")
+
     async def test_a_critical_check_moves_the_role(self):
         n1, n2, _ = members = await self.members(FAILOVER_HEALTH_CHECK_INTERVAL=2)
         await self.enable(members, "PRIMARY SECONDARY STANDBY")

@@ -111,6 +111,8 @@ class ManagedNode:
                 await role.ended()
         finally:
             self._has_work = False
+            if isinstance(self._role, WorkingRole):
+                self._role = None
 
     async def _offer_work(self, work: Work) -> WorkingRole | None:
         async with self._changing.take():
