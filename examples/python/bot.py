@@ -59,7 +59,8 @@ async def poll(run: quorate.Run) -> None:
 
 async def primary(run: quorate.Run) -> None:
     """A planned move lets `poll` finish its update. The loss of the role cancels it."""
-    async with asyncio.TaskGroup() as tasks:
+    # New connections for each run, because a cancelled request may leave its pool unusable.
+    async with bot, asyncio.TaskGroup() as tasks:
         tasks.create_task(poll(run))
         await run.ends()
 
@@ -70,7 +71,7 @@ async def main() -> None:
         sys.exit("set CLUSTER_SEED_NODES, or each instance would be the primary of its own cluster")
     bind, directory = f"127.0.0.1:{port}", f"quorate-data/{port}"
     node = quorate.Node(f"n{port}", data_dir=directory, bind=bind, seeds=seeds)
-    async with bot, node:
+    async with node:
         await node.serve(node.as_primary(primary))
 
 

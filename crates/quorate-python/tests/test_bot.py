@@ -63,7 +63,7 @@ class Bots(Case):
             # The role may return to its home meanwhile, but two pollers would take turns.
             pollers = [name for _, name in self.chat.polls[since:]]
             self.assertLessEqual(sum(a != b for a, b in itertools.pairwise(pollers)), 1, move)
-        self.assertNotIn("still running", Path(self.directory, "log").read_text())
+        self.assertNotIn("still running", self.log())
 
     async def start(self, name):
         return await self.python(
@@ -81,7 +81,7 @@ class Bots(Case):
             await asyncio.sleep(0.1)
 
     def repeated(self):
-        return len(self.chat.replies) - len({number for number, _ in self.chat.replies})
+        return len(self.chat.replies) - len(self.answered())
 
     async def until_complete(self):
         """Waits until the role has two successors, and every update so far has its reply."""
@@ -89,7 +89,17 @@ class Bots(Case):
             while not await self.has_successors():
                 await asyncio.sleep(0.1)
         expected = set(range(1, self.chat.sent + 2))
-        await until(lambda: expected <= {number for number, _ in self.chat.replies})
+        with contextlib.suppress(TimeoutError):
+            await until(lambda: expected <= self.answered())
+        if missing := expected - self.answered():
+            self.fail(f"no reply to {sorted(missing)[:10]}\n{self.log()}")
+
+    def answered(self):
+        return {number for number, _ in self.chat.replies}
+
+    def log(self):
+        lines = Path(self.directory, "log").read_text().splitlines(keepends=True)
+        return "".join(line for line in lines if "200 OK" not in line and "is handled" not in line)
 
     async def has_successors(self):
         with contextlib.suppress(OSError):
