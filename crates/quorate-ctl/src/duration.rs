@@ -3,13 +3,15 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// Parses a duration such as `10m` or `500ms`. A plain number means seconds.
+use quorate::internal::parse_duration;
+
+/// Parses a duration as the options of a node do, such as `10m` or `500ms`. A plain number means seconds.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    if let Ok(seconds) = text.parse() {
-        return Ok(Duration::from_secs(seconds));
+    // Other tools read this unit as months, and scripts may rely on either meaning.
+    if text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "M") {
+        return Err("`M` is ambiguous: write `m` for minutes, or `d` for days".to_owned());
     }
-    let unit = if text.parse::<f64>().is_ok() { "s" } else { "" };
-    humantime::parse_duration(&format!("{text}{unit}")).map_err(|error| error.to_string())
+    parse_duration(text)
 }
 
 /// A parser for the durations in a range of seconds.

@@ -1,7 +1,7 @@
 //! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
 #![doc(hidden)]
 
-pub use quorate_config::internal::api_options;
+pub use quorate_config::internal::{api_options, parse_duration};
 pub use quorate_offline::internal::{BackupFile, backup_file};
 pub use quorate_tokio::internal::DurationHistogram;
 

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use humantime_serde::re::humantime::parse_duration;
 use quorate_health::{Check, Recovery};
 use serde::Deserialize;
 use toml::Value;
 
-use crate::sources::lenient_parsing::{duration, plain_error, size};
+use crate::sources::lenient_parsing::{parse_duration, plain_error, size};
 use crate::sources::values::text_of;
 
 /// `docs/guides/health.md` describes the keys. Durations and sizes are written as in any other option.
@@ -108,7 +107,7 @@ impl CheckTable {
 }
 
 fn positive_duration(key: &str, value: &Value) -> Result<Duration, String> {
-    let time = parse_duration(&duration(&text_of(value))).ok().filter(|time| !time.is_zero());
+    let time = parse_duration(&text_of(value)).ok().filter(|time| !time.is_zero());
     time.ok_or_else(|| format!(r#"`{key}` is {value}: write a duration such as "500ms" or "5s""#))
 }
 

@@ -1,7 +1,9 @@
 //! Reads settings as people, Windows and spreadsheets write them.
 
 use std::net::Ipv6Addr;
+use std::time::Duration;
 
+use humantime_serde::re::humantime;
 use quorate_core::bare;
 
 /// The text of a file, also in UTF-16 or with a byte-order mark.
@@ -78,6 +80,15 @@ pub(crate) fn duration(text: &str) -> String {
         Ok(seconds) if seconds > 0.0 => format!("{}ms", (seconds * 1_000.0).round()),
         _ => text.replace(' ', ""),
     }
+}
+
+/// Parses a duration in any spelling that an option accepts.
+///
+/// # Errors
+///
+/// What is wrong with the text.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    humantime::parse_duration(&duration(text)).map_err(|error| error.to_string())
 }
 
 /// The address of a node with the default port, if it has none.
