@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use quorate::internal::{request_bytes_max, set_api_served};
-use quorate::{ApiConfig, Node};
+use quorate::{ApiConfig, Node, Secret};
 use tokio::sync::Semaphore;
 
 use crate::http::meta::Meta;
@@ -43,6 +43,10 @@ impl Deref for App {
 impl Responder for App {
     fn config(&self) -> &ApiConfig {
         &self.node.config().api
+    }
+
+    fn client_token(&self) -> Option<&Secret> {
+        self.node.config().cluster.client_token.as_ref()
     }
 
     fn meta(&self) -> Meta {

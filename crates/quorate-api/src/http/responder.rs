@@ -1,6 +1,6 @@
 //! [`Responder`]: what the checks and error responses need to know about their server.
 
-use quorate::ApiConfig;
+use quorate::{ApiConfig, Secret};
 use tokio::sync::Semaphore;
 
 use super::meta::Meta;
@@ -8,6 +8,9 @@ use super::meta::Meta;
 /// The API of a node, or that of the jobs in another store.
 pub(crate) trait Responder: Send + Sync {
     fn config(&self) -> &ApiConfig;
+
+    /// The token of applications, which opens the routes for their data.
+    fn client_token(&self) -> Option<&Secret>;
 
     /// The `meta` of a response.
     fn meta(&self) -> Meta;

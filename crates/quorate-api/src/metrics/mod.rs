@@ -108,6 +108,8 @@ metric_set! {
         stalled: Counter<f64, AtomicU64> = "quorate_stalled" in Seconds,
         /// age of the oldest key that has expired but is not deleted yet; 0 if there is none
         expiry_lag: Gauge<f64, AtomicU64> = "quorate_expiry_lag_seconds",
+        /// when a client last reported a stored backup from this node, in seconds since 1970; 0 if none since the start
+        backup_completed: Gauge = "quorate_backup_completed_timestamp_seconds",
         /// protocol violations by peers
         distrusted: Counter = "quorate_distrusted",
         /// writes that were rolled back from the log of this node, and may have been acknowledged
@@ -173,6 +175,10 @@ impl Metrics {
 
     pub(crate) fn count_response(&self, status: u16) {
         self.own.answers.get_or_create(&Status { status }).inc();
+    }
+
+    pub(crate) fn note_backup(&self, wall_ms: u64) {
+        self.own.backup_completed.set((wall_ms / 1_000).try_into().unwrap_or(i64::MAX));
     }
 
     /// Counts the leaders that the node reports, until the node has stopped. Comparing two scrapes

@@ -19,7 +19,7 @@ async fn rewrite(mut request: Request) -> Request {
     request
 }
 
-fn with_encoded_key(uri: &Uri) -> Option<Uri> {
+pub(super) fn with_encoded_key(uri: &Uri) -> Option<Uri> {
     let (route, rest) = uri.path().strip_prefix("/v1/")?.split_once('/')?;
     let (key, action) = match (route, rest.strip_suffix("/cas")) {
         // With any method, so that a compare-and-swap that is sent as a PUT doesn't write another key.

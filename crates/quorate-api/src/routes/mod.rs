@@ -1,8 +1,9 @@
-//! The route table, which maps each path and method to its handler.
+//! The route table, which maps each path and method to its handler, and says who may call it.
 //!
 //! The handlers are grouped by subject: the shared `state`, the `cluster` and its members, `replication`, and
 //! `monitoring`.
 
+pub(crate) mod access;
 pub(crate) mod cluster;
 mod key_paths;
 pub(crate) mod monitoring;
@@ -15,6 +16,8 @@ use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::routing::{MethodRouter, delete, get, post};
 
+use self::access::Access::{Backup, Data, Operator, Public};
+use self::access::{AccessByPath, RouteTable};
 use self::cluster::{
     can_stop, config, ephemeral, failover, info, keyring, leader_transfer, member_changes, members,
     node_status,
@@ -27,97 +30,99 @@ use crate::http::problem::Problem;
 use crate::http::responder::Responder;
 
 /// The routes of the API.
-pub(crate) fn routes(app: App) -> Router {
-    key_paths::with_slashes_in_keys(table(app))
+pub(crate) fn routes(app: App) -> (Router, AccessByPath) {
+    let RouteTable { router, access } = table();
+    let router = router.fallback(unknown_path).method_not_allowed_fallback(wrong_method::<App>);
+    (key_paths::with_slashes_in_keys(router.with_state(app)), access)
 }
 
-fn table(app: App) -> Router {
-    Router::new()
-        .route("/", get(dashboard::page))
-        .route("/livez", probe(probes::live))
-        .route("/readyz", probe(probes::ready))
-        .route("/startupz", probe(probes::started))
-        .route("/healthz", probe(probes::live))
-        .route("/leader", probe(probes::leader))
-        .route("/read-only", probe(probes::read_only))
-        .route("/merged", probe(probes::merged))
-        .route("/primary", probe(probes::primary))
-        .route("/secondary", probe(probes::secondary))
-        .route("/v1/failover", get(failover::status))
-        .route("/v1/failover/switchover", post(failover::switch_over))
-        .route("/v1/failover/failover", post(failover::fail_over))
-        .route("/v1/failover/failback", post(failover::fail_back))
-        .route("/v1/failover/pause", post(failover::pause))
-        .route("/v1/failover/resume", post(failover::resume))
-        .route("/v1/leader/transfer", post(leader_transfer::transfer))
-        .route("/metrics", get(metrics::metrics))
-        .route("/openapi.json", get(openapi::document))
-        .route("/v1/cluster", get(info::info))
-        .route("/v1/members", get(members::members).post(member_changes::add))
-        .route("/v1/members/{id}", delete(member_changes::remove))
-        .route("/v1/members/{id}/promote", post(member_changes::promote))
-        .route("/v1/members/{id}/replace", post(member_changes::replace))
-        .route("/v1/members/{id}/priority", post(member_changes::set_priority))
-        .route("/v1/members/{id}/kind", post(member_changes::set_kind))
-        .route("/v1/init", post(ephemeral::init))
-        .route("/v1/restore", post(ephemeral::restore))
-        .route("/v1/recover", post(ephemeral::recover))
-        .route("/v1/backup", get(backup::download))
-        .route("/v1/can-stop/{node}", get(can_stop::can_stop))
-        .route("/v1/dashboard", get(dashboard::view))
-        .route("/v1/events", get(events::events))
-        .route("/v1/health", get(health::overall))
-        .route("/v1/health/{component}", get(health::component))
-        .route("/v1/history", get(history::history))
-        .route("/v1/status", get(node_status::status))
-        .route("/v1/config", get(config::config))
-        .route("/v1/keyring", get(keyring::show))
-        .route("/v1/keyring/install", post(keyring::install))
-        .route("/v1/keyring/use", post(keyring::use_key))
-        .route("/v1/keyring/remove", post(keyring::remove))
-        .route("/v1/keyring/plain", post(keyring::plain))
-        .route("/v1/kv", get(kv::range))
-        .route("/v1/kv/{key}", get(kv::read).put(kv::put).delete(kv::remove))
-        .route("/v1/kv/{key}/cas", post(kv::compare_and_swap))
-        .route("/v1/locks", get(locks::list))
-        .merge(job_routes())
-        .route("/v1/locks/{name}", get(locks::read))
-        .route("/v1/locks/{name}/acquire", post(locks::acquire))
-        .route("/v1/locks/{name}/extend", post(locks::extend))
-        .route("/v1/locks/{name}/release", post(locks::release))
-        .route("/v1/merged", get(multi_master::status))
+fn table() -> RouteTable<App> {
+    job_routes()
+        .route("/", Public, get(dashboard::page))
+        .route("/livez", Public, probe(probes::live))
+        .route("/readyz", Public, probe(probes::ready))
+        .route("/startupz", Public, probe(probes::started))
+        .route("/healthz", Public, probe(probes::live))
+        .route("/leader", Public, probe(probes::leader))
+        .route("/read-only", Public, probe(probes::read_only))
+        .route("/merged", Public, probe(probes::merged))
+        .route("/primary", Public, probe(probes::primary))
+        .route("/secondary", Public, probe(probes::secondary))
+        .route("/v1/failover", Operator, get(failover::status))
+        .route("/v1/failover/switchover", Operator, post(failover::switch_over))
+        .route("/v1/failover/failover", Operator, post(failover::fail_over))
+        .route("/v1/failover/failback", Operator, post(failover::fail_back))
+        .route("/v1/failover/pause", Operator, post(failover::pause))
+        .route("/v1/failover/resume", Operator, post(failover::resume))
+        .route("/v1/leader/transfer", Operator, post(leader_transfer::transfer))
+        .route("/metrics", Operator, get(metrics::metrics))
+        .route("/openapi.json", Operator, get(openapi::document))
+        .route("/v1/cluster", Operator, get(info::info))
+        .route("/v1/cluster/id", Data, get(info::id))
+        .route("/v1/members", Operator, get(members::members).post(member_changes::add))
+        .route("/v1/members/{id}", Operator, delete(member_changes::remove))
+        .route("/v1/members/{id}/promote", Operator, post(member_changes::promote))
+        .route("/v1/members/{id}/replace", Operator, post(member_changes::replace))
+        .route("/v1/members/{id}/priority", Operator, post(member_changes::set_priority))
+        .route("/v1/members/{id}/kind", Operator, post(member_changes::set_kind))
+        .route("/v1/init", Operator, post(ephemeral::init))
+        .route("/v1/restore", Operator, post(ephemeral::restore))
+        .route("/v1/recover", Operator, post(ephemeral::recover))
+        .route("/v1/backup", Operator, get(backup::download))
+        .route("/v1/backup/completed", Backup, post(backup::completed))
+        .route("/v1/can-stop/{node}", Operator, get(can_stop::can_stop))
+        .route("/v1/dashboard", Operator, get(dashboard::view))
+        .route("/v1/events", Operator, get(events::events))
+        .route("/v1/health", Operator, get(health::overall))
+        .route("/v1/health/{component}", Operator, get(health::component))
+        .route("/v1/history", Operator, get(history::history))
+        .route("/v1/status", Operator, get(node_status::status))
+        .route("/v1/config", Operator, get(config::config))
+        .route("/v1/keyring", Operator, get(keyring::show))
+        .route("/v1/keyring/install", Operator, post(keyring::install))
+        .route("/v1/keyring/use", Operator, post(keyring::use_key))
+        .route("/v1/keyring/remove", Operator, post(keyring::remove))
+        .route("/v1/keyring/plain", Operator, post(keyring::plain))
+        .route("/v1/kv", Data, get(kv::range))
+        .route("/v1/kv/{key}", Data, get(kv::read).put(kv::put).delete(kv::remove))
+        .route("/v1/kv/{key}/cas", Data, post(kv::compare_and_swap))
+        .route("/v1/locks", Data, get(locks::list))
+        .route("/v1/locks/{name}", Data, get(locks::read))
+        .route("/v1/locks/{name}/acquire", Data, post(locks::acquire))
+        .route("/v1/locks/{name}/extend", Data, post(locks::extend))
+        .route("/v1/locks/{name}/release", Data, post(locks::release))
+        .route("/v1/merged", Operator, get(multi_master::status))
         .route(
             "/v1/merged/register/{name}",
+            Data,
             get(multi_master::register).post(multi_master::write_register),
         )
         .route(
             "/v1/merged/counter/{name}",
+            Data,
             get(multi_master::counter).post(multi_master::write_counter),
         )
-        .route("/v1/merged/set/{name}", get(multi_master::set).post(multi_master::write_set))
-        .route("/v1/ttl/{key}", get(ttl::read))
-        .route("/v1/txn", post(txn::run))
-        .route("/v1/watch", get(watch::stream))
-        .route("/v1/writes/{log_id}", get(write_status::status))
-        .route("/v1/replication", get(lag::status))
-        .route("/v1/replication/rejected", get(rolled_back::list))
-        .route("/v1/replication/rejected/{id}", get(rolled_back::read))
-        .route("/v1/replication/rejected/{id}/resubmit", post(rolled_back::resubmit))
-        .route("/v1/replication/rejected/{id}/discard", post(rolled_back::discard))
-        .route("/v1/sessions", post(sessions::open))
-        .route("/v1/sessions/{session}/keepalive", post(sessions::keep_alive))
-        .route("/v1/sessions/{session}", delete(sessions::close))
-        .fallback(unknown_path)
-        .method_not_allowed_fallback(wrong_method::<App>)
-        .with_state(app)
+        .route("/v1/merged/set/{name}", Data, get(multi_master::set).post(multi_master::write_set))
+        .route("/v1/ttl/{key}", Data, get(ttl::read))
+        .route("/v1/txn", Data, post(txn::run))
+        .route("/v1/watch", Data, get(watch::stream))
+        .route("/v1/writes/{log_id}", Data, get(write_status::status))
+        .route("/v1/replication", Operator, get(lag::status))
+        .route("/v1/replication/rejected", Operator, get(rolled_back::list))
+        .route("/v1/replication/rejected/{id}", Operator, get(rolled_back::read))
+        .route("/v1/replication/rejected/{id}/resubmit", Operator, post(rolled_back::resubmit))
+        .route("/v1/replication/rejected/{id}/discard", Operator, post(rolled_back::discard))
+        .route("/v1/sessions", Data, post(sessions::open))
+        .route("/v1/sessions/{session}/keepalive", Data, post(sessions::keep_alive))
+        .route("/v1/sessions/{session}", Data, delete(sessions::close))
 }
 
 /// The routes that a service without a node has too.
-pub(crate) fn job_routes<H: jobs::JobHost>() -> Router<H> {
-    Router::new()
-        .route("/v1/jobs", get(jobs::list::<H>))
-        .route("/v1/jobs/{name}", get(jobs::show::<H>).delete(jobs::forget::<H>))
-        .route("/v1/jobs/{name}/{command}", post(jobs::command::<H>))
+pub(crate) fn job_routes<H: jobs::JobHost>() -> RouteTable<H> {
+    RouteTable::new()
+        .route("/v1/jobs", Operator, get(jobs::list::<H>))
+        .route("/v1/jobs/{name}", Operator, get(jobs::show::<H>).delete(jobs::forget::<H>))
+        .route("/v1/jobs/{name}/{command}", Operator, post(jobs::command::<H>))
 }
 
 /// The route of a probe. Some load balancers send OPTIONS, and expect the same status as for GET.

@@ -2,50 +2,44 @@
 
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use axum::response::{IntoResponse as _, Response};
-use quorate::{ApiConfig, Secret};
 use quorate_wire::ClientToken;
 
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
-
-/// The routes that need no token: the dashboard page, which prompts for one, and the probes of
-/// orchestrators and load balancers, which cannot send one.
-const OPEN_ROUTES: [&str; 10] = [
-    "/",
-    "/livez",
-    "/readyz",
-    "/startupz",
-    "/healthz",
-    "/leader",
-    "/read-only",
-    "/merged",
-    "/primary",
-    "/secondary",
-];
+use crate::routes::access::{Access, AccessByPath};
 
 /// Returns a 401 response if the request lacks the token that it needs. If no token is configured, every request is
 /// allowed.
-pub(super) fn refuse<B>(app: &dyn Responder, request: &Request<B>) -> Option<Response> {
-    if is_authorised(app.config(), request) {
+pub(super) fn refuse<B>(
+    app: &dyn Responder,
+    routes: &AccessByPath,
+    request: &Request<B>,
+) -> Option<Response> {
+    let config = app.config();
+    config.token.as_ref()?;
+    let access = routes.of(request.uri());
+    let is_read = request.method().is_safe();
+    if access == Access::Public && is_read {
         return None;
     }
-    let mut refused = Problem::unauthorised(app, request.method().is_safe()).into_response();
+    let tokens = [
+        ("`api.token`", config.token.as_ref(), true),
+        ("`api.read_token`", config.read_token.as_ref(), is_read || access == Access::Backup),
+        ("`cluster.client_token`", app.client_token(), access == Access::Data),
+    ];
+    let accepted = tokens.into_iter().filter(|(.., is_accepted)| *is_accepted);
+    let mut secrets = accepted.clone().filter_map(|(_, secret, _)| secret);
+    if let Some(sent) = sent_token(request.headers())
+        && secrets.any(|secret| sent == ClientToken::new(secret.reveal()))
+    {
+        return None;
+    }
+    let options: Vec<&str> = accepted.map(|(option, ..)| option).collect();
+    let mut refused = Problem::unauthorised(app, &options).into_response();
     // RFC 6750, section 3: the challenge needs a parameter.
     let challenge = HeaderValue::from_static("Bearer realm=\"quorate\"");
     refused.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
     Some(refused)
-}
-
-fn is_authorised<B>(config: &ApiConfig, request: &Request<B>) -> bool {
-    let is_read = request.method().is_safe();
-    if config.token.is_none() || (is_read && OPEN_ROUTES.contains(&request.uri().path())) {
-        return true;
-    }
-    let Some(sent) = sent_token(request.headers()) else { return false };
-    let was_sent = |token: &Option<Secret>| {
-        token.as_ref().is_some_and(|token| sent == ClientToken::new(token.reveal()))
-    };
-    was_sent(&config.token) || (is_read && was_sent(&config.read_token))
 }
 
 /// The token in `Quorate-Token: TOKEN` or `Authorization: Bearer TOKEN`. The first leaves `Authorization` for a proxy.

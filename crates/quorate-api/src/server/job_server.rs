@@ -12,7 +12,7 @@ use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
-use quorate::{ApiConfig, Config, LockService};
+use quorate::{ApiConfig, Config, LockService, Secret};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -27,6 +27,7 @@ use crate::http::problem::Problem;
 use crate::http::responder::Responder;
 use crate::metrics::job_page::JobPage;
 use crate::request_limits::BODY_MAX;
+use crate::routes::access::{Access, AccessByPath, RouteTable};
 use crate::routes::monitoring::metrics::in_accepted_format;
 use crate::routes::state::jobs::JobHost;
 use crate::routes::{job_routes, wrong_method};
@@ -96,6 +97,7 @@ impl JobServer {
 struct JobApi {
     app: Arc<JobApp>,
     routes: TowerToHyperService<Router>,
+    access: Arc<AccessByPath>,
 }
 
 struct JobApp {
@@ -110,17 +112,18 @@ impl JobApi {
         let metrics = JobPage::start(Arc::clone(&store));
         let app =
             Arc::new(JobApp { store, config, metrics, bodies: Semaphore::new(BODY_MAX >> 10) });
-        let routes = job_routes()
-            .route("/metrics", get(scrape))
+        let RouteTable { router, access } =
+            job_routes().route("/metrics", Access::Operator, get(scrape));
+        let routes = router
             .fallback(unknown_path)
             .method_not_allowed_fallback(wrong_method::<Arc<JobApp>>)
             .with_state(Arc::clone(&app));
-        Self { app, routes: TowerToHyperService::new(routes) }
+        Self { app, routes: TowerToHyperService::new(routes), access: Arc::new(access) }
     }
 
     async fn check_and_route(&self, request: Request<Incoming>) -> Result<Response, Response> {
         let app = &self.app;
-        let request = authenticate(app, request).await?;
+        let request = authenticate(app, &self.access, request).await?;
         let (request, _permit) = body::read(app, request).await?;
         if let Some(refused) = header_checks::refuse(app, &request) {
             return Err(refused);
@@ -142,6 +145,10 @@ impl Answer for JobApi {
 impl Responder for Arc<JobApp> {
     fn config(&self) -> &ApiConfig {
         &self.config
+    }
+
+    fn client_token(&self) -> Option<&Secret> {
+        None
     }
 
     fn meta(&self) -> Meta {

@@ -2,6 +2,7 @@
 //! headers.
 
 use std::fmt::{self, Display};
+use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, HttpBody};
@@ -20,6 +21,7 @@ use crate::http::body;
 use crate::http::meta::Meta;
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
+use crate::routes::access::AccessByPath;
 use crate::routes::routes;
 
 /// The API of a started node.
@@ -27,6 +29,7 @@ use crate::routes::routes;
 pub(crate) struct Api {
     app: App,
     routes: TowerToHyperService<Router>,
+    access: Arc<AccessByPath>,
 }
 
 impl fmt::Debug for Api {
@@ -37,7 +40,8 @@ impl fmt::Debug for Api {
 
 impl Api {
     pub(crate) fn new(app: App) -> Self {
-        Self { routes: TowerToHyperService::new(routes(app.clone())), app }
+        let (router, access) = routes(app.clone());
+        Self { app, routes: TowerToHyperService::new(router), access: Arc::new(access) }
     }
 
     /// Checks a request and runs its handler. Counts every response by its status, forbids caching, and adds the
@@ -52,7 +56,7 @@ impl Api {
         let app = &self.app;
         let target = request.uri().path_and_query().cloned();
         let scheme = scheme(app, request.headers());
-        let mut response = match check(app, request).await {
+        let mut response = match check(app, &self.access, request).await {
             // The permit covers the body, or the decoded backup, until the request is answered.
             Ok((request, _permit)) => {
                 let Ok(response) = self.routes.call(request).await;
@@ -90,15 +94,16 @@ fn admit_stream(app: &App, mut response: Response) -> Response {
 
 /// Authenticates a request, reads its body and checks its headers. Returns the request with the permit for the
 /// memory of its body, or the response that rejects it.
-async fn check<B>(
-    app: &App,
+async fn check<'a, B>(
+    app: &'a App,
+    access: &AccessByPath,
     request: hyper::Request<B>,
-) -> Result<(Request, Option<SemaphorePermit<'_>>), Response>
+) -> Result<(Request, Option<SemaphorePermit<'a>>), Response>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    let request = authenticate(app, request).await?;
+    let request = authenticate(app, access, request).await?;
     let (mut request, permit) = if backup_upload::is_backup(&request) {
         let uploaded = backup_upload::read(app, request).await;
         let (request, permit) = uploaded.map_err(Problem::into_response)?;
@@ -118,13 +123,14 @@ where
 /// Passes on a request that has the token that it needs.
 pub(super) async fn authenticate<B>(
     app: &dyn Responder,
+    access: &AccessByPath,
     request: hyper::Request<B>,
 ) -> Result<hyper::Request<B>, Response>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    if let Some(refused) = auth::refuse(app, &request) {
+    if let Some(refused) = auth::refuse(app, access, &request) {
         // With `Expect: 100-continue` the client waits for this response, and sends no body after it.
         if !request.headers().contains_key(header::EXPECT) {
             body::discard(app, request.into_body()).await;

@@ -4,6 +4,7 @@ mod document;
 mod requests;
 mod responses;
 mod schema;
+mod tokens;
 
 use std::collections::BTreeSet;
 

@@ -77,3 +77,14 @@ pub(crate) async fn info(State(app): State<App>, headers: HeaderMap) -> Result<R
     };
     Ok(ok(&app, body))
 }
+
+#[derive(Debug, Serialize)]
+struct IdBody {
+    cluster_id: Option<String>,
+}
+
+/// `GET /v1/cluster/id`. The holder of a lock or a watch needs it, to notice when an address leads to another cluster.
+pub(crate) async fn id(State(app): State<App>) -> Response {
+    let cluster_id = app.node.cluster().info().cluster_id.map(|id| id.to_string());
+    ok(&app, IdBody { cluster_id })
+}

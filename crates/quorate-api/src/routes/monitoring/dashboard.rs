@@ -49,7 +49,7 @@ const PART_MAX: Duration = Duration::from_millis(1_200);
 
 /// `GET /v1/dashboard`: all parts in one response, so that they come from one node even behind a load balancer.
 pub(crate) async fn view(State(app): State<App>) -> Json<Map<String, Value>> {
-    let routes = TowerToHyperService::new(table(app));
+    let routes = TowerToHyperService::new(table().router.with_state(app));
     let mut parts = JoinSet::new();
     for name in PARTS {
         let part = fetch_part(routes.clone(), name);

@@ -10,10 +10,14 @@ use bytes::Bytes;
 use futures_util::stream;
 use quorate::BackupError;
 use quorate::internal::backup_file;
+use serde::Serialize;
 use tokio::task::spawn_blocking;
 
 use crate::app::App;
+use crate::http::body::{self, NoFields};
+use crate::http::meta::ok;
 use crate::http::problem::Problem;
+use crate::metrics::event_buffer::wall_clock_ms;
 
 pub(crate) async fn download(State(app): State<App>) -> Result<Response, Problem> {
     let backup = app.node.state().backup().await.map_err(|error| match error {
@@ -34,6 +38,19 @@ pub(crate) async fn download(State(app): State<App>) -> Result<Response, Problem
         Some((Ok::<_, Infallible>(piece), pieces))
     });
     Ok((headers, Body::from_stream(pieces)).into_response())
+}
+
+/// `POST /v1/backup/completed`. Only the client knows whether it has stored the download.
+pub(crate) async fn completed(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
+    let NoFields {} = body::json(&app, &body)?;
+    let completed_ms = wall_clock_ms();
+    app.metrics.note_backup(completed_ms);
+    Ok(ok(&app, Completed { completed_ms }))
+}
+
+#[derive(Debug, Serialize)]
+struct Completed {
+    completed_ms: u64,
 }
 
 /// The rest of a backup. It is dropped on another thread, because that frees all values which were overwritten meanwhile.

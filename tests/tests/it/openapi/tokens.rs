@@ -1,0 +1,103 @@
+//! Which token opens which route.
+
+use std::process::Stdio;
+
+use quorate_tests::{Cluster, ClusterOptions};
+
+use super::call;
+use super::document::Operation;
+use crate::common::{ctl_at, ctl_command, ctl_ok};
+
+const OPERATOR: &str = "token-of-the-operator";
+const READER: &str = "token-of-the-readers";
+const APPLICATION: &str = "token-of-the-applications";
+
+const DATA: [&str; 9] = [
+    "/v1/kv",
+    "/v1/ttl/",
+    "/v1/writes/",
+    "/v1/txn",
+    "/v1/locks",
+    "/v1/sessions",
+    "/v1/watch",
+    "/v1/merged/",
+    "/v1/cluster/id",
+];
+
+fn node_with_tokens() -> Cluster {
+    let file = format!(
+        "state.enabled = true\ncluster.client_token = '{APPLICATION}'\n\
+         api.token = '{OPERATOR}'\napi.read_token = '{READER}'\n"
+    );
+    let options = ClusterOptions { file: Some(file), ..ClusterOptions::of(1) };
+    let cluster = Cluster::start(options).expect("the process starts");
+    cluster.until(|| cluster.client(0).probe("/readyz").then_some(()));
+    cluster
+}
+
+fn opens(cluster: &Cluster, token: &str, method: &str, path: &str) -> bool {
+    let head = match token {
+        "" => String::new(),
+        token => format!("authorization: Bearer {token}\r\n"),
+    };
+    // The invalid query and body keep a request from changing anything, or from opening a stream.
+    let body = if method == "GET" { "" } else { r#"{"unknown":1}"# };
+    call(cluster, method, &format!("{path}?unknown=1"), &head, body).status != 401
+}
+
+#[test]
+fn each_route_accepts_only_its_tokens() {
+    let cluster = node_with_tokens();
+    for operation in Operation::all() {
+        let Operation { method, path, .. } = &operation;
+        let is_public = operation.spec["tags"][0] == "probes" || *path == "/";
+        let is_data = DATA.iter().any(|prefix| path.starts_with(prefix));
+        for (token, expected) in [
+            ("", is_public),
+            ("token-of-nobody-at-all", is_public),
+            (OPERATOR, true),
+            (READER, method == "GET" || *path == "/v1/backup/completed"),
+            (APPLICATION, is_public || is_data),
+        ] {
+            assert_eq!(opens(&cluster, token, method, path), expected, "{method} {path}: {token}");
+        }
+    }
+}
+
+#[test]
+fn the_token_of_applications_opens_keys_with_slashes_and_no_other_path() {
+    let cluster = node_with_tokens();
+    for (method, path, expected) in [
+        ("PUT", "/v1/kv/product/tea", true),
+        ("POST", "/v1/kv/product/tea/cas", true),
+        ("GET", "/v1/ttl/product/tea", true),
+        ("GET", "/v1/kvs", false),
+        ("GET", "/v1/locks/../config", false),
+        ("GET", "/v1/cluster/id/..", false),
+        ("POST", "/readyz", false),
+    ] {
+        assert_eq!(opens(&cluster, APPLICATION, method, path), expected, "{method} {path}");
+    }
+    let head = format!("quorate-token: {APPLICATION}\r\n");
+    let as_a_key = call(&cluster, "GET", "/v1/kv/../config", &head, "").json();
+    assert!(as_a_key.get("options").is_none(), "{as_a_key}");
+}
+
+#[test]
+fn quoratectl_writes_locks_and_watches_with_the_token_of_applications() {
+    let cluster = node_with_tokens();
+    let api = cluster.api_address(0);
+    let line = |command: &str| format!("--token {APPLICATION} {command}");
+    ctl_ok(api, &line("lock nightly -- true"));
+    let mut watch = ctl_command(api, &line("kv watch"), b"");
+    let mut watch = watch.stdout(Stdio::piped()).spawn().expect("quoratectl is built");
+    // Without a reader, the watch ends at its first change.
+    drop(watch.stdout.take());
+    let status = cluster.until(|| {
+        ctl_ok(api, &line("kv put cart tea"));
+        watch.try_wait().expect("it is our child")
+    });
+    assert!(status.success());
+    let (code, text) = ctl_at(api, &line("remove n1"));
+    assert!(code == 1 && text.contains("`api.token`"), "{text}");
+}
