@@ -102,10 +102,19 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate {{ $labels.option }} of {{ $labels.instance }} has less than a week left"
-          description: "Renew it: docs/operations/deploy.md#tls"
+          description: "Renew it: docs/operations/deploy.md#add-renew-or-reinstall"
 
   - name: quorate-data
     rules:
+      # It fires 38 h after the last backup. The range bridges a restart, in which a node forgets the time.
+      - alert: QuorateNoRecentBackup
+        expr: time() - max by (job) (max_over_time(quorate_backup_completed_timestamp_seconds[12h])) > 12 * 3600
+        for: 26h
+        labels: { severity: warning }
+        annotations:
+          summary: No node has completed a backup for more than a day
+          description: "See `journalctl -u quorate-backup`, or schedule backups: docs/operations/recovery.md#make-a-backup"
+
       - alert: QuorateStatesDiffer
         expr: increase(quorate_states_differ[1h]) > 0
         labels: { severity: critical }

@@ -94,6 +94,18 @@ tests:
         eval_time: 40m
         exp_samples: [{ labels: '{instance="b"}', value: 1 }]
 
+  - name: one cluster has daily backups and a restart, one misses a day, and one has never had a backup
+    interval: 5m
+    input_series:
+      - { series: 'quorate_backup_completed_timestamp_seconds{job="daily", instance="a"}', values: 1x11 0x287 90000x287 176400x200 }
+      - { series: 'quorate_backup_completed_timestamp_seconds{job="daily", instance="b"}', values: 0x780 }
+      - { series: 'quorate_backup_completed_timestamp_seconds{job="stopped", instance="c"}', values: 1x780 }
+      - { series: 'quorate_backup_completed_timestamp_seconds{job="never", instance="d"}', values: 0x780 }
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS{alertname="QuorateNoRecentBackup", alertstate="firing"}[60h]))
+        eval_time: 60h
+        exp_samples: [{ labels: '{job="stopped"}', value: 1 }, { labels: '{job="never"}', value: 1 }]
+
   - name: one of two nodes takes over automatically
     interval: 1m
     input_series:

@@ -38,7 +38,7 @@ pub(crate) struct Api {
     #[arg(long, value_name = "HOST:PORT", global = true, default_value = LOCAL, env = "QUORATE_API",
         value_parser = plain)]
     api: String,
-    /// The node's `api.token`; prefer `QUORATE_TOKEN`, because other users can see arguments
+    /// The node's `api.token`, or another of its tokens; prefer `QUORATE_TOKEN`, because other users can see arguments
     #[arg(long, global = true, env = "QUORATE_TOKEN", hide_env_values = true, value_parser = plain)]
     token: Option<String>,
     /// Use HTTPS, and trust the CA certificates in this PEM file
@@ -130,6 +130,17 @@ impl Api {
         self.call("GET", path, None, READ_WITHIN)
     }
 
+    /// The ID of the node's cluster. Addresses are reused, so it may not be the same as before.
+    pub(crate) fn cluster_id(&self, wait: Duration) -> Result<String, CommandError> {
+        let found = match self.call("GET", "/v1/cluster/id", None, wait) {
+            // Up to 0.1.2, a node has only this route, which the token of applications doesn't open.
+            Err(CommandError::Failed(_)) => self.call("GET", "/v1/cluster", None, wait),
+            found => found,
+        }?;
+        let id = found["cluster_id"].as_str().map(str::to_owned);
+        id.ok_or_else(|| CommandError::Later("the node has not joined a cluster yet".to_owned()))
+    }
+
     /// Sends a request, and reads the response as JSON. With a single address, the call ends within `wait`.
     pub(crate) fn call(
         &self,
@@ -175,12 +186,12 @@ impl Api {
     }
 
     /// Sends a GET request for a file of any size. It must be read within `wait`. After any error, the next node is
-    /// tried, because not every node has the data.
+    /// tried, because not every node has the data. Returns the file, and the node that sends it.
     pub(crate) fn download(
         &self,
         path: &str,
         wait: Duration,
-    ) -> Result<impl Read + use<>, CommandError> {
+    ) -> Result<(impl Read + use<>, Self), CommandError> {
         let mut unreachable = None;
         let mut refusal = None;
         for node in self.nodes() {
@@ -192,7 +203,7 @@ impl Api {
                 continue;
             }
             match node.request("GET", path, &[], RESPONSE_MAX, Some(wait)) {
-                Ok(body) => return Ok(body.into_reader()),
+                Ok(body) => return Ok((body.into_reader(), node)),
                 Err(error) => refusal = Some(error),
             }
         }
@@ -405,7 +416,7 @@ fn is_unsent(error: &ureq::Error) -> bool {
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 
 /// How long a node may take to respond to an ordinary read.
-const READ_WITHIN: Duration = Duration::from_secs(5);
+pub(crate) const READ_WITHIN: Duration = Duration::from_secs(5);
 
 /// How long a node may take to prepare the download of the largest state.
 const RESPONSE_MAX: Duration = Duration::from_secs(600);

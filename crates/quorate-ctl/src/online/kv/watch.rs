@@ -8,7 +8,9 @@ use serde_json::Value;
 
 use super::{key, value};
 use crate::exit::CommandError;
-use crate::online::http_client::{Received, encode, lines_until_silent, next_event, no_address};
+use crate::online::http_client::{
+    READ_WITHIN, Received, encode, lines_until_silent, next_event, no_address,
+};
 use crate::online::{Api, pause};
 use crate::output::{is_output_closed, print_error, print_line, printable};
 
@@ -102,11 +104,8 @@ fn open(nodes: &mut [Api], path: &str) -> Result<Stream, CommandError> {
 }
 
 fn open_at(node: &Api, path: &str) -> Result<Stream, CommandError> {
-    let info = node.get("/v1/cluster")?;
-    let Some(cluster) = info["cluster_id"].as_str() else {
-        return Err(CommandError::Later("the node has not joined a cluster yet".to_owned()));
-    };
-    Ok(Stream { cluster: cluster.to_owned(), body: Box::new(node.follow(path, None)?) })
+    let cluster = node.cluster_id(READ_WITHIN)?;
+    Ok(Stream { cluster, body: Box::new(node.follow(path, None)?) })
 }
 
 fn show(api: &Api, event: &Value) {

@@ -100,12 +100,9 @@ impl Nodes {
 
     /// Addresses are reused, and another cluster would grant its own lock of the same name.
     fn check_cluster(&mut self, node: &Api, within: Duration) -> Result<(), CommandError> {
-        let info = node.call("GET", "/v1/cluster", None, within)?;
-        let Some(found) = info["cluster_id"].as_str() else {
-            return Err(CommandError::Later("the node has not joined a cluster yet".to_owned()));
-        };
-        let expected = self.cluster.get_or_insert_with(|| found.to_owned());
-        if found == expected {
+        let found = node.cluster_id(within)?;
+        let expected = self.cluster.get_or_insert_with(|| found.clone());
+        if found == *expected {
             return Ok(());
         }
         Err(CommandError::Later(format!(

@@ -1,17 +1,21 @@
 //! `quoratectl backup`: stores the shared state of a running cluster in a file.
 
+mod series;
+
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufReader, ErrorKind, IsTerminal as _, Read, Write as _};
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use quorate::{Revision, offline};
 
+use self::series::Series;
 use super::Api;
-use super::http_client::cut_short;
+use super::http_client::{READ_WITHIN, cut_short};
 use crate::exit::CommandError;
-use crate::output::print_line;
+use crate::output::{print_error, print_line};
 use crate::platform;
 
 /// Saves the shared state of a running cluster to a file
@@ -20,46 +24,86 @@ use crate::platform;
 /// cluster keeps running meanwhile. `quoratectl restore` creates a new cluster from the file.
 /// A backup into a pipe fails if the next program reads nothing for 30 s.
 ///
+///   quoratectl backup --keep 7 /var/backups/quorate
 ///   set -o pipefail   # in bash: otherwise the exit code is that of gzip alone
 ///   quoratectl backup - | gzip >quorate.backup.gz
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Backup {
-    /// The new file, or `-` for standard output; an existing file is kept
+    /// The new file, an existing directory for it, or `-` for standard output; an existing file is kept
     file: PathBuf,
+    /// Once the new backup is verified, delete all but the newest N that this cluster has in the directory
+    #[arg(long, value_name = "N")]
+    keep: Option<NonZeroUsize>,
 }
 
 impl Backup {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
+        let target = self.target()?;
+        let (download, node) = api.download("/v1/backup", DOWNLOAD_MAX)?;
+        match target {
+            Target::Stdout => to_stdout(download)?,
+            Target::File => to_file(&self.file, download)?,
+            Target::Directory => {
+                let series = Series::new(&self.file, &node.cluster_id(READ_WITHIN)?);
+                let file = series.new_file();
+                to_file(&file, download)?;
+                if let Some(keep) = self.keep {
+                    series.keep_newest(keep, &file)?;
+                }
+            }
+        }
+        if let Err(error) = node.call("POST", "/v1/backup/completed", None, READ_WITHIN) {
+            let why = error.text();
+            print_error(&format!(
+                "the backup is complete, but the node's metrics don't show it: {why}"
+            ));
+        }
+        Ok(())
+    }
+
+    fn target(&self) -> Result<Target, CommandError> {
         let file = &self.file;
-        let to_stdout = file.as_os_str() == "-";
-        if to_stdout && io::stdout().is_terminal() {
+        let is_stdout = file.as_os_str() == "-";
+        if !is_stdout && file.is_dir() {
+            return Ok(Target::Directory);
+        }
+        if self.keep.is_some() || file.to_string_lossy().ends_with('/') {
+            let text = format!("{} is not a directory: create it first", file.display());
+            return Err(CommandError::Usage(text));
+        }
+        if is_stdout && io::stdout().is_terminal() {
             let text = "a backup is binary and cannot go to a terminal: add `>FILE`, or name the file in place of `-`";
             return Err(CommandError::Usage(text.to_owned()));
         }
-        if !to_stdout && file.exists() {
+        if !is_stdout && file.exists() {
             return Err(CommandError::Refused(format!(
-                "{} exists: name a new file, such as quorate-$(date +%F).backup",
+                "{} exists: name a new file, or a directory",
                 file.display()
             )));
         }
-        let download = api.download("/v1/backup", DOWNLOAD_MAX)?;
-        if to_stdout {
-            let failed =
-                |error| format!("standard output: {error}; what was written is not a backup");
-            return platform::print_durably(|stdout| copy(download, stdout).map(drop))
-                .map_err(|error| CommandError::Failed(failed(error)));
-        }
-        let failed = |error| format!("{}: {error}; there is no backup", file.display());
-        let (revision, bytes) =
-            write(file, download).map_err(|error| CommandError::Failed(failed(error)))?;
-        print_line(&format!(
-            "{}: revision {revision}, {} KiB",
-            file.display(),
-            bytes.div_ceil(1024)
-        ));
-        Ok(())
+        Ok(if is_stdout { Target::Stdout } else { Target::File })
     }
+}
+
+enum Target {
+    Stdout,
+    File,
+    Directory,
+}
+
+fn to_stdout(download: impl Read) -> Result<(), CommandError> {
+    let failed = |error| format!("standard output: {error}; what was written is not a backup");
+    platform::print_durably(|stdout| copy(download, stdout).map(drop))
+        .map_err(|error| CommandError::Failed(failed(error)))
+}
+
+fn to_file(file: &Path, download: impl Read) -> Result<(), CommandError> {
+    let failed = |error| format!("{}: {error}; there is no backup", file.display());
+    let (revision, bytes) =
+        write(file, download).map_err(|error| CommandError::Failed(failed(error)))?;
+    print_line(&format!("{}: revision {revision}, {} KiB", file.display(), bytes.div_ceil(1024)));
+    Ok(())
 }
 
 /// Copies a backup and checks it. Returns its revision and its size in bytes.
@@ -115,7 +159,7 @@ fn write(path: &Path, download: impl Read) -> io::Result<(Revision, u64)> {
     Ok(written)
 }
 
-/// Copies `download` to `file`, which is open at `draft`, and renames it to `path`.
+/// Copies `download` to `file`, which is open at `draft`, reads it back, and renames it to `path`.
 fn complete_draft(
     file: &mut File,
     draft: &Path,
@@ -128,6 +172,7 @@ fn complete_draft(
     file.set_len(0)?;
     let copied = copy(download, file)?;
     file.sync_all()?;
+    offline::Backup::check(BufReader::new(File::open(draft)?))?;
     fs::rename(draft, path)?;
     Ok(copied)
 }
