@@ -1,4 +1,4 @@
-//! `quoratectl`: inspects and manages a running cluster, and repairs the data directory of a stopped node.
+//! `quoratectl`: sets up, inspects and manages a cluster, and repairs the data directory of a stopped node.
 //!
 //! The package `quorate-node` installs the program. This crate lets another package ship it too.
 //!
@@ -25,6 +25,7 @@ mod offline;
 mod online;
 mod output;
 mod platform;
+mod setup;
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
@@ -33,7 +34,7 @@ use clap::{Parser, Subcommand};
 
 use crate::exit::CommandError;
 
-/// Inspects and manages a running cluster, and repairs stopped nodes.
+/// Sets up, inspects and manages a cluster, and repairs stopped nodes.
 ///
 /// Begin with `quoratectl status`: it names each problem and the next step. The commands with --data-dir work
 /// on the data directory of a stopped node; they print all changes and ask before they make them. Most
@@ -52,6 +53,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    Setup(setup::Setup),
     Status(online::Status),
     Members(online::Members),
     Node(online::Node),
@@ -120,12 +122,17 @@ fn run_command(launcher: &[OsString], arguments: Vec<OsString>) -> u8 {
     };
     let prints_text_only = matches!(
         command,
-        Command::Recover(_) | Command::Restore(_) | Command::Bootstrap(_) | Command::Backup(_)
+        Command::Setup(_)
+            | Command::Recover(_)
+            | Command::Restore(_)
+            | Command::Bootstrap(_)
+            | Command::Backup(_)
     );
     let done = match command {
         _ if prints_text_only && api.output.is_json() => {
             Err(CommandError::Usage("this command prints text only: omit `-o json`".to_owned()))
         }
+        Command::Setup(command) => command.run(),
         Command::Status(command) => command.run(&api),
         Command::Members(command) => command.run(&api),
         Command::Node(command) => command.run(&api),

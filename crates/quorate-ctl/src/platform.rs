@@ -1,16 +1,17 @@
 //! The file operations of `quoratectl` that differ between operating systems.
 
 #[cfg(unix)]
-pub(crate) use unix::{other_owner, print_durably, private_file};
+pub(crate) use unix::{create_private_dir, new_file, other_owner, print_durably, private_file};
 #[cfg(windows)]
-pub(crate) use windows::{other_owner, print_durably, private_file};
+pub(crate) use windows::{create_private_dir, new_file, other_owner, print_durably, private_file};
 
 #[cfg(unix)]
 mod unix {
-    use std::fs::{File, Metadata, OpenOptions};
+    use std::fs::{DirBuilder, File, Metadata, OpenOptions};
     use std::io::{self, ErrorKind};
     use std::os::fd::AsFd as _;
-    use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+    use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+    use std::path::Path;
 
     /// Writes to standard output, which may be a pipe or a file.
     pub(crate) fn print_durably(print: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
@@ -31,6 +32,16 @@ mod unix {
         Ok(options)
     }
 
+    /// Creates a file with these permissions. Fails if it exists.
+    pub(crate) fn new_file(path: &Path, mode: u32) -> io::Result<File> {
+        OpenOptions::new().write(true).create_new(true).mode(mode).open(path)
+    }
+
+    /// Creates a directory that only its owner can enter. Fails if it exists.
+    pub(crate) fn create_private_dir(path: &Path) -> io::Result<()> {
+        DirBuilder::new().mode(0o700).create(path)
+    }
+
     /// The owner of a file and the user of this process, if they differ.
     pub(crate) fn other_owner(file: &Metadata) -> Option<(u32, u32)> {
         let owner = file.uid();
@@ -44,6 +55,7 @@ mod windows {
     use std::fs::{File, Metadata, OpenOptions};
     use std::io::{self, ErrorKind};
     use std::os::windows::io::AsHandle as _;
+    use std::path::Path;
 
     /// Writes to standard output. For a pipe, the sync waits until the reader has read everything.
     pub(crate) fn print_durably(print: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
@@ -58,6 +70,16 @@ mod windows {
             "quoratectl cannot create a private file on Windows: use `-`, and redirect the output";
         Err(io::Error::new(ErrorKind::Unsupported, text))
     }
+
+    pub(crate) fn new_file(_: &Path, _: u32) -> io::Result<File> {
+        Err(io::Error::new(ErrorKind::Unsupported, USE_WSL))
+    }
+
+    pub(crate) fn create_private_dir(_: &Path) -> io::Result<()> {
+        Err(io::Error::new(ErrorKind::Unsupported, USE_WSL))
+    }
+
+    const USE_WSL: &str = "quoratectl cannot create a private file on Windows: run it in WSL";
 
     /// The owner isn't known. If it is another user, the permissions of the data directory refuse access.
     pub(crate) const fn other_owner(_: &Metadata) -> Option<(u32, u32)> {

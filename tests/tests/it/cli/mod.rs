@@ -2,6 +2,7 @@
 
 pub(crate) mod atomic_output;
 pub(crate) mod backup;
+pub(crate) mod backup_series;
 pub(crate) mod binary_values;
 pub(crate) mod durations;
 pub(crate) mod foreign_responses;
@@ -13,4 +14,5 @@ pub(crate) mod node_choice;
 pub(crate) mod offline;
 pub(crate) mod one_node;
 pub(crate) mod quoratectl;
+pub(crate) mod setup;
 pub(crate) mod verify_backup;

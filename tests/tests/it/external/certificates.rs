@@ -14,9 +14,9 @@ use crate::deployment::containers::pods;
 /// the manifest: the nodes form a cluster, and its probes and `quoratectl` reach them.
 #[test]
 fn the_manifest_with_tls_works_with_the_certificates_of_the_documentation() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/deploy.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/containers.md");
     let page = fs::read_to_string(page).expect("the page");
-    let (_, section) = page.split_once("### Make certificates").expect("the section");
+    let (_, section) = page.split_once("### With TLS").expect("the section");
     let (_, commands) = section.split_once("```sh\n").expect("commands");
     let (commands, _) = commands.split_once("```").expect("their end");
     let directory = tempfile::tempdir().expect("a directory");

@@ -3,6 +3,7 @@
 
 mod backends;
 mod certificates;
+mod container;
 mod dashboard;
 mod dead_service;
 mod firewalls;
@@ -12,6 +13,7 @@ mod machines;
 mod older;
 mod programs;
 mod promtool;
+mod setup;
 mod slow_stores;
 mod store_options;
 mod stores;

@@ -1,0 +1,222 @@
+//! The files that `quoratectl setup` writes. `external/setup.rs` installs them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use quorate::Config;
+use quorate_tests::binary;
+use regex::Regex;
+
+const THREE: &str = "shop n1=10.77.2.1 n2=10.77.2.2 n3=10.77.2.3";
+
+/// The exit code and all output. A `+` in `arguments` stands for a space.
+fn setup(at: &Path, arguments: &str) -> (i32, String) {
+    let mut command = Command::new(binary().with_file_name("quoratectl"));
+    command.arg("setup").args(arguments.split(' ').map(|word| word.replace('+', " ")));
+    let output = command.current_dir(at).output().expect("quoratectl is built");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(!has_secret(&text), "{text}");
+    (output.status.code().expect("it was not killed"), text)
+}
+
+#[track_caller]
+pub(crate) fn setup_ok(at: &Path, arguments: &str) -> String {
+    let (code, text) = setup(at, arguments);
+    assert_eq!(code, 0, "{text}");
+    text
+}
+
+fn has_secret(text: &str) -> bool {
+    Regex::new("PRIVATE KEY|[0-9a-f]{32}").expect("a pattern").is_match(text)
+}
+
+/// The text of each file below `quorate-shop`, by its relative path.
+fn files(at: &Path) -> BTreeMap<String, String> {
+    let root = at.join("quorate-shop");
+    let mut found = BTreeMap::new();
+    let mut pending = vec![root.clone()];
+    while let Some(path) = pending.pop() {
+        if let Ok(entries) = fs::read_dir(&path) {
+            pending.extend(entries.map(|entry| entry.expect("it is readable").path()));
+        } else if let Ok(text) = fs::read_to_string(&path) {
+            found.insert(path.strip_prefix(&root).expect("below").display().to_string(), text);
+        }
+    }
+    found
+}
+
+/// The files of `before` that `arguments` change.
+fn changed_by(at: &Path, arguments: &str) -> Vec<String> {
+    let before = files(at);
+    setup_ok(at, arguments);
+    let after = files(at);
+    before.into_iter().filter(|(name, text)| after[name] != *text).map(|(name, _)| name).collect()
+}
+
+fn config(at: &Path, machine: &str) -> Config {
+    let text = &files(at)[&format!("{machine}/quorate.toml")];
+    let config = Config::builder().file(text).build().expect("valid options");
+    assert_eq!(config.notes(), [""; 0]);
+    config
+}
+
+#[test]
+fn only_the_owner_can_read_a_secret_and_each_file_has_only_its_token() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    setup_ok(at, &format!("{THREE} --failover"));
+    let files = files(at);
+    for (name, text) in &files {
+        let mode = at.join("quorate-shop").join(name).metadata().unwrap().permissions().mode();
+        assert!(!has_secret(text) || mode & 0o077 == 0, "{name}");
+    }
+    let holders = |secret: &str| {
+        let holders = files.iter().filter(|(name, text)| {
+            text.contains(secret) && !name.starts_with("n2") && !name.starts_with("n3")
+        });
+        holders.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(" ")
+    };
+    let Config { api, cluster, .. } = config(at, "n1");
+    let operators = "cluster.toml n1/operator.env n1/quorate.toml operator.env";
+    assert_eq!(holders(api.token.unwrap().reveal()), operators);
+    let readers = "cluster.toml n1/backup.env n1/quorate.toml";
+    assert_eq!(holders(api.read_token.unwrap().reveal()), readers);
+    let applications = "application.env cluster.toml n1/quorate.toml";
+    assert_eq!(holders(cluster.client_token.unwrap().reveal()), applications);
+    assert_eq!(holders(&files["ca.key"]), "ca.key");
+    assert_ne!(files["n1/node.key"], files["n2/node.key"]);
+}
+
+#[test]
+fn a_repeated_command_changes_only_what_it_must() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    setup_ok(at, &format!("{THREE} --failover --service-port 5000"));
+    let own = format!("{}role = 'primary'\n", files(at)["n1/quorate.toml"]);
+    fs::write(at.join("quorate-shop/n1/quorate.toml"), own).unwrap();
+    assert_eq!(changed_by(at, &format!("{THREE} --failover")), [""; 0]);
+    assert_eq!(changed_by(at, "shop --renew"), ["n1/node.pem", "n2/node.pem", "n3/node.pem"]);
+    let lists = ["application.env", "cluster.toml", "haproxy.cfg", "operator.env"];
+    assert_eq!(changed_by(at, "shop n4=10.77.2.4"), lists);
+    assert_eq!(changed_by(at, &format!("{THREE} n4=10.77.2.4 n5=10.77.2.5")), lists);
+    assert!(files(at)["haproxy.cfg"].contains("server n5 10.77.2.5:5000 "));
+    assert!(config(at, "n4").cluster.join && config(at, "n4").failover.enabled);
+    assert!(!config(at, "n1").cluster.join);
+}
+
+#[test]
+fn fewer_than_all_first_voters_cannot_create_a_cluster() {
+    for (machines, flags, min_nodes) in
+        [(2, "", 2), (3, " --witness n3", 2), (4, "", 3), (6, "", 5)]
+    {
+        let directory = tempfile::tempdir().unwrap();
+        let list: String = (1..=machines).map(|n| format!(" n{n}=10.77.2.{n}")).collect();
+        setup_ok(directory.path(), &format!("shop{list}{flags}"));
+        assert_eq!(config(directory.path(), "n1").min_nodes(), min_nodes);
+    }
+}
+
+#[test]
+fn a_bad_command_names_its_fault_and_writes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let long_zones = format!("THREE --zone n1=a,n2=b,n3={}", "z".repeat(999));
+    let many: String = (4..40).map(|n| format!(" n{n}=10.77.2.{n}")).collect();
+    for (arguments, fault) in [
+        ("n1=10.77.2.1 n2=10.77.2.2", "name comes first"),
+        ("../shop n1=10.77.2.1 n2=10.77.2.2", "begins with a letter"),
+        ("shop n4=10.77.2.4", "contains quorate-shop"),
+        ("THREE ..=10.77.2.4", "begins with a letter"),
+        ("THREE a'b=10.77.2.4", "A-Z"),
+        ("THREE CA.pem=10.77.2.4", "generated file"),
+        ("THREE N1=10.77.2.4", "same name"),
+        ("THREE n4=10.77.2.3", "same address"),
+        ("THREE 10.77.2.4", "NAME=ADDRESS"),
+        ("THREE n4=10.77.2.256", "IP address"),
+        ("THREE n4=10.77.2.4:7946", "without a port"),
+        ("THREE n4=$(id).test", "host name"),
+        ("THREE n4=0.0.0.0", "reach this one"),
+        ("THREE n4=localhost", "127.0.0.2"),
+        ("THREE n4=127.0.0.1", "loopback"),
+        ("THREE n4=fd00::4", "IPv6"),
+        ("THREE --witness n9", "n9=ADDRESS"),
+        ("THREE --zone n1=a", "both have a zone"),
+        ("THREE --zone n1=a,n2=b,n3=c,n3=d", "two zones"),
+        ("THREE --service-port 80", "--failover"),
+        (&long_zones, "cluster.zone"),
+        (&format!("THREE{many}"), "32"),
+    ] {
+        let (code, text) = setup(at, &arguments.replace("THREE", THREE));
+        assert!(code == 64 && text.contains(fault), "{arguments}: {text}");
+        assert_eq!(fs::read_dir(at).unwrap().count(), 0, "{arguments}");
+    }
+}
+
+#[test]
+fn a_command_that_contradicts_the_directory_changes_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    let path = |file| at.join("quorate-shop").join(file);
+    let refused = |arguments, fault| {
+        let before = files(at);
+        let (code, text) = setup(at, arguments);
+        assert!(code != 0 && text.contains(fault), "{arguments}: {text}");
+        assert!(files(at) == before, "{arguments}");
+    };
+    setup_ok(at, THREE);
+    refused("shop n1=10.77.2.9", "another address");
+    refused("shop n1=10.77.2.1 --zone n1=a", "another zone");
+    refused("shop n1=10.77.2.1 --witness n1", "another kind");
+    refused("shop --failover", "service_port = 3000");
+
+    fs::copy(path("n1/node.key"), path("ca.key")).unwrap();
+    refused("shop --renew", "not the pair");
+    fs::remove_file(path("ca.key")).unwrap();
+    refused("shop n4=10.77.2.4", "ca.key is missing");
+    setup_ok(at, THREE);
+
+    let record = &files(at)["cluster.toml"];
+    fs::write(path("cluster.toml"), record.replace("read_token = \"", "read_token = ")).unwrap();
+    refused("shop", "cluster.toml: line 7");
+    fs::remove_file(path("cluster.toml")).unwrap();
+    refused(THREE, "has no cluster.toml");
+}
+
+#[test]
+fn zones_paths_and_addresses_stay_text() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = &directory.path().join("it's $(here)");
+    fs::create_dir(at).unwrap();
+    setup_ok(at, r#"shop a=[fd00::1] b=FD00::2 --zone a=rack+"7"\ --zone b=#2"#);
+    let options = config(at, "a");
+    assert_eq!(options.cluster.seeds, ["[fd00::1]:7946", "[fd00::2]:7946"]);
+    let zone = options.options().find(|option| option.name == "cluster.zone").unwrap();
+    assert!(zone.value.contains(r#"rack "7"\"#), "{zone:?}");
+    let script = ". quorate-shop/operator.env; cmp \"$QUORATE_CA\" quorate-shop/a/ca.pem";
+    assert!(Command::new("sh").args(["-ec", script]).current_dir(at).status().unwrap().success());
+}
+
+#[test]
+fn a_host_name_is_advertised_and_never_looked_up() {
+    let directory = tempfile::tempdir().unwrap();
+    setup_ok(directory.path(), "shop a=A.invalid b=b.invalid");
+    let Config { cluster, api, .. } = config(directory.path(), "a");
+    assert!(cluster.address.is_unspecified() && api.address.is_unspecified());
+    assert_eq!(cluster.advertise.as_deref(), Some("a.invalid:7946"));
+    assert_eq!(api.advertise.as_deref(), Some("a.invalid:8080"));
+}
+
+#[test]
+fn the_haproxy_file_has_the_tested_settings_of_the_example() {
+    let directory = tempfile::tempdir().unwrap();
+    setup_ok(directory.path(), "shop n1=10.77.2.1 n2=10.77.2.2 --failover");
+    let generated = files(directory.path())["haproxy.cfg"].replace("quorate:wait", "wait");
+    let example = include_str!("../../../../examples/deploy/haproxy.cfg");
+    let example = example.replace("10.0.0", "10.77.2").replace("425 503", "425");
+    for line in example.lines().filter(|line| !line.trim().starts_with('#')) {
+        assert!(generated.lines().any(|it| it == line), "{line}");
+    }
+}
