@@ -243,8 +243,8 @@ class Models(InMemory):
             stock: int = pydantic.Field(0, serialization_alias="inStock")
             digest: str = pydantic.Field("", exclude=True)
             limit: float | None = None
-            votes: dict = {}
-            seen: list[dict] = []
+            votes: dict = pydantic.Field(default_factory=dict)
+            seen: list[dict] = pydantic.Field(default_factory=list)
             time: datetime | None = None
             _cache: list = pydantic.PrivateAttr(default_factory=list)
 
@@ -254,11 +254,11 @@ class Models(InMemory):
 
         lossy, outer = self.state.collection("", Lossy), self.state.collection("", Outer)
         losses = {"stock": 7, "digest": "x", "limit": float("inf"), "votes": {42: 1}}
-        for field, value in [*losses.items(), ("seen", [{"at": {42: 1}}])]:
-            with self.assertRaisesRegex(ValueError, f"^Lossy.{field} would be read back"):
-                await lossy.set("k", Lossy(**{field: value}))
-            with self.assertRaisesRegex(ValueError, f"^Outer.inner.{field} would|JSON compliant"):
-                await outer.set("k", Outer(Lossy(**{field: value})))
+        for name, value in [*losses.items(), ("seen", [{"at": {42: 1}}])]:
+            with self.assertRaisesRegex(ValueError, f"^Lossy.{name} would be read back"):
+                await lossy.set("k", Lossy(**{name: value}))
+            with self.assertRaisesRegex(ValueError, f"^Outer.inner.{name} would|JSON compliant"):
+                await outer.set("k", Outer(Lossy(**{name: value})))
         self.assertEqual(await self.state.list(), {})
 
         repeated_hour = datetime(2026, 10, 25, 2, 30, tzinfo=ZoneInfo("Europe/Berlin"))
