@@ -9,12 +9,12 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose,
 };
 use rustls::RootCertStore;
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 
-use super::names::Name;
+use super::names::{Host, Name};
 use super::record::{Machine, random};
 use crate::exit::CommandError;
 
@@ -80,6 +80,13 @@ impl Authority {
         });
         verified.is_ok()
     }
+}
+
+/// Whether the PEM `certificate` is one for `host`.
+pub(super) fn is_for(certificate: &str, host: &Host) -> bool {
+    let Ok(der) = CertificateDer::from_pem_slice(certificate.as_bytes()) else { return false };
+    let Ok(name) = ServerName::try_from(host.to_string()) else { return false };
+    ParsedCertificate::try_from(&der).and_then(|it| verify_server_name(&it, &name)).is_ok()
 }
 
 /// A private key in PEM format.

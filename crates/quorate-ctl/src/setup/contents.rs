@@ -5,11 +5,8 @@ use std::path;
 use quorate::Config;
 
 use super::directory::{CA_CERTIFICATE, Directory, Kind};
-use super::record::{Machine, Record};
+use super::record::{API_PORT, CLUSTER_PORT, Machine, Record};
 use crate::exit::CommandError;
-
-const CLUSTER_PORT: u16 = 7946;
-const API_PORT: u16 = 8080;
 
 /// Where `install.sh` puts the CA's certificate.
 const INSTALLED_CA: &str = "/etc/quorate/ca.pem";
@@ -45,6 +42,7 @@ fn prepare_folder(
     put("install.sh", Kind::Script, &install_script(record, machine));
     put("keys", Kind::Secret, &format!("{}\n", record.gossip_key));
     put("operator.env", Kind::Secret, &operator_env(record, &api, INSTALLED_CA));
+    put("seeds.env", Kind::Public, &seeds_env(record));
     put("quorated.service", Kind::Public, include_str!("files/quorated.service"));
     if !machine.witness {
         let token = &record.read_token;
@@ -63,10 +61,7 @@ fn configuration(record: &Record, machine: &Machine) -> String {
     let cluster_port = listen(machine, CLUSTER_PORT);
     let api_port = listen(machine, API_PORT);
     let seeds = toml::Value::from(addresses(record, CLUSTER_PORT));
-    let mut membership = match machine.join {
-        true => "join = true\n".to_owned(),
-        false => format!("min_nodes = {}\n", record.min_nodes),
-    };
+    let mut membership = String::new();
     if machine.witness {
         membership += "witness = true\n";
     }
@@ -88,7 +83,9 @@ enabled = true
 [cluster]
 name = "{cluster}"
 {cluster_port}
+# Under systemd, seeds.env overrides these two.
 seeds = {seeds}
+join = true
 {membership}tls_ca = "{INSTALLED_CA}"
 tls_cert = "/etc/quorate/node.pem"
 tls_key = "/etc/quorate/node.key"
@@ -119,6 +116,18 @@ fn install_script(record: &Record, machine: &Machine) -> String {
         .replace("{{cluster}}", &record.name.to_string())
         .replace("{{node}}", &machine.name.to_string())
         .replace("{{address}}", &machine.address.to_bind().to_string())
+}
+
+/// The options that change when machines are added.
+fn seeds_env(record: &Record) -> String {
+    let mut text =
+        format!("QUORATE__CLUSTER__SEEDS={}\n", addresses(record, CLUSTER_PORT).join(","));
+    if let Some(count) = record.min_nodes {
+        text +=
+            "# These lines let empty nodes create a cluster. You may delete them once it exists.\n";
+        text += &format!("QUORATE__CLUSTER__JOIN=false\nQUORATE__CLUSTER__MIN_NODES={count}\n");
+    }
+    text
 }
 
 fn operator_env(record: &Record, apis: &str, ca: &str) -> String {

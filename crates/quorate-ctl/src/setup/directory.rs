@@ -1,9 +1,10 @@
 //! [`Directory`]: the cluster's files on the operator's machine.
 
-use std::fs;
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
+use super::names::Name;
 use crate::exit::CommandError;
 use crate::platform::{create_private_dir, new_file};
 
@@ -38,6 +39,11 @@ struct Change {
 impl Directory {
     pub(super) fn open(path: PathBuf) -> Result<Self, CommandError> {
         let is_new = !path.exists();
+        if is_new && env::current_dir().is_ok_and(|here| here.ends_with(&path)) {
+            let text =
+                format!("you are inside {}: run this in the directory above", path.display());
+            return Err(CommandError::Refused(text));
+        }
         if !is_new && matches!(path.join(RECORD).try_exists(), Ok(false)) {
             return Err(CommandError::Refused(format!(
                 "{} exists, but has no {RECORD}: put that file back, or move the directory away for a new cluster",
@@ -73,8 +79,15 @@ impl Directory {
         self.read(file)?.ok_or_else(|| CommandError::Refused(missing()))
     }
 
+    /// Does nothing if the file is up to date.
     pub(super) fn put(&mut self, file: &str, kind: Kind, text: String) {
-        self.changes.push(Change { file: file.to_owned(), kind, text });
+        if !fs::read(self.path.join(file)).is_ok_and(|bytes| bytes == text.as_bytes()) {
+            self.changes.push(Change { file: file.to_owned(), kind, text });
+        }
+    }
+
+    pub(super) fn has_changes_in(&self, folder: &Name) -> bool {
+        self.changes.iter().any(|change| change.file.starts_with(&format!("{folder}/")))
     }
 
     pub(super) fn write(&mut self) -> Result<(), CommandError> {
@@ -95,11 +108,8 @@ impl Directory {
     }
 }
 
-/// Replaces a file atomically, unless it is up to date.
+/// Replaces a file atomically.
 fn replace(path: &Path, change: &Change) -> io::Result<()> {
-    if fs::read(path).is_ok_and(|bytes| bytes == change.text.as_bytes()) {
-        return Ok(());
-    }
     let folder = path.parent().unwrap_or(path);
     if !folder.is_dir() {
         create_private_dir(folder)?;

@@ -9,8 +9,6 @@ mod directory;
 mod names;
 mod record;
 
-use std::path::Path;
-
 use clap::Args;
 
 use self::certificates::Authority;
@@ -73,9 +71,9 @@ impl Setup {
         let mut directory = Directory::open(format!("quorate-{}", self.cluster).into())?;
         let record = self.record(&mut directory)?;
         contents::prepare(&record, &mut directory)?;
-        let certified = self.certify(&record, &mut directory)?;
+        self.certify(&record, &mut directory)?;
         directory.write()?;
-        print_steps(&record, &certified, directory.path());
+        print_steps(&record, &directory);
         Ok(())
     }
 
@@ -96,8 +94,11 @@ impl Setup {
             self.check_failover(&record).map_err(in_file)?;
         }
         self.add_machines(&mut record).map_err(CommandError::Usage)?;
-        if stored.is_none() {
-            record.choose_first_members().map_err(CommandError::Usage)?;
+        match &stored {
+            None => record.allow_creation().map_err(CommandError::Usage)?,
+            // A new machine has an empty disk, and could complete the quorum of a second cluster.
+            Some(stored) if stored.machines != record.machines => record.min_nodes = None,
+            Some(_) => {}
         }
         record.check().map_err(CommandError::Usage)?;
         if stored.as_ref() != Some(&record) {
@@ -130,7 +131,6 @@ impl Setup {
                 address: address.clone(),
                 zone: zones.next(),
                 witness: self.witness.as_ref() == Some(name),
-                join: true,
             };
             if zones.next().is_some() {
                 return Err(format!("{name} has two zones: give it one"));
@@ -143,24 +143,21 @@ impl Setup {
         Ok(())
     }
 
-    /// Prepares the keys and certificates that are missing or to be renewed. Returns their machines.
-    fn certify<'a>(
-        &self,
-        record: &'a Record,
-        directory: &mut Directory,
-    ) -> Result<Vec<&'a Machine>, CommandError> {
+    /// Prepares the keys and certificates that are missing or outdated.
+    fn certify(&self, record: &Record, directory: &mut Directory) -> Result<(), CommandError> {
         if directory.is_new() {
             let authority = Authority::create(&record.name)?;
             directory.put(CA_KEY, Kind::Secret, authority.key_pem());
             directory.put(CA_CERTIFICATE, Kind::Public, authority.certificate_pem().to_owned());
         }
         let ca_certificate = directory.require(CA_CERTIFICATE)?;
-        let mut certified = Vec::new();
         for machine in &record.machines {
             let file = |name| format!("{}/{name}", machine.name);
             directory.put(&file(CA_CERTIFICATE), Kind::Public, ca_certificate.clone());
             let key = directory.read(&file("node.key"))?;
-            if key.is_some() && directory.read(&file("node.pem"))?.is_some() && !self.renew {
+            let certificate = directory.read(&file("node.pem"))?.unwrap_or_default();
+            if key.is_some() && certificates::is_for(&certificate, &machine.address) && !self.renew
+            {
                 continue;
             }
             // The CA's key may be kept elsewhere until it is needed.
@@ -169,41 +166,52 @@ impl Setup {
             let key = key.map_or_else(certificates::new_key, Ok)?;
             directory.put(&file("node.key"), Kind::Secret, key.clone());
             directory.put(&file("node.pem"), Kind::Public, authority.issue(machine, &key)?);
-            certified.push(machine);
         }
-        Ok(certified)
+        Ok(())
     }
 }
 
-fn print_steps(record: &Record, certified: &[&Machine], directory: &Path) {
-    let directory = directory.display();
-    if certified.is_empty() {
+fn print_steps(record: &Record, directory: &Directory) {
+    let path = directory.path().display();
+    let changed = || record.machines.iter().filter(|it| directory.has_changes_in(&it.name));
+    if changed().next().is_none() {
         return print_line(&format!(
-            "{directory} is up to date. `--renew` issues new certificates."
+            "The folders in {path} are up to date. `--renew` issues new certificates."
         ));
     }
-    print_wrapped(
-        "",
-        &format!(
-            "Wrote {directory}. It holds the cluster's secrets, so store it safely. You need it to add machines, and \
-             to renew the certificates within two years."
-        ),
-    );
+    print_wrapped("", &summary(record, directory));
     print_line("\nWith quorated and quoratectl in /usr/local/bin on each machine, run:\n");
-    for Machine { name, address, .. } in certified {
+    for Machine { name, address, .. } in changed() {
         let host = address.in_url();
         print_line(&format!(
-            "  scp -r {directory}/{name} {host}: && ssh -t {address} sudo sh {name}/install.sh"
+            "  scp -r {path}/{name} {host}: && ssh -t {address} sudo sh {name}/install.sh"
         ));
     }
     print_line(&format!(
-        "\nThen check the cluster:\n\n  . {directory}/operator.env && quoratectl status\n"
+        "\nThen check the cluster:\n\n  . {path}/operator.env && quoratectl status\n"
     ));
-    print_line(&format!("Give your applications {directory}/application.env."));
+    print_line(&format!("Give your applications {path}/application.env."));
     if record.service_port.is_some() {
-        print_line(&format!("Give your load balancer {directory}/haproxy.cfg."));
+        print_line(&format!("Give your load balancer {path}/haproxy.cfg."));
     }
     if record.machines.len() == 2 {
-        print_line("Two machines survive no crash. Add a third, which may be a --witness.");
+        print_line("Two machines survive no crash. Use three, of which one may be a --witness.");
     }
+}
+
+fn summary(record: &Record, directory: &Directory) -> String {
+    let path = directory.path().display();
+    if directory.is_new() {
+        return format!(
+            "Wrote a NEW cluster to {path}. That directory holds its secrets, so store it safely. You need it to add \
+             machines, and to renew the certificates within two years."
+        );
+    }
+    if record.min_nodes.is_some() {
+        return format!("Updated {path}.");
+    }
+    format!(
+        "Updated {path}. Its machines only join the existing cluster. If you have never installed that, delete the \
+         directory and list all machines at once."
+    )
 }

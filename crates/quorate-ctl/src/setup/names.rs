@@ -71,6 +71,9 @@ impl FromStr for Host {
             Ok(ip) if ip.is_unspecified() || ip.is_multicast() || ip == Ipv4Addr::BROADCAST => {
                 "give the address at which the other machines reach this one"
             }
+            Ok(IpAddr::V6(ip)) if ip.is_unicast_link_local() => {
+                "give an address that isn't link-local"
+            }
             Ok(ip) => return Ok(Self(ip.to_string())),
             Err(_) if text.eq_ignore_ascii_case("localhost") => {
                 "each machine needs an address of its own; on one machine, use 127.0.0.1, 127.0.0.2 and so on"

@@ -16,8 +16,8 @@ pub(super) struct Record {
     pub(super) name: Name,
     /// `None` without failover.
     pub(super) service_port: Option<u16>,
-    /// How many nodes create the cluster together.
-    pub(super) min_nodes: usize,
+    /// How many nodes create the cluster together. `None` once a machine was added: from then on, nodes only join.
+    pub(super) min_nodes: Option<usize>,
     pub(super) api_token: Token,
     pub(super) read_token: Token,
     pub(super) client_token: Token,
@@ -33,9 +33,13 @@ pub(super) struct Machine {
     pub(super) zone: Option<String>,
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(super) witness: bool,
-    /// Whether it was added later, and therefore never creates a cluster.
-    pub(super) join: bool,
 }
+
+pub(super) const CLUSTER_PORT: u16 = 7946;
+pub(super) const API_PORT: u16 = 8080;
+
+/// The limit of `cluster.seeds`.
+const SEEDS_MAX: usize = 32;
 
 const HEADER: &str = "\
 # `quoratectl setup` generates the files beside this one from it, but never rewrites a machine's quorate.toml.
@@ -49,7 +53,7 @@ impl Record {
         Ok(Self {
             name,
             service_port,
-            min_nodes: 0,
+            min_nodes: None,
             api_token: Token::random()?,
             read_token: Token::random()?,
             client_token: Token::random()?,
@@ -76,10 +80,10 @@ impl Record {
         self.machines.iter().filter(|machine| !machine.witness)
     }
 
-    /// Lets today's machines create the cluster, but only as many together as can vote. Fewer empty machines wait for
-    /// the others, so a reinstalled one can't create a second cluster.
-    pub(super) fn choose_first_members(&mut self) -> Result<(), String> {
-        self.min_nodes = match self.data_machines().count() {
+    /// Lets as many machines as can vote create the cluster together. Fewer empty ones wait for the others, so a
+    /// reinstalled one can't create a second cluster.
+    pub(super) fn allow_creation(&mut self) -> Result<(), String> {
+        let min_nodes = match self.data_machines().count() {
             0 | 1 => {
                 return Err(format!(
                     "a new cluster needs at least two machines with data, such as n1=10.0.0.1 n2=10.0.0.2. For an \
@@ -91,18 +95,26 @@ impl Record {
             3 | 4 => 3,
             _ => 5,
         };
-        for machine in &mut self.machines {
-            machine.join = false;
-        }
+        self.min_nodes = Some(min_nodes);
         Ok(())
     }
 
     /// Checks that the machines fit together.
     pub(super) fn check(&self) -> Result<(), String> {
-        if self.min_nodes < 2 {
+        if self.min_nodes.is_some_and(|count| count < 2) {
             return Err(
                 "min_nodes must be at least 2, or each machine could create a cluster".to_owned()
             );
+        }
+        if self.service_port.is_some_and(|port| [CLUSTER_PORT, API_PORT].contains(&port)) {
+            return Err(format!(
+                "the nodes use the ports {CLUSTER_PORT} and {API_PORT}: give your service another"
+            ));
+        }
+        if self.data_machines().count() > SEEDS_MAX {
+            return Err(format!(
+                "a cluster from this command has at most {SEEDS_MAX} machines with data"
+            ));
         }
         for (index, machine) in self.machines.iter().enumerate() {
             let name = &machine.name;
@@ -129,7 +141,7 @@ impl Machine {
         };
         Err(format!(
             "{} was set up with another {difference}. Add the machine under a new name, or make the change yourself, \
-             in cluster.toml and in its quorate.toml",
+             in cluster.toml and in its quorate.toml, and run this command again",
             self.name
         ))
     }

@@ -56,9 +56,14 @@ fn changed_by(at: &Path, arguments: &str) -> Vec<String> {
     before.into_iter().filter(|(name, text)| after[name] != *text).map(|(name, _)| name).collect()
 }
 
+/// The options of a machine under systemd.
 fn config(at: &Path, machine: &str) -> Config {
-    let text = &files(at)[&format!("{machine}/quorate.toml")];
-    let config = Config::builder().file(text).build().expect("valid options");
+    let files = files(at);
+    let variables =
+        files[&format!("{machine}/seeds.env")].lines().filter_map(|it| it.split_once('='));
+    let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let builder = Config::builder().file(&files[&format!("{machine}/quorate.toml")]);
+    let config = builder.environment(variables).build().expect("valid options");
     assert_eq!(config.notes(), [""; 0]);
     config
 }
@@ -99,12 +104,24 @@ fn a_repeated_command_changes_only_what_it_must() {
     fs::write(at.join("quorate-shop/n1/quorate.toml"), own).unwrap();
     assert_eq!(changed_by(at, &format!("{THREE} --failover")), [""; 0]);
     assert_eq!(changed_by(at, "shop --renew"), ["n1/node.pem", "n2/node.pem", "n3/node.pem"]);
-    let lists = ["application.env", "cluster.toml", "haproxy.cfg", "operator.env"];
-    assert_eq!(changed_by(at, "shop n4=10.77.2.4"), lists);
-    assert_eq!(changed_by(at, &format!("{THREE} n4=10.77.2.4 n5=10.77.2.5")), lists);
-    assert!(files(at)["haproxy.cfg"].contains("server n5 10.77.2.5:5000 "));
-    assert!(config(at, "n4").cluster.join && config(at, "n4").failover.enabled);
     assert!(!config(at, "n1").cluster.join);
+    let lists = "application.env cluster.toml haproxy.cfg n1/seeds.env n2/seeds.env n3/seeds.env";
+    assert_eq!(changed_by(at, "shop n4=10.77.2.4").join(" "), format!("{lists} operator.env"));
+    let steps = setup_ok(at, &format!("{THREE} n4=10.77.2.4 n5=10.77.2.5"));
+    assert!(steps.contains("n1/install.sh") && !steps.contains("NEW"), "{steps}");
+    assert!(files(at)["haproxy.cfg"].contains("server n5 10.77.2.5:5000 "));
+    for machine in ["n1", "n4", "n5"] {
+        let Config { cluster, failover, .. } = config(at, machine);
+        assert!(cluster.join && cluster.seeds.len() == 5 && failover.enabled, "{machine}");
+    }
+
+    let moved = files(at)["cluster.toml"].replace("10.77.2.3", "10.77.2.9");
+    fs::write(at.join("quorate-shop/cluster.toml"), moved).unwrap();
+    let changed = changed_by(at, "shop");
+    assert_eq!(
+        changed.iter().filter(|it| it.contains("/node.")).collect::<Vec<_>>(),
+        ["n3/node.pem"]
+    );
 }
 
 #[test]
@@ -145,6 +162,8 @@ fn a_bad_command_names_its_fault_and_writes_nothing() {
         ("THREE --witness n9", "n9=ADDRESS"),
         ("THREE --zone n1=a", "both have a zone"),
         ("THREE --zone n1=a,n2=b,n3=c,n3=d", "two zones"),
+        ("shop a=fe80::1 b=fe80::2", "link-local"),
+        ("THREE --failover --service-port 8080", "your service another"),
         ("THREE --service-port 80", "--failover"),
         (&long_zones, "cluster.zone"),
         (&format!("THREE{many}"), "32"),
@@ -171,6 +190,7 @@ fn a_command_that_contradicts_the_directory_changes_nothing() {
     refused("shop n1=10.77.2.1 --zone n1=a", "another zone");
     refused("shop n1=10.77.2.1 --witness n1", "another kind");
     refused("shop --failover", "service_port = 3000");
+    assert!(setup(&path(""), "shop n4=10.77.2.4 n5=10.77.2.5").1.contains("directory above"));
 
     fs::copy(path("n1/node.key"), path("ca.key")).unwrap();
     refused("shop --renew", "not the pair");

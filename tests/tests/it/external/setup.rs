@@ -82,20 +82,23 @@ fn a_cluster_is_installed_grown_renewed_and_restored() {
     site.setup("shop --renew");
     renew_under_load(&[&n1, &n2, &n3, &n4]);
 
-    let backup = make_scheduled_backup(&n1);
+    let backup = make_scheduled_backup(&n4);
     n1.ok(&format!("{AS_APPLICATION} quoratectl kv put order/1 mistake"));
-    drop(n4);
-    for machine in [&n1, &n2, &n3] {
+    for machine in [&n1, &n2, &n3, &n4] {
         machine.ok("systemctl stop quorated; mv /var/lib/quorate/data /var/lib/quorate/data.old");
     }
-    n1.ok(&format!(
+    // Even all first members together wait for the restored one, which they haven't known at first.
+    thread::scope(|scope| {
+        for machine in [&n1, &n2, &n3] {
+            scope.spawn(|| machine.ok("systemctl start quorated"));
+        }
+    });
+    n4.ok(&format!(
         "setpriv --reuid=quorate --regid=quorate --clear-groups \
-         quoratectl restore {backup} --node-id n1 --data-dir /var/lib/quorate/data"
+         quoratectl restore {backup} --node-id n4 --data-dir /var/lib/quorate/data
+         systemctl start quorated"
     ));
-    for machine in [&n1, &n2, &n3] {
-        machine.ok("systemctl start quorated");
-    }
-    until_voters(&n3, 3);
+    n3.until(&format!("{AS_OPERATOR} quoratectl probe readyz"));
     assert_eq!(n3.ok(&format!("{AS_APPLICATION} quoratectl kv get order/1")), "paid");
 }
 
@@ -107,7 +110,7 @@ fn check_installation(machine: &Container) {
     assert_eq!(machine.ok(owner), "quorate");
     let shared =
         machine.ok("find /etc/quorate /var/lib/quorate -maxdepth 1 -type f -perm /077 | sort");
-    assert_eq!(shared, "/etc/quorate/ca.pem\n/etc/quorate/node.pem");
+    assert_eq!(shared, "/etc/quorate/ca.pem\n/etc/quorate/node.pem\n/etc/quorate/seeds.env");
     machine.ok("systemctl is-enabled quorated; systemctl is-enabled quorate-backup.timer");
     // Python verifies strictly from 3.13 on.
     machine.ok("cd /etc/quorate; openssl verify -x509_strict -CAfile ca.pem node.pem");
@@ -205,6 +208,9 @@ fn haproxy_follows_the_primary_of_two_machines_with_a_witness() {
             &name[1..]
         ));
     }
+    // A name that doesn't resolve must not keep HAProxy from starting.
+    site.setup("shop n4=gone.invalid --zone n4=d");
+    n3.ok("echo 'hosts: files' >/etc/nsswitch.conf");
     n3.ok(
         "mkdir /etc/haproxy; cp /mnt/quorate-shop/haproxy.cfg /mnt/quorate-shop/ca.pem /etc/haproxy
         systemd-run haproxy -db -f /etc/haproxy/haproxy.cfg",

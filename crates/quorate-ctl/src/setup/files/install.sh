@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs and starts a node of quorate. Run it as root, and again for a renewed certificate.
+# Installs and starts a node of quorate. Run it as root, and again whenever this folder has changed.
 # It never touches data, never replaces a key or the configuration, and restarts no running node.
 set -eu
 cd "$(dirname "$0")"
@@ -42,6 +42,7 @@ install -d -m 755 $etc $units
 install -d -o quorate -g quorate -m 700 /var/lib/quorate
 put root 644 ca.pem $etc
 put root 644 node.pem $etc
+put root 644 seeds.env $etc
 put root 600 operator.env $etc
 put quorate 600 node.key $etc
 [ -e /var/lib/quorate/keys ] || put quorate 600 keys /var/lib/quorate
