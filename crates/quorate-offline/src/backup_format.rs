@@ -102,7 +102,12 @@ impl Backup {
     /// # Errors
     ///
     /// Those of `input`, or [`ErrorKind::InvalidData`] with an [`InvalidBackup`].
-    pub fn read_from(input: impl Read) -> io::Result<Self> {
+    pub fn read_from(mut input: impl Read) -> io::Result<Self> {
+        Self::decode(&mut input)
+    }
+
+    /// Not generic, so that it is optimised with this crate.
+    fn decode(input: &mut dyn Read) -> io::Result<Self> {
         let mut multi_master = Vec::new();
         let (head, snapshot) =
             read(input, &mut multi_master, |of, state| SplitSnapshot::read(of, state))?;
@@ -113,7 +118,11 @@ impl Backup {
 
     /// Checks the file of a backup without keeping its state, and returns its revision. Fails as
     /// [`read_from`](Self::read_from) does.
-    pub fn check(input: impl Read) -> io::Result<Revision> {
+    pub fn check(mut input: impl Read) -> io::Result<Revision> {
+        Self::skim(&mut input)
+    }
+
+    fn skim(input: &mut dyn Read) -> io::Result<Revision> {
         read(input, io::sink(), |_, _| ()).map(|(head, ())| head.revision)
     }
 

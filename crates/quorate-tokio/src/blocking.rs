@@ -1,6 +1,9 @@
 //! [`blocking`]: work that blocks a thread.
 
+use std::any::Any;
 use std::io;
+
+use tokio::task::JoinHandle;
 
 /// Runs `work`, which may block on a disk or compute for a long time, outside of the runtime's
 /// threads. A simulated process has only one thread, so it runs `work` at once and delays the result.
@@ -23,8 +26,16 @@ pub async fn blocking<T: Send + 'static>(
         }
         return Ok(result);
     }
-    Ok(tokio::task::spawn_blocking(work).await?)
+    let result = spawn(Box::new(|| Box::new(work()))).await?;
+    Ok(*result.downcast().unwrap_or_else(|_| unreachable!("the work returns this type")))
 }
+
+/// Not generic, so that the runtime's code for a task is compiled only once.
+fn spawn(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
+    tokio::task::spawn_blocking(work)
+}
+
+type AnyResult = Box<dyn Any + Send>;
 
 /// How long simulated work takes, drawn from the seed of the run. Most work needs less than the timer's resolution of
 /// 1 ms, but some outlasts an election.

@@ -85,22 +85,18 @@ impl Server {
     /// Panics if called outside a tokio runtime with time and I/O enabled.
     pub async fn bind(config: &Config) -> Result<Self, StartError> {
         let (listener, address, tls) = bind(config).await?;
+        Ok(Self::serve(listener, address, tls))
+    }
+
+    /// Not async, or the caller's crate would compile the whole HTTP server again.
+    fn serve(listener: TcpListener, address: SocketAddr, tls: Option<ServerTls>) -> Self {
         let (started, api) = watch::channel(None);
         let progress = LoadProgress::default();
         let is_started = Started { api, progress: progress.clone() };
         let (closing, closed) = watch::channel(false);
         let (bound, unbound) = oneshot::channel();
         let serving = tokio::spawn(run(listener, bound, is_started, tls.clone(), closed));
-        Ok(Self {
-            address,
-            tls,
-            drain_max: DRAIN_MAX,
-            started,
-            progress,
-            closing,
-            unbound,
-            serving,
-        })
+        Self { address, tls, drain_max: DRAIN_MAX, started, progress, closing, unbound, serving }
     }
 
     /// The address that the server listens on.
@@ -131,6 +127,12 @@ impl Server {
                 return Err(error.into());
             }
         };
+        self.attach(node.untyped());
+        Ok(node)
+    }
+
+    /// Serves the API of `node` until that stops.
+    fn attach(self, node: Node) {
         if let Some(tls) = &self.tls {
             set_api_certificate(&node, tls.clone());
         }
@@ -138,10 +140,10 @@ impl Server {
         let address = advertised.unwrap_or_else(|| self.address.to_string());
         // The other connections are left for probes and short requests.
         let waits_max = connections_max() / 4 * 3;
-        let api = Api::new(App::new(node.untyped(), address, waits_max));
+        let api = Api::new(App::new(node.clone(), address, waits_max));
         self.started.send_replace(Some(api));
-        tokio::spawn(self.end_with(node.untyped(), hold_port(&node)));
-        Ok(node)
+        let port = hold_port(&node);
+        tokio::spawn(self.end_with(node, port));
     }
 
     /// Ends the server when the node stops. The node answers the open requests first.

@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 
+use crate::box_future::BoxFuture;
 use crate::panic_message::panic_message;
 
 /// Supervises the tasks that should live as long as their node, transport or connection. Nobody awaits them, so a runtime
@@ -33,19 +34,26 @@ pub struct TaskPanic {
 
 impl Supervisor {
     /// Wraps `task`, which the caller then spawns.
-    pub fn supervise<F: Future<Output = ()>>(
+    pub fn supervise(
         &self,
         activity: &'static str,
-        task: F,
-    ) -> impl Future<Output = ()> + use<F> {
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> BoxFuture<'static, ()> {
+        // With one type for all tasks, the runtime's code for them is compiled only once.
+        self.supervise_boxed(activity, Box::pin(task))
+    }
+
+    fn supervise_boxed(
+        &self,
+        activity: &'static str,
+        task: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, ()> {
         let supervisor = self.clone();
-        // Each future around the task would otherwise hold another copy of it.
-        let task = Box::pin(task);
-        async move {
+        Box::pin(async move {
             if let Err(message) = catch_panic(task).await {
                 supervisor.report(&TaskPanic { activity, message });
             }
-        }
+        })
     }
 
     /// Calls `listener` for each later panic, and at once if a task has panicked already.

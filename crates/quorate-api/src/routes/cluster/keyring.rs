@@ -67,28 +67,31 @@ pub(crate) async fn install(State(app): State<App>, body: Bytes) -> Result<Respo
     // serde's error message is dropped, because it may contain the key.
     let InstallBody { key } = body::json(&app, &body)
         .map_err(|_| Problem::bad_request(&app, "the body must be `{ \"key\": \"..\" }`"))?;
-    change(app, move |keyring| keyring.install(&key).map(drop)).await
+    change(app, Box::new(move |keyring| keyring.install(&key).map(drop))).await
 }
 
 /// `POST /v1/keyring/use`
 pub(crate) async fn use_key(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
     let IdBody { id } = body::json(&app, &body)?;
-    change(app, move |keyring| keyring.use_key(&id)).await
+    change(app, Box::new(move |keyring| keyring.use_key(&id))).await
 }
 
 /// `POST /v1/keyring/remove`
 pub(crate) async fn remove(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
     let IdBody { id } = body::json(&app, &body)?;
-    change(app, move |keyring| keyring.remove(&id)).await
+    change(app, Box::new(move |keyring| keyring.remove(&id))).await
 }
 
 /// `POST /v1/keyring/plain`
 pub(crate) async fn plain(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
     let PlainBody { plain } = body::json(&app, &body)?;
-    change(app, move |keyring| {
-        keyring.set_plain(plain);
-        Ok(())
-    })
+    change(
+        app,
+        Box::new(move |keyring| {
+            keyring.set_plain(plain);
+            Ok(())
+        }),
+    )
     .await
 }
 
@@ -99,11 +102,10 @@ fn keyring(app: &App) -> Result<Keyring, Problem> {
     })
 }
 
+type Change = dyn FnOnce(&Keyring) -> Result<(), KeyringError> + Send;
+
 /// Changes the keyring, and responds with its new state.
-async fn change(
-    app: App,
-    change: impl FnOnce(&Keyring) -> Result<(), KeyringError> + Send + 'static,
-) -> Result<Response, Problem> {
+async fn change(app: App, change: Box<Change>) -> Result<Response, Problem> {
     let keyring = keyring(&app)?;
     let ring = keyring.clone();
     // The change writes a file, which would block a thread of the runtime.

@@ -8,6 +8,7 @@ use quorate_core::{BootClock, Clock as _, ClusterId, ClusterRecord, NodeId, entr
 use quorate_machine::internal::{Creator, FirstState};
 use quorate_offline::Backup;
 use quorate_offline::internal::backup_snapshot;
+use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use super::survey::{ask_source, refresh_contacts, survey};
@@ -72,9 +73,17 @@ impl<S> Node<S> {
 
     /// A task of its own does the work, so that no registry is left with the ID of a cluster that doesn't exist.
     async fn spawn_init(&self, backup: Option<Backup>) -> Result<ClusterId, InitError> {
-        let task = self.inner.calls.runtime().spawn(init(self.inner.clone(), backup));
+        let task = start_init(&self.inner, backup);
         task.await.unwrap_or(Err(InitError::Unknown))
     }
+}
+
+/// Neither generic nor async, or each caller's crate would compile the task again.
+fn start_init(
+    inner: &Arc<Inner>,
+    backup: Option<Backup>,
+) -> JoinHandle<Result<ClusterId, InitError>> {
+    inner.calls.runtime().spawn(init(inner.clone(), backup))
 }
 
 async fn init(inner: Arc<Inner>, backup: Option<Backup>) -> Result<ClusterId, InitError> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorate_core::{BootClock, Clock as _, NodeId};
 use quorate_machine::Remedy;
 use quorate_machine::internal::{LEADERLESS_MIN, Survey};
+use tokio::task::JoinHandle;
 
 use super::survey::{refresh_contacts, survey};
 use crate::runtime::handles::node::Node;
@@ -54,10 +55,14 @@ impl<S> Node<S> {
         if !self.config().ephemeral.enabled {
             return Err(RecoverError::NotEphemeral);
         }
-        let task = self.inner.calls.runtime().spawn(survey_all(self.inner.clone()));
-        let survey = task.await.unwrap_or_else(|error| Err(error.to_string()));
+        let survey = start_survey(&self.inner).await.unwrap_or_else(|error| Err(error.to_string()));
         begin(&self.inner, &survey.map_err(RecoverError::InDoubt)?)
     }
+}
+
+/// Neither generic nor async, or each caller's crate would compile the task again.
+fn start_survey(inner: &Arc<Inner>) -> JoinHandle<Result<Survey, String>> {
+    inner.calls.runtime().spawn(survey_all(inner.clone()))
 }
 
 async fn survey_all(inner: Arc<Inner>) -> Result<Survey, String> {

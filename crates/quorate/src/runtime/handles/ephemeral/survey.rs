@@ -35,11 +35,11 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
     let members = status.configuration.members.values().map(|member| &member.address);
     let neighbours = status.neighbours.values().map(|peer| &peer.address);
     let names: BTreeSet<&String> = members.chain(neighbours).collect();
-    let mut addresses = resolve(inner, names.into_iter().cloned()).await.addresses;
+    let mut addresses = resolve(inner, names.into_iter().cloned().collect()).await.addresses;
     addresses.extend(inner.discovery.contacts());
     let mut seeds = resolve_seeds(inner).await;
     // A node's own name resolves even while the name server is down.
-    let own = resolve(inner, std::iter::once(inner.discovery.address().to_owned())).await;
+    let own = resolve(inner, vec![inner.discovery.address().to_owned()]).await;
     seeds.addresses.retain(|address| !own.addresses.contains(address));
     match seeds.at_least_one() {
         Ok(seeds) => addresses.extend(seeds),
@@ -114,7 +114,8 @@ fn decode(address: SocketAddr, response: QueryResponse) -> Response {
 pub(crate) async fn refresh_contacts(inner: &Inner) -> Result<(), String> {
     let Some(source) = inner.discovery.source() else { return Ok(()) };
     let names = ask_source(source.peers(&inner.me, inner.discovery.address())).await?;
-    let contacts = resolve(inner, names.into_iter().take(NAMES_MAX)).await.at_least_one()?;
+    let contacts =
+        resolve(inner, names.into_iter().take(NAMES_MAX).collect()).await.at_least_one()?;
     inner.discovery.set_contacts(contacts);
     Ok(())
 }
@@ -148,11 +149,11 @@ impl Resolved {
 }
 
 pub(crate) async fn resolve_seeds(inner: &Inner) -> Resolved {
-    resolve(inner, inner.config.cluster.seeds.iter().cloned()).await
+    resolve(inner, inner.config.cluster.seeds.clone()).await
 }
 
-async fn resolve(inner: &Inner, names: impl Iterator<Item = String>) -> Resolved {
-    let names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
+async fn resolve(inner: &Inner, names: Vec<String>) -> Resolved {
+    let names: Vec<String> = names.into_iter().filter(|name| !name.is_empty()).collect();
     let mut resolved = Resolved::default();
     for batch in names.chunks(LOOKUPS_MAX) {
         let mut lookups = JoinSet::new();
