@@ -14,6 +14,7 @@ mod lint;
 mod outside;
 mod parts;
 mod platforms;
+mod publish;
 mod python;
 mod release_check;
 mod releases;
@@ -41,6 +42,7 @@ Usage: cargo xtask <TASK> [OPTIONS]
   fuzz            Searches for bugs with new seeds, for a given time
   release-check   Runs the checks that a release needs in addition to CI
   dist            Builds the programs and the Python wheel for a release, with checksums
+  publish         Uploads the crates to the registry, within its rate limit
   python          Tests the Python package
   sim             Tests the node in simulated clusters with faults
   lin             Checks whether a recorded history (NDJSON) is linearizable
@@ -70,6 +72,7 @@ fn dispatch(task: &str, options: &[String]) -> ExitCode {
         "fuzz" => fuzz::run(options),
         "release-check" => release_check::run(options),
         "dist" => dist::run(options),
+        "publish" => publish::run(options),
         "python" => python::run(options),
         "sim" | "lin" => simulator::run(task, options),
         "outside" if options == ["--programs"] => {

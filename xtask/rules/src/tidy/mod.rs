@@ -173,6 +173,7 @@ fn published(folder: &Path, package: &toml::Value, broken: &mut Vec<String>) {
     let needs = [
         ("a README", has("README.md") || package.get("readme").is_some()),
         ("links to both license files", has("LICENSE-MIT") && has("LICENSE-APACHE")),
+        ("`repository.workspace`", package.get("repository").is_some_and(toml::Value::is_table)),
         ("`keywords`", package.get("keywords").is_some()),
         (
             "`all-features` or `features` for docs.rs",
