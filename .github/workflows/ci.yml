@@ -94,6 +94,7 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends gh python3-venv
       - name: Check that the tag names this version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - run: cargo install --locked cargo-about --features cli
       - run: cargo xtask dist
       - run: gh release create "$GITHUB_REF_NAME" --draft --notes "See CHANGELOG.md." target/artifacts/*
         env:

@@ -12,12 +12,18 @@ use crate::cargo::{cargo_command, command, succeeds, target};
 
 const HELP: &str = "\
 Builds the files of a release in target/artifacts: an archive with `quorated` and `quoratectl`, the Python wheel, and
-their checksums. It needs Linux, and Python 3.11 or later with venv. It installs maturin from PyPI below target.
+their checksums. It needs Linux, cargo-about, and Python 3.11 or later with venv. It installs maturin from PyPI below
+target.
 
 Usage: cargo xtask dist";
 
 const PROGRAMS: [&str; 2] = ["quorated", "quoratectl"];
 const LICENSES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
+
+/// The licenses of the dependencies. `pyproject.toml` puts this file into the wheel.
+const THIRD_PARTY: &str = "LICENSE-THIRD-PARTY";
+
+const PYTHON_PACKAGE: &str = "crates/quorate-python";
 
 /// The build tool that `pyproject.toml` requires.
 const MATURIN: &str = "maturin>=1.9.4,<2";
@@ -46,6 +52,7 @@ fn build_all(output: &Path) -> io::Result<()> {
     }
     fs::create_dir_all(output)?;
     // The wheel comes first, so that a missing Python is reported before the long builds.
+    write_licenses(PYTHON_PACKAGE, "", &root().join(PYTHON_PACKAGE))?;
     wheel("python3", output)?;
     archive(&programs()?, output)?;
     write_checksums(output)
@@ -58,7 +65,7 @@ pub(crate) fn wheel(interpreter: &str, output: &Path) -> io::Result<()> {
     require(command(tools.join("bin/pip")).args(["install", "--quiet", MATURIN]))?;
 
     let mut maturin = command(tools.join("bin/maturin"));
-    maturin.current_dir(root().join("crates/quorate-python")).env("CARGO_TARGET_DIR", target());
+    maturin.current_dir(root().join(PYTHON_PACKAGE)).env("CARGO_TARGET_DIR", target());
     maturin.args(["build", "--locked", "--profile=dist", "--interpreter", interpreter]);
     require(maturin.arg("--out").arg(output))
 }
@@ -81,11 +88,23 @@ fn archive(programs: &Path, output: &Path) -> io::Result<()> {
     for license in LICENSES {
         fs::copy(root().join(license), folder.join(license))?;
     }
+    write_licenses("crates/quorate-node", "stores", &folder)?;
     let mut tar = command("tar");
     // Unpacked by root, the programs would otherwise belong to whoever has the builder's user ID.
     tar.args(["--owner=0", "--group=0", "-czf", &format!("{name}.tar.gz"), &name]);
     require(tar.current_dir(output))?;
     fs::remove_dir_all(folder)
+}
+
+/// Writes the licenses of all that `package` contains with `features` into `folder`.
+fn write_licenses(package: &str, features: &str, folder: &Path) -> io::Result<()> {
+    let mut about = cargo_command();
+    about.args(["about", "generate", "--locked", "--fail", "--config=xtask/licenses/about.toml"]);
+    about.args(["--manifest-path", &format!("{package}/Cargo.toml"), "--features", features]);
+    about.arg("--output-file").arg(folder.join(THIRD_PARTY)).arg("xtask/licenses/about.hbs");
+    require(&mut about).map_err(|_| {
+        io::Error::other("cannot collect the licenses; this needs `cargo install --locked cargo-about --features cli`")
+    })
 }
 
 fn write_checksums(output: &Path) -> io::Result<()> {
