@@ -123,8 +123,6 @@ mod documentation {
     #[doc = include_str!("../../../docs/guides/state.md")]
     struct State;
 
-    #[doc = include_str!("../../quorate-dist-state/README.md")]
-    struct DistStateCrate;
     #[cfg(feature = "health")]
     #[doc = include_str!("../../quorate-health/README.md")]
     struct HealthCrate;

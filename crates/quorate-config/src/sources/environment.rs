@@ -294,7 +294,7 @@ mod tests {
         ] {
             assert_eq!(value(name, file, &[]).as_deref(), Ok(read), "{file}");
         }
-        // Disaster recovery, as the guide writes it.
+        // Disaster recovery, with the names of the variables.
         let file = "FAILOVER_ENABLED = true\nFAILOVER_MODE = \"automatic\"\n\
                     FAILOVER_FAILURE_THRESHOLD = 3\nREPLICATION_ENABLED = true\n\
                     REPLICATION_CONSISTENCY = \"quorum\"\nHEALTH_MONITOR_ENABLED = true\n\
