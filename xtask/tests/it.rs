@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const ECHO_CARGO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/echo-cargo");
+const RELEASE_CARGO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/release-cargo");
 
 fn xtask(arguments: &[&str]) -> Command {
     let mut xtask = Command::new(env!("CARGO_BIN_EXE_xtask"));
@@ -135,7 +136,7 @@ fn a_failed_simulation_fails_the_release_check_and_the_search_for_seeded_bugs() 
 }
 
 /// Runs `dist` in a build directory with two programs and an earlier wheel. Scripts stand in for the compilers.
-fn dist(name: &str, cargo: &str) -> (PathBuf, bool) {
+fn dist(name: &str, build: &str) -> (PathBuf, bool) {
     let (target, mut xtask) = with_own_target(name);
     let setup = r#"
         mkdir -p dist artifacts python/maturin/bin
@@ -149,7 +150,8 @@ fn dist(name: &str, cargo: &str) -> (PathBuf, bool) {
         chmod +x maturin
     "#;
     shell(&target, setup);
-    xtask.env("PATH", format!("{}:/usr/bin:/bin", target.display())).env("CARGO", cargo);
+    xtask.env("PATH", format!("{}:/usr/bin:/bin", target.display()));
+    xtask.env("CARGO", RELEASE_CARGO).env("BUILD", build);
     let output = xtask.arg("dist").output().expect("xtask is built");
     (target.join("artifacts"), output.status.success())
 }
@@ -164,18 +166,18 @@ fn shell(directory: &Path, script: &str) -> String {
 
 #[test]
 fn dist_packs_the_programs_and_has_checksums_of_exactly_its_own_files() {
-    let (artifacts, has_passed) = dist("dist", ECHO_CARGO);
+    let (artifacts, has_passed) = dist("dist", "true");
     assert!(has_passed);
     let name = format!("quorate-{}-linux-{}", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
     let checked = shell(&artifacts, "sha256sum --check SHA256SUMS");
     assert_eq!(checked, format!("new.whl: OK\n{name}.tar.gz: OK\n"));
     let files = shell(&artifacts, &format!("tar -xzf {name}.tar.gz; {name}/quorated; ls {name}"));
-    assert_eq!(files, "LICENSE-APACHE\nLICENSE-MIT\nquoratectl\nquorated\n");
+    assert_eq!(files, "LICENSE-APACHE\nLICENSE-MIT\nLICENSE-THIRD-PARTY\nquoratectl\nquorated\n");
 }
 
 #[test]
 fn dist_does_not_pack_earlier_programs_after_a_failed_build() {
-    let (artifacts, has_passed) = dist("failed-dist", "/bin/false");
+    let (artifacts, has_passed) = dist("failed-dist", "false");
     assert!(!has_passed);
     assert_eq!(shell(&artifacts, "ls"), "new.whl\n");
 }
