@@ -55,7 +55,7 @@ spec:
         #   matchLabelKeys: [pod-template-hash]
       containers:
         - name: quorated
-          image: registry.example/quorate:0.1.2
+          image: registry.example/quorate:0.1.3
           args:
             - --ephemeral
             - --min-nodes=3

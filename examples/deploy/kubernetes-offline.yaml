@@ -7,7 +7,7 @@ spec:
   securityContext: { runAsUser: 10001, fsGroup: 10001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
   containers:
     - name: quoratectl
-      image: registry.example/quorate:0.1.2
+      image: registry.example/quorate:0.1.3
       command: [sleep, infinity]
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
       volumeMounts: [{ name: data, mountPath: /data }]

@@ -44,7 +44,7 @@ spec:
         #   matchLabelKeys: [pod-template-hash]
       containers:
         - name: shop
-          image: registry.example/shop:0.1.2
+          image: registry.example/shop:0.1.3
           args: [kubernetes]
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }

@@ -49,7 +49,7 @@ spec:
         #   labelSelector: { matchLabels: { app: quorate } }
       containers:
         - name: quorated
-          image: registry.example/quorate:0.1.2
+          image: registry.example/quorate:0.1.3
           args:
             # Pod addresses are reused, so the name must differ from that of every other cluster.
             - --cluster-name=$(NAMESPACE).quorate
