@@ -123,8 +123,7 @@ fn seeds_env(record: &Record) -> String {
     let mut text =
         format!("QUORATE__CLUSTER__SEEDS={}\n", addresses(record, CLUSTER_PORT).join(","));
     if let Some(count) = record.min_nodes {
-        text +=
-            "# These lines let empty nodes create a cluster. You may delete them once it exists.\n";
+        text += "# These lines let empty nodes create a cluster. The next backup deletes them.\n";
         text += &format!("QUORATE__CLUSTER__JOIN=false\nQUORATE__CLUSTER__MIN_NODES={count}\n");
     }
     text

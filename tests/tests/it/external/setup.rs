@@ -196,6 +196,28 @@ fn reinstalled_machines_wait_for_their_cluster_and_foreign_folders_are_refused()
 }
 
 #[test]
+fn after_their_first_backup_machines_that_lose_all_data_create_no_cluster() {
+    let Some(site) = Site::new(THREE) else { return };
+    let Some(machines) = site.install_three() else { return };
+    for machine in &machines {
+        machine.ok("systemctl start quorate-backup");
+    }
+    for machine in &machines {
+        machine.ok("systemctl stop quorated; rm -r /var/lib/quorate/data");
+    }
+    // Each start waits up to 15 s for a cluster.
+    thread::scope(|scope| {
+        for machine in &machines {
+            scope.spawn(|| machine.ok("systemctl start quorated"));
+        }
+    });
+    for machine in &machines {
+        assert_eq!(cluster_id(machine), r#""cluster_id":null"#);
+        machine.ok("grep -q '^QUORATE__CLUSTER__SEEDS=' /etc/quorate/seeds.env");
+    }
+}
+
+#[test]
 fn haproxy_follows_the_primary_of_two_machines_with_a_witness() {
     let zones = "--zone n1=a,n2=b,n3=c";
     let Some(site) = Site::new(&format!("{THREE} --witness n3 --failover {zones}")) else { return };
