@@ -227,7 +227,9 @@ impl World for Cluster {
             )));
         }
         let is_empty = recovered.snapshot.is_none() && recovered.entries.is_empty();
-        if self.settings.disk_ids.of(seat) != before && !was_copy && is_empty {
+        // An older copy may have another id from the start, so there only the node's report counts.
+        let is_new = !was_copy || program.put_aside.is_some();
+        if self.settings.disk_ids.of(seat) != before && is_new && is_empty {
             // Faults that were armed for the old disk do not apply to the new one.
             boot.disk.disarm();
             self.checks.started_on_new_disk(seat, before);
