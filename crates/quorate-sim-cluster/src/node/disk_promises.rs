@@ -25,8 +25,8 @@ pub(crate) struct DiskPromises {
     /// Whether one of these answers shows more than the disk held.
     is_known_old_copy: bool,
     heard: BTreeMap<(Seat, DiskId), PeerMemory>,
-    /// The newest life of each node that sent a rollback check.
-    asked: BTreeMap<Seat, BootEpoch>,
+    /// The newest life of each node that sent a rollback check, and its disk in that life.
+    asked: BTreeMap<Seat, (BootEpoch, DiskId)>,
 }
 
 impl DiskPromises {
@@ -57,8 +57,10 @@ impl DiskPromises {
             self.is_known_old_copy |= !promised.is_contained_in(found);
         }
         if let PeerMessage::Muster(RollbackCheckMessage::Ask { boot }) = message {
-            let newest = self.asked.entry(from).or_insert(*boot);
-            *newest = (*newest).max(*boot);
+            let newest = self.asked.entry(from).or_insert((*boot, disk));
+            if *boot >= newest.0 {
+                *newest = (*boot, disk);
+            }
         }
         if counts && let Some(promise) = promise(message) {
             self.heard.entry((from, disk)).or_default().add(promise);
@@ -84,7 +86,7 @@ impl DiskPromises {
             // A question from an earlier life may arrive late, from a disk that was replaced since.
             // The sender does not use the answer.
             PeerMessage::Muster(RollbackCheckMessage::Tell { boot, .. })
-                if self.asked.get(&to).is_some_and(|newest| newest > boot) =>
+                if self.asked.get(&to).is_some_and(|newest| *newest != (*boot, disk)) =>
             {
                 None
             }
@@ -112,4 +114,39 @@ const fn promise(message: &PeerMessage) -> Option<PeerMemory> {
         _ => return None,
     };
     Some(PeerMemory { term, voted, held })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::{Configuration, LogId, Term};
+
+    use super::*;
+
+    const LEADER: Seat = Seat(1);
+    const OLD_DISK: DiskId = DiskId(2);
+    const CURRENT_DISK: DiskId = DiskId(7);
+
+    /// The breach of a node that follows the leader on its current disk, gets a question from `disk`, and remembers nothing.
+    fn breach_of_empty_answer(disk: DiskId) -> Option<String> {
+        let boot = BootEpoch(3);
+        let mut promises = DiskPromises::new(BootEpoch(7), None);
+        let heartbeat = Vote::Heartbeat { term: Term(269), held: LogIndex(2480) };
+        promises.hear(LEADER, CURRENT_DISK, &PeerMessage::Election(heartbeat), true);
+        let question = PeerMessage::Muster(RollbackCheckMessage::Ask { boot });
+        promises.hear(LEADER, disk, &question, disk == CURRENT_DISK);
+        let answer = PeerMessage::Muster(RollbackCheckMessage::Tell {
+            boot,
+            promised: PeerMemory::default(),
+            tip: LogId::ZERO,
+            configuration: Configuration::default(),
+        });
+        promises.breach(LEADER, CURRENT_DISK, &answer)
+    }
+
+    /// Seed 1799144491502831: the network repeats a question after its disk was replaced and its receiver has restarted.
+    #[test]
+    fn an_answer_owes_only_the_promises_of_the_disk_that_asked() {
+        assert_eq!(breach_of_empty_answer(OLD_DISK), None);
+        assert!(breach_of_empty_answer(CURRENT_DISK).is_some());
+    }
 }
