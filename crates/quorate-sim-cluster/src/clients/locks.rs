@@ -269,7 +269,7 @@ impl LockClients {
         if !has_answer || step == Step::Wait {
             self.change_seat(number, cx);
         }
-        if is_final && step == Step::Acquire && !is_new && !has_answer {
+        if is_final && !is_new && !has_answer {
             self.back_off(number, cx);
         } else {
             self.go_on(number, is_new, has_answer, checks, cx);
