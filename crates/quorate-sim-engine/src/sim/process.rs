@@ -31,7 +31,8 @@ impl<W: World> Sim<'_, W> {
             seed: self.rngs.boot.next_u64(),
             now: node.clock.show(self.time),
         };
-        if std::mem::take(&mut node.fails_reading) {
+        // A start on an empty disk reads nothing, so the fault would strike some later read instead.
+        if std::mem::take(&mut node.fails_reading) && node.disk.used() > 0 {
             node.disk.inject(quorate_storage::Fault::ReadFails);
         }
         if self.keeps_images {
