@@ -202,6 +202,9 @@ fn after_their_first_backup_machines_that_lose_all_data_create_no_cluster() {
     for machine in &machines {
         machine.ok("systemctl start quorate-backup");
     }
+    // The file is optional, because the configuration has the seeds too.
+    machines[0].ok("mv /etc/quorate/seeds.env /etc/away
+        systemctl start quorate-backup && mv /etc/away /etc/quorate/seeds.env");
     for machine in &machines {
         machine.ok("systemctl stop quorated; rm -r /var/lib/quorate/data");
     }
