@@ -1,6 +1,6 @@
 //! The state of a simulated disk: files, names, injected faults, counters.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use quorate_core::Rng;
@@ -224,16 +224,13 @@ impl State {
 
     /// Removes files without a name, unless a crash can bring their name back.
     fn collect(&mut self) {
-        let names = &self.names;
-        let durable = &self.durable_names;
-        let changes = &self.changes;
-        self.inodes.retain(|inode, _| {
-            let created = |change: &NameChange| {
-                matches!(change, NameChange::Create(_, created) if created == inode)
-            };
-            names.values().chain(durable.values()).any(|known| known == inode)
-                || changes.iter().any(created)
+        let created = self.changes.iter().filter_map(|change| match change {
+            NameChange::Create(_, inode) => Some(inode),
+            NameChange::Rename(..) | NameChange::Remove(_) => None,
         });
+        let named = self.names.values().chain(self.durable_names.values());
+        let reachable: BTreeSet<&u64> = named.chain(created).collect();
+        self.inodes.retain(|inode, _| reachable.contains(inode));
     }
 }
 
