@@ -117,6 +117,9 @@ const MILLISECOND: u64 = 1_000_000;
 const MAX_AGE_MS: u64 = 200;
 /// How often a client tries to open a session before it goes on without one.
 const OPEN_TRIES_MAX: u32 = 5;
+/// How many rolled-back writes a client submits again at once. They may be rolled back again, so without a limit
+/// their number could grow with each new leader.
+const RESUBMITTED_MAX: usize = 50;
 /// The number of `open` among the kinds of operations.
 const OPEN_KIND: usize = KINDS.len() - 1;
 
@@ -597,9 +600,11 @@ impl Clients {
         self.send_follow_up(Request::Rejected { settled: None }, 1_000, cx);
     }
 
-    /// Submits rolled-back writes again through random nodes, some of them twice.
+    /// Submits the newest rolled-back writes again through random nodes, some of them twice.
     fn resubmit(&mut self, tails: &[RolledBackEntries], cx: &mut Context<KvRequest>) {
-        for entry in tails.iter().flat_map(|tail| &tail.entries) {
+        let entries = tails.iter().flat_map(|tail| &tail.entries);
+        let older = entries.clone().count().saturating_sub(RESUBMITTED_MAX);
+        for entry in entries.skip(older) {
             let Payload::Command(bytes) = &entry.payload else { continue };
             let Ok(Command { tag, op }) = quorate_wire::decode(bytes) else { continue };
             cx.mark("a rolled-back write was submitted again");

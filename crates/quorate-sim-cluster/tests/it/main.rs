@@ -31,6 +31,13 @@ fn seeds(profile: &Profile, range: std::ops::Range<u64>) -> Summary {
     run_seeds(profile, || range.next(), tell)
 }
 
+/// In this run, a slow cluster often changes its leader, so the writes that clients submit again are rolled back again.
+#[test]
+fn resubmitted_writes_do_not_multiply() {
+    let profile = Profile { events_max: 600_000, ..Profile::long() };
+    assert!(tell(&run_seed(1_799_150_085_664_277, &profile)));
+}
+
 #[test]
 fn invariants_hold_without_faults() {
     let summary = seeds(&Profile::fair(), 0..20);
