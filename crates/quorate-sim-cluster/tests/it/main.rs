@@ -38,6 +38,12 @@ fn resubmitted_writes_do_not_multiply() {
     assert!(tell(&run_seed(1_799_150_085_664_277, &profile)));
 }
 
+/// In this run, the leader's only follower lacks 2,600 entries when the faults end, and copies 90 of them per second.
+#[test]
+fn a_follower_with_tiny_batches_has_time_to_catch_up() {
+    assert!(tell(&run_seed(1_799_157_536_219_087, &Profile::long())));
+}
+
 #[test]
 fn invariants_hold_without_faults() {
     let summary = seeds(&Profile::fair(), 0..20);
