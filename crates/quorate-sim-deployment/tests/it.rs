@@ -116,6 +116,14 @@ fn i2_a_slow_network_excuses_no_rollout_that_loses_the_cluster() {
     assert!(survey.violations.iter().any(|it| it.invariant.contains(LOSS)), "{}", survey.run);
 }
 
+/// The only two pods with data stop while a round trip takes 500 ms, so that no leader lasts until their stops time out.
+#[test]
+fn i2_a_network_that_is_too_slow_for_a_leader_cuts_the_members_off() {
+    let plan = Plan::from_toml(include_str!("plans/too-slow-for-a-leader.toml")).unwrap();
+    let survey = product::survey(&plan);
+    assert_eq!(survey.violations, [], "{}", survey.run);
+}
+
 #[test]
 fn i2_a_fault_after_the_loss_is_no_excuse() {
     let plan = product::plan(0, &[]);

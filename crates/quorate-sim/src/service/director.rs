@@ -4,7 +4,7 @@ use std::any::Any;
 use std::time::Duration;
 
 use quorate_sim_engine::internal::Order;
-use quorate_sim_engine::{Fault, PartitionShape, Seat, SeatSet};
+use quorate_sim_engine::{Fault, Latency, PartitionShape, Seat, SeatSet};
 
 /// An outside world that decides which processes run. Only the clients start by themselves.
 ///
@@ -29,7 +29,7 @@ pub struct Stage<'a> {
     /// Whether a fault of the plan is in effect.
     pub has_fault: bool,
     /// The groups of processes that such a fault cuts off from the others. A process that is paused, or whose disk hangs,
-    /// is a group of its own.
+    /// is a group of its own. So is one whose round trips take longer than the default election timeout.
     pub cut_off: &'a [SeatSet],
     /// Whether the faults of the plan are over.
     pub is_calm: bool,
@@ -49,8 +49,26 @@ pub(super) fn groups_cut_off(fault: &Fault, target: Option<Seat>, all: SeatSet) 
         | Fault::Pause { .. }
         | Fault::Suspend { .. }
         | Fault::Stall { .. } => target.into_iter().map(SeatSet::only).collect(),
+        Fault::Delay { from, to, latency, .. } | Fault::SlowLink { from, to, latency } => {
+            let slow_both_ways = from.within(to);
+            let is_too_slow = slow_both_ways.len() > 1 && exceeds_election_timeout(latency);
+            slow_both_ways.iter().filter(|_| is_too_slow).map(SeatSet::only).collect()
+        }
         _ => Vec::new(),
     }
+}
+
+/// Whether the mean round trip breaks the limit that `docs/guides/leadership.md` states.
+fn exceeds_election_timeout(latency: Latency) -> bool {
+    let mean = match latency {
+        Latency::Exponential { low, mean } => Duration::from_nanos(low.saturating_add(mean)),
+        Latency::Bimodal { fast, slow, chance } => {
+            let share = f64::from(chance.min(1_000_000)) / 1e6;
+            Duration::from_nanos(fast).mul_f64(1.0 - share)
+                + Duration::from_nanos(slow).mul_f64(share)
+        }
+    };
+    mean * 2 > quorate_election::Config::steady().election_min
 }
 
 /// What a [`Director`] wants.
@@ -69,4 +87,28 @@ pub(super) type AsDirector = fn(&mut dyn Any) -> &mut dyn Director;
 
 pub(super) fn as_director<S: Director + 'static>(outside: &mut dyn Any) -> &mut dyn Director {
     outside.downcast_mut::<S>().expect("a simulation has one type of outside world")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MILLISECOND: u64 = 1_000_000;
+
+    #[test]
+    fn a_delay_cuts_off_only_if_a_round_trip_exceeds_270_ms() {
+        let all = SeatSet::first(3);
+        let groups = |from, latency| {
+            groups_cut_off(&Fault::SlowLink { from, to: all, latency }, None, all).len()
+        };
+        let exponential =
+            |mean| Latency::Exponential { low: 35 * MILLISECOND, mean: mean * MILLISECOND };
+        let bimodal =
+            |chance| Latency::Bimodal { fast: 20 * MILLISECOND, slow: 1_000 * MILLISECOND, chance };
+        assert_eq!(groups(all, exponential(100)), 0);
+        assert_eq!(groups(all, exponential(101)), 3);
+        assert_eq!(groups(all, bimodal(110_000)), 0);
+        assert_eq!(groups(all, bimodal(120_000)), 3);
+        assert_eq!(groups(SeatSet::first(1), exponential(200)), 0);
+    }
 }
