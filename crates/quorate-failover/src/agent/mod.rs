@@ -19,6 +19,9 @@ use crate::io::{Input, Lock, Output, Reply};
 use crate::record::Record;
 use crate::view::View;
 
+/// During a takeover, an election or another node's write often fails a call. A long lease must not prolong that gap.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
+
 /// Makes this node the primary when it is its turn, as a [`Machine`] that emits calls of a lock service.
 ///
 /// There is no coordinator: each node runs one agent, and the lock decides between them.
@@ -191,9 +194,26 @@ impl Agent {
         (!own.is_eligible && self.config.role != FailoverRole::Standby).then_some(&own.cause)
     }
 
-    /// A tenth of an interval: the pause before a call is repeated, and between two ranks.
+    /// A tenth of an interval: the pause between two ranks, and before a renewal is sent again.
     fn step_time(&self) -> Duration {
         self.config.policy.health_check_interval / 10
+    }
+
+    /// The pause before the next read or the next attempt to acquire a lock, if the last one has failed.
+    fn retry_pause(&self) -> Duration {
+        self.step_time().min(RETRY_PAUSE_MAX)
+    }
+
+    /// How long the next read waits for a change. A failed write is repeated only after that read, and no change may
+    /// follow it.
+    fn look_wait(&self) -> Duration {
+        let interval = self.config.policy.health_check_interval;
+        let is_taking_over = matches!(self.phase, Phase::Acquiring | Phase::Confirming { .. });
+        if is_taking_over || self.write != Write::Seen {
+            interval.min(RETRY_PAUSE_MAX)
+        } else {
+            interval
+        }
     }
 
     /// Whether this node could become primary now.
@@ -223,7 +243,7 @@ impl Agent {
 
     fn seen(&mut self, now: Instant, reply: Reply<Box<View>>) {
         let Some(view) = reply else {
-            self.look_at = Some(now + self.step_time());
+            self.look_at = Some(now + self.retry_pause());
             return;
         };
         self.look_at = Some(now);
@@ -265,7 +285,6 @@ impl Agent {
         reply: Reply<Option<FencingToken>>,
     ) {
         let interval = self.config.policy.health_check_interval;
-        let retry = self.step_time();
         let held = |ticket, interval, retry| {
             let retry = if mutant!("extension-without-retry") { interval } else { retry };
             let lease =
@@ -276,19 +295,19 @@ impl Agent {
             Lock::Primary => {
                 self.phase = match reply.flatten() {
                     Some(ticket) => Phase::Confirming {
-                        held: held(ticket, interval / 2, retry),
+                        held: held(ticket, interval / 2, self.step_time()),
                         is_recorded: false,
                         renewals: RenewalCount::new(sent, interval / 2),
                     },
                     None => Phase::Waiting,
                 };
-                self.retry_at = now + retry;
+                self.retry_at = now + self.retry_pause();
             }
             Lock::Ready => {
                 self.ready = match reply.flatten() {
                     // Every candidate has such a lock, so frequent retries would add to the load of a slow store.
                     Some(ticket) => Ready::Yes(held(ticket, interval, interval / 2)),
-                    None => Ready::No(now + retry),
+                    None => Ready::No(now + self.retry_pause()),
                 };
             }
         }
@@ -315,7 +334,7 @@ impl Agent {
         self.change_record(now, out);
         if self.look_at.is_some_and(|at| at <= now) {
             let seen = self.view.as_ref().map_or(0, |view| view.seen);
-            out.push(Output::Look { seen, wait: self.config.policy.health_check_interval });
+            out.push(Output::Look { seen, wait: self.look_wait() });
             self.look_at = None;
         }
         self.deadline = self.next_deadline(now);

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use quorate_core::internal::reserved_names;
 use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
 use quorate_lock::internal::{ChangeHints, extend_lock};
+use quorate_lock::repeat;
 use tokio::time::Instant;
 
 use crate::io::{Input, Lock, Output};
@@ -102,7 +103,13 @@ impl<S: LockService> Group<S> {
         lease: Duration,
         ticket: FencingToken,
     ) -> Result<(), Unanswered> {
-        within(lease / 2, self.service.release(&self.name_of(lock, node), ticket)).await
+        let name = self.name_of(lock, node);
+        let repeat_for = match lock {
+            Lock::Primary => REPEAT_RELEASE_MAX.min(lease / 4),
+            // The agent may already have acquired it again, with the same ticket.
+            Lock::Ready => Duration::ZERO,
+        };
+        within(lease / 2, repeat(repeat_for, || self.service.release(&name, ticket))).await
     }
 
     /// Waits for a change after `seen`, but not longer than `wait`. Then reads the record and the locks.
@@ -182,7 +189,7 @@ fn split<T>(answer: Result<T, Unanswered>) -> (Option<T>, Option<Unanswered>) {
     }
 }
 
-async fn within<T>(
+pub(super) async fn within<T>(
     time: Duration,
     answer: impl Future<Output = Result<T, Unanswered>>,
 ) -> Result<T, Unanswered> {
@@ -215,3 +222,6 @@ const ROUND_TRIPS_MAX: u32 = 8;
 
 /// A candidate that stays costs only reads and at worst a lease, so its removal must not hold up a shutdown.
 const WITHDRAW_MAX: Duration = Duration::from_secs(2);
+
+/// Long enough for an election. A role that isn't released stays vacant for the rest of its lease.
+const REPEAT_RELEASE_MAX: Duration = Duration::from_secs(3);

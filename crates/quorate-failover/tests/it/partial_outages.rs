@@ -47,6 +47,33 @@ fn a_secondary_takes_over_although_every_wait_fails_or_hangs() {
 }
 
 #[test]
+fn a_stopping_primary_repeats_a_failed_release() {
+    in_simulated_time(async {
+        let locks = MemoryLocks::new();
+        let id = |name: &str| NodeId::new(name).unwrap();
+        let options = |role| FailoverOptions { role, ..FailoverOptions::default() };
+        let failures_left = Arc::new(AtomicU32::new(0));
+        let left = Arc::clone(&failures_left);
+        let store = FaultyStore::new(locks.clone(), move |call| {
+            let count_down = || left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+            (call == Call::Release && count_down().is_ok()).then(throttled)
+        });
+        let a = Failover::start(store, id("a"), options(FailoverRole::Primary)).unwrap();
+        let b = Failover::start(locks, id("b"), options(FailoverRole::Secondary)).unwrap();
+        let primary = a.primary().await.unwrap();
+        assert!(timeout(Duration::from_secs(2), b.primary()).await.is_err());
+
+        failures_left.store(2, Relaxed);
+        tokio::join!(a.stop(), async {
+            primary.ends().await;
+            drop(primary);
+        });
+        assert_eq!(failures_left.load(Relaxed), 0);
+        assert_eq!(b.status().await.unwrap().primary_node, None);
+    });
+}
+
+#[test]
 fn a_command_reports_why_it_could_not_be_written() {
     for error in [Unanswered::Refused, Unanswered::Unknown] {
         in_simulated_time(async {

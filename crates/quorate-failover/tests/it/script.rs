@@ -28,7 +28,11 @@ pub(crate) struct Script {
 
 impl Script {
     pub(crate) fn new(role: FailoverRole, view: View) -> Self {
-        let agent = Agent::new(config(role), Instant::ZERO);
+        Self::with_config(config(role), view)
+    }
+
+    pub(crate) fn with_config(config: AgentConfig, view: View) -> Self {
+        let agent = Agent::new(config, Instant::ZERO);
         let mut script =
             Self { agent, now: Instant::ZERO, view, refuses_writes: false, told: Vec::new() };
         script.tell(Input::Wanted(true));

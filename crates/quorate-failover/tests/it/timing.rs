@@ -6,7 +6,7 @@ use quorate_core::{FencingToken, Instant};
 use quorate_failover::{ChangeKind, FailoverRole, Holder, Input, Lock, Output, View};
 use serde_json::json;
 
-use crate::script::{LEASE, SHORT, Script, edit, node};
+use crate::script::{LEASE, SHORT, Script, config, edit, node};
 
 /// The time between two views of [`Script::run`].
 const LOOK: Duration = Duration::from_millis(100);
@@ -159,6 +159,51 @@ fn failed_calls_are_repeated_after_a_pause() {
     assert_eq!(script.outputs(Input::Locked { lock, sent, reply: None }), []);
     assert!(attempt(script.wake(), lock).is_some());
     assert_eq!(script.now, Instant::from_millis(400));
+}
+
+/// A home in a new cluster, with an interval of 200 s.
+fn with_long_interval() -> Script {
+    let mut config = config(FailoverRole::Primary);
+    config.policy.health_check_interval = Duration::from_secs(200);
+    Script::with_config(config, View::default())
+}
+
+/// The write may lose against another node's, which the view already shows. No further change then ends the wait.
+#[test]
+fn a_long_interval_does_not_delay_the_view_after_a_write() {
+    let wait = |script: &mut Script| match script.outputs(script.seen()).pop() {
+        Some(Output::Look { wait, .. }) => wait.as_secs(),
+        other => panic!("{other:?}"),
+    };
+    let mut script = with_long_interval();
+    assert_eq!(wait(&mut script), 1, "the registration is in flight");
+
+    let mut script = with_long_interval();
+    script.run(SHORT);
+    assert_eq!(wait(&mut script), 200, "the primary has nothing to write");
+
+    script.tell(Input::Finished);
+    script.now += Duration::from_secs(1);
+    script.tell(Input::Wanted(true));
+    assert_eq!(wait(&mut script), 1, "the epoch is written as soon as the lock is granted");
+}
+
+#[test]
+fn a_long_interval_does_not_delay_the_repetition_of_a_failed_call() {
+    let mut script = with_long_interval();
+    script.run(SHORT);
+    assert_eq!(script.outputs(Input::Seen(None)), []);
+    assert!(matches!(script.wake()[..], [Output::Look { .. }]));
+    assert_eq!(script.now, Instant::from_millis(1_300));
+
+    script.tell(Input::Finished);
+    script.now += Duration::from_secs(1);
+    script.tell(Input::Wanted(true));
+    let lock = Lock::Primary;
+    assert!(attempt(script.outputs(script.seen()), lock).is_some());
+    assert_eq!(script.outputs(Input::Locked { lock, sent: script.now, reply: None }), []);
+    assert!(attempt(script.wake(), lock).is_some());
+    assert_eq!(script.now, Instant::from_millis(3_300));
 }
 
 #[test]
