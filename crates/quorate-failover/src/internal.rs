@@ -7,4 +7,4 @@ pub use crate::running::record_key;
 #[cfg(feature = "tokio")]
 pub use crate::running::switchover::stop_for_restart;
 #[cfg(feature = "tokio")]
-pub use crate::running::{Host, handover_of, start_on};
+pub use crate::running::{Host, handover_of, role_holder, start_on};

@@ -147,6 +147,26 @@ class Failover(ManagedCase):
         await self.terminate(n1)
         await n2.until("failover.is_primary")
 
+    async def test_sigterm_waits_for_an_election_to_hand_the_role_over(self):
+        members = await self.members(FAILOVER_HEALTH_CHECK_INTERVAL=200)
+        await everywhere(members, "cluster.enable()")
+        name = await members[0].until("(await cluster.get_cluster_info())['leader_node']")
+        primary, secondary, leader = sorted(members, key=lambda member: member.name == name)
+        await self.enable([primary, secondary], "PRIMARY SECONDARY")
+        await leader.kill()
+        await self.terminate(primary)
+        await leader.start()
+        await leader("cluster.enable()")
+        await secondary.until("failover.is_primary")
+
+    async def test_sigterm_ends_an_idle_program_whichever_thread_receives_it(self):
+        node, *_ = members = await self.members(**POLICY)
+        await self.enable(members, "PRIMARY SECONDARY STANDBY")
+        await node("bool(signal := __import__('signal'))")
+        # A log line of the start would wake the event loop.
+        await node("threading.Timer(3, signal.raise_signal, [signal.SIGTERM]).start()")
+        self.assertEqual(await soon(node.program.process.wait()), -signal.SIGTERM)
+
     async def terminate(self, member):
         member.program.process.send_signal(signal.SIGTERM)
         self.assertEqual(await soon(member.program.process.wait()), -signal.SIGTERM)

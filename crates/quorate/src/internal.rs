@@ -2,6 +2,7 @@
 #![doc(hidden)]
 
 pub use quorate_config::internal::{api_options, parse_duration};
+pub use quorate_failover::internal::role_holder;
 pub use quorate_offline::internal::{BackupFile, backup_file};
 pub use quorate_tokio::internal::DurationHistogram;
 

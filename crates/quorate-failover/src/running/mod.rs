@@ -22,7 +22,7 @@ use quorate_lock::Lock;
 use tokio::sync::{mpsc, oneshot};
 
 pub use self::host::Host;
-use self::lock_service_calls::Group;
+use self::lock_service_calls::{Group, within};
 pub use self::move_error::MoveError;
 use self::task::{Command, Granted, Task};
 use crate::agent::Agent;
@@ -182,11 +182,13 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// [`Unanswered::Stopped`] if this node or the lock service has stopped, and [`Unanswered::Refused`] if
     /// failover is off.
     pub async fn status(&self) -> Result<FailoverStatus, Unanswered> {
+        let view = self.current_view().await.ok();
+        self.status_in(view.map(Box::new)).await
+    }
+
+    async fn current_view(&self) -> Result<View, Unanswered> {
         let group = self.group().await?;
-        let wait = STATUS_MAX.min(self.lease / 3);
-        let view = tokio::time::timeout(wait, group.look(0, Duration::ZERO)).await;
-        let fresh = view.ok().and_then(Result::ok).map(Box::new);
-        self.status_in(fresh).await
+        within(STATUS_MAX.min(self.lease / 3), group.look(0, Duration::ZERO)).await
     }
 
     /// The state of failover as this node has last seen it, for probes that need a response at once. It is up to one
@@ -255,6 +257,15 @@ pub fn start_on<S: LockService + Clone + 'static>(
 #[must_use]
 pub const fn handover_of<S>(failover: &Failover<S>) -> Duration {
     failover.handover
+}
+
+/// The node that holds the lock of the primary. Unlike [`Failover::status`], this fails if the lock service doesn't
+/// respond, so it can confirm a release.
+pub async fn role_holder<S: LockService + Clone + 'static>(
+    failover: &Failover<S>,
+) -> Result<Option<NodeId>, Unanswered> {
+    let view = failover.current_view().await?;
+    Ok(view.holder.and_then(|holder| holder.node()))
 }
 
 /// Tells the task that a caller no longer waits for the role.

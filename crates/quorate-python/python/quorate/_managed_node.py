@@ -1,7 +1,7 @@
 """The one node that the managers share."""
 
 import asyncio
-import json
+import contextlib
 import time
 from collections.abc import Mapping
 from typing import Any
@@ -26,6 +26,9 @@ _ROLE_DELAY = 1.0
 #: How long SIGTERM waits for the release of the role, after the program has had its time.
 _RELEASE_WITHIN = 5.0
 _POLL = 0.02
+
+#: After this long without a leader, SIGTERM assumes that the other nodes have stopped too.
+_ELECTION_WITHIN = 3.0
 
 _FAILOVER_SETTINGS = (
     "FAILOVER_ROLE",
@@ -134,7 +137,7 @@ class ManagedNode:
             return
         role.wind_down()
         end = time.monotonic() + HANDOVER + _RELEASE_WITHIN
-        while time.monotonic() < end and (role.is_working or _is_named_as_primary(node)):
+        while time.monotonic() < end and (role.is_working or _awaits_release(node)):
             time.sleep(_POLL)
 
     async def shutdown(self) -> None:
@@ -275,15 +278,17 @@ class ManagedNode:
             logger.warning("%s", text)
 
 
-def _is_named_as_primary(node: Node) -> bool:
+def _awaits_release(node: Node) -> bool:
+    """Whether this node may still hold the role, and can still release it."""
     try:
         native = node._open_node()
-        if native.leaderless_for() is not None:
+        if (native.leaderless_for() or 0) >= _ELECTION_WITHIN:
             return False
-        status = json.loads(native.failover_status().wait())
-        return bool(status["primary_node"] == node.info().node_id)
+        with contextlib.suppress(Error):
+            return bool(native.holds_role().wait())
+        return not native.is_stopping()
     except Error:
-        return False
+        return False  # The node is closed.
 
 
 def _build(given: dict[str, Any], enabled: dict[str, Any]) -> Node:

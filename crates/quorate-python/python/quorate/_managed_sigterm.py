@@ -1,9 +1,12 @@
 """Lets a program of the managers hand the role over before SIGTERM ends it."""
 
+import asyncio
 import os
 import signal
 import threading
 from collections.abc import Callable
+
+from ._signals import SIGNAL_POLL
 
 
 class Sigterm:
@@ -17,13 +20,19 @@ class Sigterm:
         self._process = os.getpid()
 
     def install(self) -> None:
+        """Call this from the event loop."""
         if _is_main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
             self._process = os.getpid()
             signal.signal(signal.SIGTERM, self._handle)
+            self._keep_waking()
 
     def uninstall(self) -> None:
         if _is_main_thread() and signal.getsignal(signal.SIGTERM) == self._handle:
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+    def _keep_waking(self) -> None:
+        if signal.getsignal(signal.SIGTERM) == self._handle:
+            asyncio.get_running_loop().call_later(SIGNAL_POLL, self._keep_waking)
 
     def _handle(self, number: int, frame: object) -> None:
         # A later handler of the program may call the one that it has replaced.

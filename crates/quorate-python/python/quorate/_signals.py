@@ -11,8 +11,8 @@ from . import _native
 
 _SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
-#: How often `serve` wakes up. Any thread may receive a signal, and Python runs the handler only
-#: when the main thread next does something.
+#: How often an idle main thread wakes up. Any thread may receive a signal, and Python runs the
+#: handler only when the main thread next does something.
 SIGNAL_POLL = 0.25
 
 _listeners: list[Callable[[int], None]] = []

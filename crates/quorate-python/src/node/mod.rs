@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pyo3::prelude::*;
-use quorate::internal::{leaderless_for, reconfigure, set_primary_optional};
+use quorate::internal::{leaderless_for, reconfigure, role_holder, set_primary_optional};
 use quorate::{Check, FailoverError, NodeId, NotReady, Origin};
 use quorate_core::LockService as _;
 use quorate_health::{ComponentType, Recovery};
@@ -205,6 +205,13 @@ impl Node {
     fn failover_status(&self) -> Result<Call, Raise> {
         let failover = self.node.get()?.failover();
         Ok(Call::new(async move { Value::json(&failover.status().await?) }))
+    }
+
+    /// Fails unless the lock service responds within a second.
+    fn holds_role(&self) -> Result<Call, Raise> {
+        let node = self.node.get()?;
+        let (failover, own) = (node.failover(), node.id().clone());
+        Ok(Call::new(async move { Ok(Value::Bool(role_holder(&failover).await? == Some(own))) }))
     }
 
     /// `kind` is `switchover`, `failover` or `failback`.
