@@ -29,7 +29,7 @@ pub struct Stage<'a> {
     /// Whether a fault of the plan is in effect.
     pub has_fault: bool,
     /// The groups of processes that such a fault cuts off from the others. A process that is paused, or whose disk hangs,
-    /// is a group of its own. So is one whose round trips take longer than the default election timeout.
+    /// is a group of its own. So is one whose round trips exceed the default election timeout for 10 s or more.
     pub cut_off: &'a [SeatSet],
     /// Whether the faults of the plan are over.
     pub is_calm: bool,
@@ -51,12 +51,17 @@ pub(super) fn groups_cut_off(fault: &Fault, target: Option<Seat>, all: SeatSet) 
         | Fault::Stall { .. } => target.into_iter().map(SeatSet::only).collect(),
         Fault::Delay { from, to, latency, .. } | Fault::SlowLink { from, to, latency } => {
             let slow_both_ways = from.within(to);
-            let is_too_slow = slow_both_ways.len() > 1 && exceeds_election_timeout(latency);
+            let is_lasting = fault.lasting().is_none_or(|time| time >= LASTING_DELAY);
+            let is_too_slow =
+                is_lasting && slow_both_ways.len() > 1 && exceeds_election_timeout(latency);
             slow_both_ways.iter().filter(|_| is_too_slow).map(SeatSet::only).collect()
         }
         _ => Vec::new(),
     }
 }
+
+/// In nanoseconds. A shorter delay leaves a stopping node at least half of its `leave_timeout`.
+const LASTING_DELAY: u64 = 10_000_000_000;
 
 /// Whether the mean round trip breaks the limit that `docs/guides/leadership.md` states.
 fn exceeds_election_timeout(latency: Latency) -> bool {
@@ -110,5 +115,15 @@ mod tests {
         assert_eq!(groups(all, bimodal(110_000)), 0);
         assert_eq!(groups(all, bimodal(120_000)), 3);
         assert_eq!(groups(SeatSet::first(1), exponential(200)), 0);
+    }
+
+    #[test]
+    fn a_delay_cuts_off_only_if_it_lasts_10_s() {
+        let all = SeatSet::first(3);
+        let latency = Latency::Exponential { low: 0, mean: 1_000 * MILLISECOND };
+        for (millis, groups) in [(9_999, 0), (10_000, 3)] {
+            let delay = Fault::Delay { from: all, to: all, latency, lasting: millis * MILLISECOND };
+            assert_eq!(groups_cut_off(&delay, None, all).len(), groups);
+        }
     }
 }

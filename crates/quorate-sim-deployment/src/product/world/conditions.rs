@@ -78,7 +78,7 @@ impl Conditions {
     }
 
     /// Whether the loss of a member may have cost the majority or the data in an outage that began at `time`. Nothing
-    /// else excuses that: neither delays within the election timeout, nor lost packets, nor any number of graceful stops.
+    /// else excuses that: neither brief or small delays, nor lost packets, nor any number of graceful stops.
     pub(crate) fn has_lost_member_since(&self, time: Duration) -> bool {
         self.member_lost_at.is_some_and(|at| at + AFTERMATH > time)
     }
