@@ -167,6 +167,33 @@ class Failover(ManagedCase):
         await node("threading.Timer(3, signal.raise_signal, [signal.SIGTERM]).start()")
         self.assertEqual(await soon(node.program.process.wait()), -signal.SIGTERM)
 
+    async def test_sigterm_ends_an_idle_program_in_its_second_event_loop(self):
+        source = """
+            import signal
+            from quorate.managers import *
+            configure({"CLUSTER_PORT": port})
+            enable = FailoverManager.get_instance().enable
+            async def idle():
+                await enable()
+                # No log line wakes the event loop.
+                loop = asyncio.get_running_loop()
+                loop.remove_reader(quorate._bridge._dispatcher_of(loop).queue.fileno())
+                threading.Timer(0.5, signal.raise_signal, [signal.SIGTERM]).start()
+                await asyncio.Event().wait()
+            asyncio.run(enable())
+            asyncio.run(idle())
+        """
+        program = await self.program(source, port=int(address().partition(":")[2]))
+        self.assertEqual(await soon(program.process.wait()), -signal.SIGTERM)
+
+    async def test_sigterm_ends_a_secondary_without_waiting_for_a_leader(self):
+        n1, n2, n3 = members = await self.members(**POLICY)
+        await self.enable(members, "PRIMARY SECONDARY STANDBY")
+        # Waits that no test could sit out.
+        await n2("vars(quorate._managed_node).update(_ELECTION_WITHIN=600, _RELEASE_WITHIN=600)")
+        await asyncio.gather(n1.kill(), n3.kill())
+        await self.terminate(n2)
+
     async def terminate(self, member):
         member.program.process.send_signal(signal.SIGTERM)
         self.assertEqual(await soon(member.program.process.wait()), -signal.SIGTERM)

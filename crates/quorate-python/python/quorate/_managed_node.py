@@ -27,7 +27,7 @@ _ROLE_DELAY = 1.0
 _RELEASE_WITHIN = 5.0
 _POLL = 0.02
 
-#: After this long without a leader, SIGTERM assumes that the other nodes have stopped too.
+#: After this long without a leader, a terminated primary assumes that the other nodes have stopped too.
 _ELECTION_WITHIN = 3.0
 
 _FAILOVER_SETTINGS = (
@@ -135,9 +135,10 @@ class ManagedNode:
         node, role = self._running, self._role
         if node is None or role is None:
             return
+        election = _ELECTION_WITHIN if role.is_working else 0
         role.wind_down()
         end = time.monotonic() + HANDOVER + _RELEASE_WITHIN
-        while time.monotonic() < end and (role.is_working or _awaits_release(node)):
+        while time.monotonic() < end and (role.is_working or _awaits_release(node, election)):
             time.sleep(_POLL)
 
     async def shutdown(self) -> None:
@@ -201,6 +202,7 @@ class ManagedNode:
         loop = asyncio.get_running_loop()
         if self._loop is None or self._loop is not loop and not self._loop.is_running():
             self._loop = loop
+            self._sigterm.keep_waking()
             if self._running:
                 self._start_checks()
 
@@ -278,11 +280,11 @@ class ManagedNode:
             logger.warning("%s", text)
 
 
-def _awaits_release(node: Node) -> bool:
-    """Whether this node may still hold the role, and can still release it."""
+def _awaits_release(node: Node, election: float) -> bool:
+    """Whether this node may still hold the role, and can release it after at most `election`."""
     try:
         native = node._open_node()
-        if (native.leaderless_for() or 0) >= _ELECTION_WITHIN:
+        if (native.leaderless_for() or 0) > election:
             return False
         with contextlib.suppress(Error):
             return bool(native.holds_role().wait())

@@ -24,15 +24,16 @@ class Sigterm:
         if _is_main_thread() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
             self._process = os.getpid()
             signal.signal(signal.SIGTERM, self._handle)
-            self._keep_waking()
+            self.keep_waking()
 
     def uninstall(self) -> None:
         if _is_main_thread() and signal.getsignal(signal.SIGTERM) == self._handle:
             signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
-    def _keep_waking(self) -> None:
+    def keep_waking(self) -> None:
+        """Wakes the running event loop regularly, so that the handler runs even if it is idle."""
         if signal.getsignal(signal.SIGTERM) == self._handle:
-            asyncio.get_running_loop().call_later(SIGNAL_POLL, self._keep_waking)
+            asyncio.get_running_loop().call_later(SIGNAL_POLL, self.keep_waking)
 
     def _handle(self, number: int, frame: object) -> None:
         # A later handler of the program may call the one that it has replaced.
