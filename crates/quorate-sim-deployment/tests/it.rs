@@ -139,6 +139,14 @@ fn i2_a_fault_after_the_loss_is_no_excuse() {
     assert!(lines.nth(1).is_some_and(|line| line.contains(LOSS)), "{}", survey.run);
 }
 
+/// The first change that a restarted pod sees is the last transaction of a crashed client, which took effect 3 s late.
+#[test]
+fn i3_a_late_transaction_after_a_gap_is_no_missed_change() {
+    let plan = Plan::from_toml(include_str!("plans/late-transaction-after-a-gap.toml")).unwrap();
+    let survey = product::survey(&plan);
+    assert_eq!(survey.violations, [], "{}", survey.run);
+}
+
 #[test]
 #[ignore = "slow"]
 fn i3_a_false_read_is_found() {

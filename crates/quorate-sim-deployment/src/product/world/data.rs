@@ -221,8 +221,12 @@ impl Data {
         next: u64,
         findings: &mut Findings,
     ) {
-        let mut later = self.ledger(cluster).transactions.range(highest + 1..);
-        if let Some(skipped) = later.next().filter(|number| **number < next) {
+        let acknowledged = &self.ledger(cluster).transactions;
+        // A transaction with an unknown outcome may take effect after later ones, which a gap may have covered.
+        if acknowledged.contains(&highest)
+            && let Some(skipped) = acknowledged.range(highest + 1..).next()
+            && *skipped < next
+        {
             let detail = format_args!("the transaction {skipped} is missing");
             findings.violate(Invariant::TrueReads, "a watch reports each change or a gap", detail);
         }
