@@ -34,7 +34,7 @@ impl<L: Link> State<L> {
     }
 }
 
-/// As [`State::compare_and_swap`], but a key without a deadline gets `ttl`.
+/// As [`State::compare_and_swap`], but the key gets `ttl` if the swap creates it.
 pub async fn swap_with_ttl<L: Link>(
     state: &State<L>,
     key: Bytes,

@@ -8,6 +8,7 @@ use quorate_core::{ClusterTime, FencingToken, LogId, Term, millis};
 use serde::{Deserialize, Serialize};
 
 use super::item::Revision;
+use super::limits::check_key_ttl;
 use super::lock_op::LockOp;
 use super::reply::Rejection;
 use super::state_machine::StateMachineOp;
@@ -252,12 +253,17 @@ pub fn set_op(key: Bytes, value: Bytes, ttl: Option<Duration>) -> Op {
     }
 }
 
-/// Sets `key` if it is as expected. It keeps its deadline, and otherwise gets `ttl`.
+/// Sets `key` if it is as expected. It gets `ttl` only if the swap creates it, so that an existing key lives as long as
+/// before.
 #[must_use]
 pub fn swap_op(key: Bytes, expected: Expected, value: Bytes, ttl: Option<Duration>) -> Op {
-    match ttl {
-        Some(ttl) => Op::SwapWithTtl { key, expected, value, ttl_ms: millis(ttl) },
-        None => Op::CompareAndSwap { key, expected, new: Some(value) },
+    let creates_key = matches!(expected, Expected::Absent | Expected::Revision(Revision::ZERO));
+    match ttl.map(millis) {
+        // The store rejects an invalid TTL, so that the mistake shows whether or not the key exists.
+        Some(ttl_ms) if creates_key || check_key_ttl(ttl_ms).is_err() => {
+            Op::SwapWithTtl { key, expected, value, ttl_ms }
+        }
+        _ => Op::CompareAndSwap { key, expected, new: Some(value) },
     }
 }
 

@@ -259,7 +259,7 @@ impl Limits {
     }
 }
 
-fn check_key_ttl(ttl_ms: u64) -> Result<(), Rejection> {
+pub(super) fn check_key_ttl(ttl_ms: u64) -> Result<(), Rejection> {
     if (1..=KEY_TTL_MS_MAX).contains(&ttl_ms) { Ok(()) } else { Err(Rejection::KeyTtl) }
 }
 

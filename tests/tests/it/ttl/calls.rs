@@ -57,7 +57,7 @@ async fn each_call_starts_keeps_or_removes_the_deadline(state: &State) -> Result
     // The key's TTL before the call if it exists, the collection's TTL, and the key's TTL afterwards.
     let replaces = [(None, 2, 2), (Some(0), 2, 2), (Some(1), 2, 2), (Some(1), 0, 0)];
     let updates =
-        [(None, 2, 2), (Some(0), 2, 2), (Some(1), 2, 1), (Some(1), 0, 1), (Some(0), 0, 0)];
+        [(None, 2, 2), (Some(0), 2, 0), (Some(1), 2, 1), (Some(1), 0, 1), (Some(0), 0, 0)];
     let creates = [(None, 2, 2), (None, 0, 0)];
     let persists = [(Some(0), 2, 0), (Some(1), 2, 0), (Some(1), 0, 0)];
     for (call, rows) in [
@@ -126,12 +126,13 @@ async fn a_transaction_combines_its_writes_of_one_key(state: &State) -> Result<(
     let update = "tx.update_or_default";
     for (calls, after) in [
         ([("tx.set", 2), (update, 3)], 2),
-        ([("tx.set", 0), (update, 3)], 3),
+        ([("tx.set", 0), (update, 3)], 0),
         ([("tx.delete", 2), (update, 3)], 3),
         ([(update, 2), (update, 0)], 1),
         ([(update, 2), ("tx.set", 0)], 0),
         ([(update, 2), ("tx.persist", 2)], 0),
         ([("tx.persist", 2), (update, 0)], 0),
+        ([("tx.persist", 2), (update, 2)], 0),
     ] {
         codes(state, 1).set("k", &1).await?;
         in_transaction(state, &calls.map(|(call, hours)| (call, codes(state, hours)))).await?;

@@ -30,7 +30,7 @@ fn each_write_takes_a_ttl() {
         (&client, "POST", "/v1/txn", txn, 200, Some(4)),
         (&client, "POST", "/v1/kv/k/cas", swap(5), 200, Some(4)),
         (&client, "PUT", "/v1/kv/k", json!({ "value": "v" }), 200, None),
-        (&client, "POST", "/v1/kv/k/cas", swap(6), 200, Some(6)),
+        (&client, "POST", "/v1/kv/k/cas", swap(6), 200, None),
     ] {
         let response = client.call_with_retry(method, path, Some(&body));
         assert_eq!(
@@ -38,6 +38,13 @@ fn each_write_takes_a_ttl() {
             (status, hours),
             "{path} {body}: {response:?}"
         );
+    }
+    for (key, field, absent) in
+        [("a", "expected", json!(null)), ("b", "expected_revision", json!(0))]
+    {
+        let create = json!({ field: absent, "value": "v", "ttl_ms": 7 * HOUR_MS });
+        client.call_with_retry("POST", &format!("/v1/kv/{key}/cas"), Some(&create));
+        assert_eq!(hours_left(&client, key), Some(7), "{field}");
     }
     assert_eq!(client.call_with_retry("GET", "/v1/ttl/absent", None).1["code"], "key_not_found");
     assert_eq!(client.metric("quorate_expiry_lag_seconds", ""), Some(0.0));

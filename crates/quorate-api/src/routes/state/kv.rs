@@ -1,5 +1,7 @@
 //! `/v1/kv`: reads and writes of the key-value state.
 
+use std::time::Duration;
+
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
@@ -8,6 +10,7 @@ use bytes::Bytes;
 use quorate::{
     ConsistencyLevel, Expected, Found, Item, Op, Query, ReadLevel, Reply, Revision, SessionId,
 };
+use quorate_dist_state::internal::swap_op;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -146,7 +149,7 @@ struct CasBody {
     encoding: Encoding,
     #[serde(default)]
     expected_encoding: Encoding,
-    /// Applies only if the key has no deadline yet.
+    /// Applies only if the swap creates the key.
     ttl_ms: Option<u64>,
 }
 
@@ -398,7 +401,7 @@ pub(crate) async fn compare_and_swap(
     let op = match (new, cas.ttl_ms) {
         (new, None) => Op::CompareAndSwap { key: key.clone(), expected, new },
         (Some(value), Some(ttl_ms)) => {
-            Op::SwapWithTtl { key: key.clone(), expected, value, ttl_ms }
+            swap_op(key.clone(), expected, value, Some(Duration::from_millis(ttl_ms)))
         }
         (None, Some(_)) => return Err(Problem::bad_request(&app, "a delete takes no `ttl_ms`")),
     };

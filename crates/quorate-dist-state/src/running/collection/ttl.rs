@@ -15,12 +15,12 @@ use crate::running::error::Error;
 use crate::running::link::Link;
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
-    /// The same collection, but the keys that it writes expire after `ttl`, also in a transaction.
+    /// The same collection, but the keys that it sets or creates expire after `ttl`, also in a transaction.
     ///
     /// | call | with a TTL | without |
     /// |---|---|---|
     /// | `set`, `create` | starts the TTL | makes the key permanent |
-    /// | `update` and its variants | keeps the deadline, or starts the TTL if there is none | keeps the deadline |
+    /// | `update` and its variants | starts the TTL only if it creates the key | keeps any deadline |
     /// | [`touch`](Self::touch) | restarts the TTL, unless the key is permanent | is rejected |
     /// | [`persist`](Self::persist) | makes the key permanent | makes the key permanent |
     ///

@@ -186,6 +186,53 @@ fn concurrent_touches_share_their_commits_and_undo_no_update() {
     over_both_links!(&[], check);
 }
 
+#[test]
+fn of_concurrent_updates_only_the_one_that_creates_the_key_starts_its_ttl() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let lasting = state.collection::<u32>("count/");
+        let expiring = lasting.clone().with_ttl(Duration::from_secs(60));
+        for (key, first, second) in [("a", &lasting, &expiring), ("b", &expiring, &lasting)] {
+            let (count, _) = tokio::try_join!(
+                first.update_or_default(key, |count| *count += 1),
+                second.update_or_default(key, |count| *count += 1),
+            )?;
+            assert_eq!(count, 1, "the first update creates the key");
+        }
+        assert_eq!(lasting.ttl("a").await?, None);
+        assert!(lasting.ttl("b").await?.is_some());
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+/// The key expires at every point of the update.
+#[test]
+fn an_update_that_races_the_deadline_never_leaves_a_permanent_key() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let counts = &state.collection::<u32>("count/").with_ttl(Duration::from_secs(60));
+        let add = |count: &mut u32| *count += 1;
+        let mut outcomes = BTreeSet::new();
+        for millis in 1..50 {
+            for in_transaction in [false, true] {
+                counts.clone().with_ttl(Duration::from_millis(millis)).set("7", &1).await?;
+                let count = if in_transaction {
+                    state.transact(async |tx| tx.update_or_default(counts, "7", add).await).await?
+                } else {
+                    counts.update_or_default("7", add).await?
+                };
+                sleep(Duration::from_millis(100)).await;
+                let is_new = count == 1;
+                assert_eq!(counts.get("7").await?.is_some(), is_new, "{millis}");
+                assert_eq!(counts.ttl("7").await?.is_some(), is_new, "{millis}");
+                outcomes.insert((in_transaction, is_new));
+            }
+        }
+        assert_eq!(outcomes.len(), 4);
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
 /// The sale keeps the value, and lands at every point of the touch.
 #[test]
 fn a_touch_that_races_the_sale_leaves_the_key_permanent() {

@@ -139,6 +139,10 @@ impl<L: Link, C: Conversion> Flawed<L, C> {
         })
     }
 
+    async fn has_ttl(&self, key: &Bytes) -> bool {
+        matches!(State::over(self.link.clone()).ttl(key).await, Ok(Some(_)))
+    }
+
     async fn drop_timeout_if(&self, defect: Defect, wait: Duration) -> Duration {
         if self.defect == defect || self.defect == Defect::Latency {
             tokio::time::sleep(Duration::from_millis(3)).await;
@@ -220,12 +224,11 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
                 return Err(NotDone::Failed(Failure::Unsupported("a TTL".to_owned())).into());
             }
             (Defect::KeysExpireLate, Op::SetWithTtl { ttl_ms, .. }) => *ttl_ms += 1_000,
-            (Defect::UpdatesRestartTheTtl, Op::SwapWithTtl { key, expected, value, ttl_ms }) => {
-                let op = Op::SetWithTtl {
-                    key: key.clone(),
-                    value: value.clone(),
-                    ttl_ms: *ttl_ms + 60_000,
-                };
+            (
+                Defect::UpdatesRestartTheTtl,
+                Op::CompareAndSwap { key, expected, new: Some(value) },
+            ) if self.has_ttl(key).await => {
+                let op = Op::SetWithTtl { key: key.clone(), value: value.clone(), ttl_ms: 60_000 };
                 self.link.write(Command { tag: None, op }, level, wait).await.map_err(flawed)?;
                 *expected = Expected::Value(value.clone());
             }

@@ -39,7 +39,7 @@ impl<L: Link> BytesTx<L> {
         Ok(())
     }
 
-    /// Changes the value of a loaded key. It keeps its deadline, and otherwise gets `ttl`.
+    /// Changes the value of a loaded key. It gets `ttl` only if this creates it.
     pub fn update(&self, key: &Bytes, value: Bytes, ttl: Option<Duration>) -> Result<(), Error> {
         self.0.admit_key(key, Access::Write)?;
         self.0.workspace()?.update(key, value, ttl);

@@ -24,7 +24,7 @@ pub(super) struct Workspace {
 struct Put {
     value: Bytes,
     ttl: Option<Duration>,
-    /// The revision of the stored item that this updates, and whose deadline it keeps. `None` replaces any item.
+    /// The revision of the stored item that this updates, which keeps its lifetime despite `ttl`. `None` replaces any item.
     updates: Option<Revision>,
 }
 
@@ -90,10 +90,10 @@ impl Workspace {
         self.writes.insert(key.clone(), Some(Put { value, ttl, updates: None }));
     }
 
-    /// Changes the value of a known key. It keeps the deadline that it has after the writes so far, or else gets `ttl`.
+    /// Changes the value of a known key. It gets `ttl` only if it doesn't exist after the writes so far.
     pub(super) fn update(&mut self, key: &Bytes, value: Bytes, ttl: Option<Duration>) {
         let put = match self.writes.get(key) {
-            Some(Some(earlier)) => Put { value, ttl: earlier.ttl.or(ttl), ..*earlier },
+            Some(Some(earlier)) => Put { value, ..*earlier },
             Some(None) => Put { value, ttl, updates: None },
             None => {
                 let updates = self.reads[key].as_ref().map(|item| item.mod_revision);
