@@ -42,8 +42,6 @@
 //!
 //! This crate opens no connection and no file. A `Link` does that: a node, a remote client or PostgreSQL.
 
-#[cfg(feature = "tokio")]
-mod deprecated;
 pub mod internal;
 #[cfg(feature = "tokio")]
 pub mod running;

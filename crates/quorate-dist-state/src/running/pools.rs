@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_lock::internal::ProcessJobs;
 
-use super::collection::unknown_fields::warnings::FieldWarnings;
 use super::contention::claims::Claims;
 use super::contention::turns::Turns;
 use super::lifecycle::{Lifecycle, LifecycleHooks, NoHooks};
@@ -32,7 +31,6 @@ struct Shared {
     turns: Turns,
     claims: Claims,
     next_check: NextCheck,
-    field_warnings: FieldWarnings,
     jobs: ProcessJobs,
 }
 
@@ -81,10 +79,6 @@ impl Pools {
         &self.shared.next_check
     }
 
-    pub(super) fn field_warnings(&self) -> &FieldWarnings {
-        &self.shared.field_warnings
-    }
-
     pub(super) fn updates(&self) -> &UpdateQueues {
         &self.shared.updates
     }
@@ -116,7 +110,6 @@ pub fn new_pools(
         turns: Turns::default(),
         claims: Claims::default(),
         next_check: NextCheck::default(),
-        field_warnings: FieldWarnings::default(),
         jobs: ProcessJobs::default(),
     };
     Pools { lifecycle: Lifecycle::new(steps, hooks), shared: Arc::new(shared), are_spare: false }

@@ -8,7 +8,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
-use super::{Collection, decode};
+use super::Collection;
+use super::encoding::decode;
 use crate::running::error::Error;
 use crate::running::feed::{Feed, FeedItem};
 use crate::running::link::Link;

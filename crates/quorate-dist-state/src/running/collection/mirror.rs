@@ -13,8 +13,9 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
+use super::Collection;
+use super::encoding::check_is_text;
 use super::follower::{Follower, Update, Values, apply};
-use super::{Collection, check_is_text};
 use crate::running::State;
 use crate::running::error::Error;
 use crate::running::lifecycle::Lifecycle;

@@ -3,10 +3,11 @@
 //! This file has the plain reads and writes. Atomic updates, transactions, watches, local caches and service
 //! registration build on them, each in a module of its own.
 
+mod ambiguous_nulls;
+mod encoding;
 pub(super) mod events;
 mod follower;
 pub(crate) mod mirror;
-mod non_finite;
 pub(crate) mod service_registration;
 pub(crate) mod transact;
 mod ttl;
@@ -27,7 +28,7 @@ use quorate_lock::Lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use self::non_finite::has_non_finite_float;
+use self::encoding::{append_json, decode, encode};
 use self::transact::misuse::reject_direct_call;
 use super::error::Error;
 use super::link::Link;
@@ -40,8 +41,8 @@ use super::{State, unexpected};
 /// page of 1,000 keys. Writes are [retried safely](State::with_retries): `Ok` means that a write took effect exactly
 /// once, [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
 ///
-/// JSON reads `Some(())` and `Some(f64::NAN)` back as `None`, and a value nested 128 levels deep can be set but not
-/// read.
+/// A write is [`Rejected`](ErrorKind::Rejected) if its value could not be read back from JSON, for example because it
+/// has a NaN or a `Some(None)`, or is nested 128 levels deep.
 ///
 /// To change several keys atomically, use [`State::transact`]. To let keys expire, use [`with_ttl`](Self::with_ttl).
 ///
@@ -59,7 +60,6 @@ use super::{State, unexpected};
 pub struct Collection<T, L> {
     state: State<L>,
     prefix: Arc<str>,
-    is_strict: bool,
     ttl: Option<Duration>,
     of: PhantomData<fn() -> T>,
 }
@@ -73,13 +73,7 @@ impl<L: Link> State<L> {
     where
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
-        Collection {
-            state: self.with_retries(),
-            prefix: prefix.into(),
-            is_strict: false,
-            ttl: None,
-            of: PhantomData,
-        }
+        Collection { state: self.with_retries(), prefix: prefix.into(), ttl: None, of: PhantomData }
     }
 }
 
@@ -129,7 +123,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// # Errors
     ///
-    /// [`Rejected`](ErrorKind::Rejected) if a NaN or infinity would make the value unreadable.
+    /// [`Rejected`](ErrorKind::Rejected) if the value could not be read back.
     /// After [`Unknown`](ErrorKind::Unknown), the write may have taken effect, or may still do so.
     ///
     /// # Cancel safety
@@ -176,9 +170,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         let mut buffer = Vec::with_capacity(length + USUAL_VALUE_MAX);
         buffer.extend_from_slice(self.prefix.as_bytes());
         buffer.extend_from_slice(key.as_bytes());
-        serde_json::to_writer(&mut buffer, value)
-            .map_err(|error| Error::new(ErrorKind::Rejected, error).at(&buffer[..length]))?;
-        check_floats(&buffer[..length], value, &buffer[length..])?;
+        append_json(&mut buffer, value).map_err(|error| error.at(&buffer[..length]))?;
         let mut value = Bytes::from(buffer);
         Ok((value.split_to(length), value))
     }
@@ -203,63 +195,3 @@ impl<T, L> fmt::Debug for Collection<T, L> {
 
 /// A larger value grows its buffer.
 const USUAL_VALUE_MAX: usize = 512;
-
-fn encode<T: Serialize + DeserializeOwned>(key: &[u8], value: &T) -> Result<Bytes, Error> {
-    let json = serde_json::to_vec(value)
-        .map_err(|error| Error::new(ErrorKind::Rejected, error).at(key))?;
-    check_floats(key, value, &json)?;
-    Ok(json.into())
-}
-
-/// NaN and infinity become `null`, which only an `Option` reads back. One unreadable value would fail every `list`.
-fn check_floats<T: Serialize + DeserializeOwned>(
-    key: &[u8],
-    value: &T,
-    json: &[u8],
-) -> Result<(), Error> {
-    let has_null = str::from_utf8(json).is_ok_and(|json| json.contains("null"));
-    if has_null && has_non_finite_float(value) && serde_json::from_slice::<T>(json).is_err() {
-        let why = "the value has a NaN or infinity, so it could not be read back from JSON: use an `Option` for that number";
-        return Err(Error::new(ErrorKind::Rejected, why).at(key));
-    }
-    Ok(())
-}
-
-fn decode<T: DeserializeOwned>(key: &[u8], value: &[u8]) -> Result<T, Error> {
-    check_is_text(key)?;
-    serde_json::from_slice(value)
-        .map_err(|error| Error::new(ErrorKind::Decode, without_value(&error)).at(key))
-}
-
-/// No call of a collection could reach a key that is not text.
-fn check_is_text(key: &[u8]) -> Result<(), Error> {
-    str::from_utf8(key).map(drop).map_err(|error| Error::new(ErrorKind::Decode, error).at(key))
-}
-
-/// The message of `error` without the stored data that serde quotes, because errors are logged.
-fn without_value(error: &serde_json::Error) -> String {
-    let message = error.to_string();
-    let names_a_field =
-        ["missing field", "duplicate field"].iter().any(|it| message.starts_with(it));
-    if !error.is_data() || names_a_field {
-        return message;
-    }
-    match message.rsplit_once(", expected ") {
-        Some((_, expected)) => format!("expected {expected}"),
-        None => format!("invalid data at line {} column {}", error.line(), error.column()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_decoding_error_says_what_was_expected_but_not_what_is_stored() {
-        let error = decode::<u32>(b"pin/7", br#""secret""#).unwrap_err().to_string();
-        assert!(
-            error.contains("pin/7") && error.contains("expected u32") && !error.contains("secret"),
-            "{error}"
-        );
-    }
-}

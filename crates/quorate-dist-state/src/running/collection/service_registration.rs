@@ -12,7 +12,8 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
-use super::{Collection, encode};
+use super::Collection;
+use super::encoding::encode;
 use crate::running::State;
 use crate::running::error::Error;
 use crate::running::link::{Link, WriteFailure as _};

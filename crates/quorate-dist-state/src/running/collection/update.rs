@@ -4,30 +4,43 @@ use std::convert::Infallible;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _};
 use quorate_kv::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
+use super::Collection;
+use super::encoding::{decode, encode};
 use super::transact::misuse::reject_direct_call;
 use super::unknown_fields::{Versions, with_unknown_fields};
 use super::update_steps::{Changed, Update};
-use super::{Collection, check_floats, decode};
-use crate::deprecated::field_inference::with_inferred_fields;
 use crate::running::error::Error;
 use crate::running::link::Link;
 use crate::running::update_queue::SWAPS_MAX;
 use crate::running::writes::key_field;
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
-    /// The same collection, but an update fails rather than guess where a stored field belongs that `T` doesn't know.
+    /// Changes the value of `key` atomically, and returns the new value.
     ///
-    /// An update keeps such fields at the top level, and in each nested struct that it leaves unchanged in its field or
-    /// array. If it changes, replaces, moves or copies a nested struct that has one, or deletes that struct while changing
-    /// other nested data, it writes nothing and fails as [`Rejected`](ErrorKind::Rejected), with the path of the field.
-    /// To allow such updates, let the struct carry its unknown fields, or declare a field as removed:
+    /// `change` may run several times, even on a value that is never committed. So it should have no side effects, and
+    /// should not panic on an unexpected value; [`try_update`](Self::try_update) lets it refuse instead. `Ok` means that
+    /// exactly one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none.
+    ///
+    /// Concurrent updates of one key in a process share their round trips, but each gets a revision of its own. An
+    /// update that has begun and is no longer polled holds up the others, which then fail as `Contended`. A long outage
+    /// can leave all updates that share a commit `Unknown`.
+    ///
+    /// An update never changes how long a key lives: the collection's [TTL](Self::with_ttl) applies only if the update
+    /// creates the key.
+    ///
+    /// # Fields that `T` doesn't know
+    ///
+    /// An older program must not erase what a newer one has stored. So a field that `change` leaves alone keeps its stored
+    /// text, and unknown fields are kept at the top level, and in each nested struct that stays unchanged in its field or
+    /// array. If `change` edits, replaces, moves or copies a nested struct that has one, or deletes that struct while
+    /// changing other nested data, the update writes nothing, and its error names the field. To allow such updates, let the
+    /// struct carry its unknown fields, or declare a field as removed:
     ///
     /// ```
     /// #[derive(serde::Serialize, serde::Deserialize)]
@@ -46,30 +59,12 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// A `rest` map sorts its keys and rounds integers beyond 64 bits, so don't add an ordered map or a `u128` beside
     /// it.
-    #[must_use]
-    pub const fn strict(mut self) -> Self {
-        self.is_strict = true;
-        self
-    }
-
-    /// Changes the value of `key` atomically, and returns the new value.
-    ///
-    /// `change` may run several times, even on a value that is never committed. So it should have no side effects, and
-    /// should not panic on an unexpected value; [`try_update`](Self::try_update) lets it refuse instead. `Ok` means that
-    /// exactly one of its results was committed, [`Unknown`](ErrorKind::Unknown) at most one, and any other error none.
-    ///
-    /// Concurrent updates of one key in a process share their round trips, but each gets a revision of its own. An
-    /// update that has begun and is no longer polled holds up the others, which then fail as `Contended`. A long outage
-    /// can leave all updates that share a commit `Unknown`.
-    ///
-    /// Fields of the stored JSON that `T` does not know are kept, so that an older program does not erase those of a newer
-    /// one. If `T` has nested structs, make the collection [`strict`](Self::strict). Otherwise an update that changes one
-    /// of them guesses where its unknown fields belong, and logs a warning.
     ///
     /// # Errors
     ///
     /// [`NotFound`](ErrorKind::NotFound), [`Decode`](ErrorKind::Decode), [`Contended`](ErrorKind::Contended) if other
-    /// writers kept the key busy until the deadline, and as [`set`](Self::set).
+    /// writers kept the key busy until the deadline, [`Rejected`](ErrorKind::Rejected) if stored data that `T` doesn't
+    /// know might be lost, and as [`set`](Self::set).
     ///
     /// # Cancel safety
     ///
@@ -122,7 +117,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         );
         let update = Update::new(&self.state, &key, self.ttl, SWAPS_MAX);
         let compute = |stored: Option<&Bytes>, _: &mut Context<'_>| {
-            Poll::Ready(self.changed(&key, stored, missing, &mut change))
+            Poll::Ready(Self::changed(&key, stored, missing, &mut change))
         };
         let result = update.run(compute, &span).instrument(span.clone()).await;
         let outcome = match &result {
@@ -136,7 +131,6 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
 
     /// Runs `change` on the `stored` JSON.
     pub(super) fn changed<E>(
-        &self,
         key: &[u8],
         stored: Option<&Bytes>,
         missing: fn() -> Option<T>,
@@ -150,48 +144,16 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         if let Err(refusal) = change(&mut value) {
             return Ok(Err(refusal));
         }
-        let new = encode_readable(key, &value)?;
+        let new = encode(key, &value)?;
         let versions = || {
             let stored = str::from_utf8(stored?).ok()?;
             Some(Versions { stored, before: before.as_ref()?, after: str::from_utf8(&new).ok()? })
         };
-        let merged = match versions() {
-            Some(versions) => self.merged(key, versions)?,
-            None => None,
-        };
+        let Some(versions) = versions() else { return Ok(Ok((value, new))) };
+        let merged = with_unknown_fields::<T>(versions)
+            .map_err(|undecided| Error::new(ErrorKind::Rejected, undecided))?;
         Ok(Ok((value, merged.map_or(new, Bytes::from))))
     }
-
-    /// The changed value with the unknown fields of the stored one; `None` if there are none.
-    fn merged(&self, key: &[u8], versions: Versions<'_>) -> Result<Option<String>, Error> {
-        let undecided = match with_unknown_fields::<T>(versions) {
-            Ok(merged) => return Ok(merged),
-            Err(undecided) => undecided,
-        };
-        if self.is_strict {
-            return Err(Error::new(ErrorKind::Rejected, undecided));
-        }
-        if self.state.pools().field_warnings().admit(&self.prefix, BootClock.now()) {
-            tracing::warn!(
-                key = ?String::from_utf8_lossy(key),
-                "an update may lose or misplace a field, which a `strict()` collection would refuse: {undecided}"
-            );
-        }
-        Ok(with_inferred_fields::<T>(versions.stored, versions.before, versions.after))
-    }
-}
-
-/// A value that cannot be read back would fail all later updates.
-fn encode_readable<T: Serialize + DeserializeOwned>(key: &[u8], value: &T) -> Result<Bytes, Error> {
-    let json = serde_json::to_vec(value).map_err(|error| Error::new(ErrorKind::Rejected, error))?;
-    if decode::<T>(key, &json).is_err() {
-        check_floats(key, value, &json)?;
-        return Err(Error::new(
-            ErrorKind::Rejected,
-            "the new value could not be read back from JSON",
-        ));
-    }
-    Ok(json.into())
 }
 
 fn infallible<T>(

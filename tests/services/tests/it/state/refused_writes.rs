@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate::ErrorKind;
+use quorate::{Error, ErrorKind};
 use quorate_dist_state::running::{Link, State};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::over_both_links;
 use crate::support::tricky_link::{Trick, Tricky};
 
 #[test]
-fn only_a_strict_collection_refuses_to_edit_a_nested_struct_with_an_unknown_field() {
+fn an_update_refuses_to_edit_a_nested_struct_with_an_unknown_field() {
     #[derive(Debug, Serialize, Deserialize)]
     struct Seat {
         row: u32,
@@ -20,46 +22,61 @@ fn only_a_strict_collection_refuses_to_edit_a_nested_struct_with_an_unknown_fiel
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         state.set("seats/7", r#"[{"row":1,"price":5,"vip":true}]"#).await?;
         let seats = state.collection::<Vec<Seat>>("seats/");
-        let strict = seats.clone().strict();
-        let error = strict.clone().update("7", |all| all[0].price += 1).await.unwrap_err();
+        let error = seats.update("7", |all| all[0].price += 1).await.unwrap_err();
         assert_eq!((error.kind(), error.key()), (ErrorKind::Rejected, Some("seats/7")));
         for part in ["[0].vip", "#[serde(flatten)]", "IgnoredAny"] {
             assert!(error.to_string().contains(part), "{error}");
         }
-        strict.update("7", |all| all.push(Seat { row: 2, price: 3 })).await?;
-        seats.update("7", |all| all[0].price += 1).await?;
+        seats.update("7", |all| all.push(Seat { row: 2, price: 3 })).await?;
         let stored = state.get("seats/7").await?.unwrap().value;
-        assert_eq!(stored, r#"[{"row":1,"price":6,"vip":true},{"row":2,"price":3}]"#);
+        assert_eq!(stored, r#"[{"row":1,"price":5,"vip":true},{"row":2,"price":3}]"#);
         Ok(())
     }
     over_both_links!(&[], check);
 }
 
+/// The error that each kind of write gives for `value`.
+async fn errors_of_all_writes<T>(state: &State<impl Link>, value: &T) -> Vec<Error>
+where
+    T: Serialize + DeserializeOwned + Clone + Default + Send + Sync + 'static,
+{
+    let values = &state.collection::<T>("value/");
+    let replace = |old: &mut T| old.clone_from(value);
+    let results = [
+        values.set("a", value).await,
+        values.create("a", value).await,
+        values.register("a", value).await,
+        values.update_or_default("a", replace).await.map(drop),
+        state.transact(async |tx| tx.set(values, "a", value).await).await,
+        state.transact(async |tx| tx.create(values, "a", value).await).await,
+        state.transact(async |tx| tx.update_or_default(values, "a", replace).await.map(drop)).await,
+    ];
+    results.into_iter().map(Result::unwrap_err).collect()
+}
+
 #[test]
-fn a_number_that_json_lacks_is_refused_unless_the_value_stays_readable() {
-    #[derive(Serialize, Deserialize)]
+fn every_write_refuses_a_value_that_could_not_be_read_back() {
+    #[derive(Clone, Default, Serialize, Deserialize)]
     struct WriteOnly {
-        note: Option<u32>,
-        #[serde(skip_serializing)]
+        #[serde(skip_serializing, rename = "secret")]
         _secret: u32,
     }
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let ratings = state.collection::<BTreeMap<u32, Vec<f32>>>("rating/");
-        for number in [f32::NAN, f32::NEG_INFINITY] {
-            let value = BTreeMap::from([(1, vec![0.5, number])]);
-            for result in [
-                ratings.set("a", &value).await,
-                ratings.create("a", &value).await,
-                ratings.register("a", &value).await,
-                ratings.update_or_default("a", |it| it.clone_from(&value)).await.map(drop),
-            ] {
-                let error = result.unwrap_err();
-                assert!(error.kind() == ErrorKind::Rejected && error.to_string().contains("NaN"));
+        let ratings = |number: f32| BTreeMap::from([(1, vec![0.5, number])]);
+        let deep: Value = serde_json::from_str(&("[".repeat(127) + &"]".repeat(127)))?;
+        for (errors, reason) in [
+            (errors_of_all_writes(&state, &ratings(f32::NAN)).await, "NaN"),
+            (errors_of_all_writes(&state, &ratings(f32::NEG_INFINITY)).await, "infinity"),
+            (errors_of_all_writes(&state, &Some(f64::NAN)).await, "NaN"),
+            (errors_of_all_writes(&state, &vec![deep]).await, "recursion limit"),
+            (errors_of_all_writes(&state, &WriteOnly::default()).await, "missing field `secret`"),
+        ] {
+            for error in errors {
+                assert_eq!((error.kind(), error.key()), (ErrorKind::Rejected, Some("value/a")));
+                assert!(error.to_string().contains(reason), "{error}");
             }
         }
-        assert!(ratings.list().await?.is_empty());
-        state.collection("optional/").set("a", &Some(f64::NAN)).await?;
-        state.collection("export/").set("a", &WriteOnly { note: None, _secret: 1 }).await?;
+        assert!(state.get("value/a").await?.is_none());
         Ok(())
     }
     over_both_links!(&[], check);

@@ -11,7 +11,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::attempt::Attempt;
-use crate::running::collection::{Collection, decode, encode};
+use crate::running::collection::Collection;
+use crate::running::collection::encoding::{decode, encode};
 use crate::running::contention::turns::Access;
 use crate::running::error::Error;
 use crate::running::link::Link;
@@ -58,7 +59,7 @@ impl<L: Link> Tx<L> {
     ///
     /// # Errors
     ///
-    /// [`Rejected`](ErrorKind::Rejected) if a NaN or infinity would make the value unreadable.
+    /// [`Rejected`](ErrorKind::Rejected) if the value could not be read back.
     pub async fn set<T>(
         &self,
         collection: &Collection<T, L>,
@@ -112,8 +113,8 @@ impl<L: Link> Tx<L> {
         Ok(existed)
     }
 
-    /// Changes the value of `key`, and returns the new value. It keeps the stored fields that `T` doesn't know, by the
-    /// rules of a [`strict`](Collection::strict) collection.
+    /// Changes the value of `key`, and returns the new value. It keeps the key's deadline and the stored fields that
+    /// `T` doesn't know, as [`Collection::update`] does.
     ///
     /// # Errors
     ///
@@ -165,8 +166,7 @@ impl<L: Link> Tx<L> {
             Ok::<_, Infallible>(())
         };
         let mut workspace = self.attempt.workspace()?;
-        let changed =
-            collection.clone().strict().changed(&key, workspace.value(&key), missing, change);
+        let changed = Collection::<T, L>::changed(&key, workspace.value(&key), missing, change);
         let Ok((value, json)) = changed.map_err(|error| error.at(&key))?;
         workspace.update(&key, json, collection.ttl);
         Ok(value)

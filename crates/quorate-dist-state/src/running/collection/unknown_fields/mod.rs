@@ -13,10 +13,7 @@ mod merge;
 #[cfg(test)]
 mod oracle_tests;
 #[cfg(test)]
-mod released_tests;
-#[cfg(test)]
 mod tests;
-pub(in crate::running) mod warnings;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
