@@ -181,8 +181,11 @@ class Ttls(BackendCase):
         self.assert_ttl(await state.json.ttl("n"), 6000)
         await state.set("n", "6")
         self.assertFalse(await state.compare_and_swap("n", None, "7", ttl=600))
+        self.assertTrue(await state.compare_and_swap("n", "6", "7", ttl=600))
+        await increment(state, ttl=600)
         self.assertIsNone(await state.ttl("n"))
-        self.assertTrue(await state.compare_and_swap("n", "6", "7", ttl=0.001))
+        await state.delete("n")
+        self.assertTrue(await state.compare_and_swap("n", None, "7", ttl=0.001))
         await eventually(state.list, {})
 
     @blocking
