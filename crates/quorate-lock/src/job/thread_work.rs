@@ -64,7 +64,7 @@ impl ThreadWork {
         pending().await
     }
 
-    /// Waits for work whose future has been dropped. Work that hangs forever must not stop the job, so this has a limit.
+    /// Waits for work whose future has been dropped. Only a job with a timeout ever gives up on it.
     pub(super) async fn wait_for_return(
         &self,
         job: &str,
@@ -74,18 +74,21 @@ impl ThreadWork {
         if timeout(STUCK_AFTER, self.until_idle()).await.is_ok() {
             return Ok(());
         }
-        let limit = job_timeout.unwrap_or_default().saturating_mul(10).max(GIVE_UP_AFTER_MIN);
         tracing::warn!(
             job,
-            "the attempt has timed out or was cancelled, but its function is still running, so the job waits \
-             for up to {limit:?}"
+            "the attempt has timed out or was cancelled, but its function is still running, so the job waits for it"
         );
         mark(writer, |run| run.is_stuck = true).await?;
+        let Some(job_timeout) = job_timeout else {
+            self.until_idle().await;
+            return Ok(());
+        };
+        let limit = job_timeout.saturating_mul(10).max(GIVE_UP_AFTER_MIN);
         if timeout(limit - STUCK_AFTER, self.until_idle()).await.is_err() {
             tracing::error!(
                 job,
-                "gave up on the function after {limit:?}, so other processes may now run the job beside it. \
-                 Restart this process, and give the function's own calls a timeout"
+                "gave up on the function after {limit:?}. Its writes now fail, and other processes may run the job \
+                 beside it. Restart this process, and give the function's own calls a timeout"
             );
         }
         Ok(())

@@ -81,6 +81,18 @@ async fn a_cancelled_run_keeps_the_lock_and_is_reported_as_stuck() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_without_a_timeout_never_gives_up_on_its_thread() {
+    let store = MemoryLocks::new();
+    let (stop, stopped) = oneshot::channel::<()>();
+    offer(Job::new(store.clone(), "j").until(stopped), 1_000 * SECOND);
+    sleep(SECOND).await;
+    Jobs::new(store.clone()).cancel("j").await.unwrap();
+    sleep(4 * SECOND).await;
+    drop(stop);
+    assert_eq!(time_until_successor(&store).await, 995);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_thread_that_outlasts_a_shutdown_keeps_the_lock_and_is_no_failed_attempt() {
     let store = MemoryLocks::new();
     let (stop, stopped) = oneshot::channel::<()>();
