@@ -13,11 +13,12 @@ use quorate_core::{
 use tokio::sync::{Notify, oneshot, watch};
 
 use crate::renewal::{extend_lock, reached, renew, repeat};
+use crate::scope::{Scope, ScopedLock, Unfinished};
 
 /// A held lock. It is extended until the guard is released or dropped.
 ///
-/// A process that is paused or partitioned can lose its lock without noticing at once. From then on, its writes through
-/// [`state`](Self::state) fail. Pass [`token`](Self::token) along to any other system, and let that system refuse a
+/// A process that is paused or partitioned can lose its lock without noticing at once. From then on, its writes
+/// inside [`run`](Self::run) or through [`state`](Self::state) fail. Pass [`token`](Self::token) along to any other system, and let that system refuse a
 /// token below the highest one that it has seen.
 ///
 /// Waiting for [`ends`](Self::ends) or [`lost`](Self::lost) is cancel safe.
@@ -162,33 +163,8 @@ impl<S> Lock<S> {
         let _ = lease.wait_for(|lease| lease.is_ending || lease.until == Instant::ZERO).await;
     }
 
-    /// Runs `work` while the lock is held, and then releases the lock. If the lock is lost first, `work` is dropped,
-    /// and the result is `None`. Otherwise a task that the work has spawned keeps the lock for as long as it has the guard.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future drops the work and releases the lock.
-    pub async fn run<T, W>(self, work: impl FnOnce(Arc<Self>) -> W) -> Option<T>
-    where
-        W: Future<Output = T>,
-    {
-        let lock = Arc::new(self);
-        let done = tokio::select! {
-            biased;
-            () = lock.lost(), if !mutant!("work-outlives-lock") => None,
-            done = work(Arc::clone(&lock)) => Some(done),
-        };
-        // Work that blocks its thread can outlast the lock between two polls.
-        if done.is_none() || (lock.left().is_zero() && !mutant!("work-outlives-lock")) {
-            // A late renewal must not give the lock back to a task that the work has spawned.
-            lock.given_up.notify_one();
-            return None;
-        }
-        if let Some(lock) = Arc::into_inner(lock) {
-            // If this fails, the release is repeated in the background.
-            let _ = lock.release().await;
-        }
-        done
+    pub(crate) fn status(&self) -> &GuardStatus {
+        &self.holding.0
     }
 
     /// Releases the lock. When this returns, others can acquire it.
@@ -221,7 +197,49 @@ pub fn lend<S, W>(
     (result, is_dropped.then_some(stand_in))
 }
 
+/// The scope that consists of `lock` alone.
+pub fn scope_of<S: LockService>(lock: &Lock<S>) -> Scope {
+    let fence = lock.service.fence(&lock.name, lock.ticket);
+    let scoped = fence.map(|fence| ScopedLock { fence, status: Arc::clone(&lock.holding.0) });
+    scoped.into_iter().collect()
+}
+
 impl<S: LockService> Lock<S> {
+    /// Runs `work` while the lock is held, and then releases the lock. If the lock is lost first, `work` is dropped,
+    /// and the result is `None`. Otherwise a task that the work has spawned keeps the lock for as long as it has the guard.
+    ///
+    /// The writes that `work` makes to the lock's shared state are fenced, whichever handle they use. Those of a task that
+    /// it spawns are not, so give that task [`state`](Self::state).
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the work and releases the lock.
+    pub async fn run<T, W>(self, work: impl FnOnce(Arc<Self>) -> W) -> Option<T>
+    where
+        W: Future<Output = T>,
+    {
+        let lock = Arc::new(self);
+        let unfinished = Unfinished::new(lock.status());
+        let scope = Scope::with_current(Scope::clone).unwrap_or_default().nest(&scope_of(&lock));
+        let done = tokio::select! {
+            biased;
+            () = lock.lost(), if !mutant!("work-outlives-lock") => None,
+            done = scope.enter(async { work(Arc::clone(&lock)).await }) => Some(done),
+        };
+        // Work that blocks its thread can outlast the lock between two polls.
+        if done.is_none() || (lock.left().is_zero() && !mutant!("work-outlives-lock")) {
+            // A late renewal must not give the lock back to a task that the work has spawned.
+            lock.given_up.notify_one();
+            return None;
+        }
+        unfinished.finish();
+        if let Some(lock) = Arc::into_inner(lock) {
+            // If this fails, the release is repeated in the background.
+            let _ = lock.release().await;
+        }
+        done
+    }
+
     /// The [ID of the store](crate::store_id) that issued the token.
     pub async fn store_id(&self) -> Result<Vec<u8>, Unanswered> {
         crate::store_id(&self.service).await
@@ -229,7 +247,8 @@ impl<S: LockService> Lock<S> {
 }
 
 impl<S: Fenced> Lock<S> {
-    /// The service, for writes that take effect only while this lock is held.
+    /// The service, for writes that take effect only while this lock is held. Use it with a bare guard, and in the tasks
+    /// that work under the lock spawns, such as the handlers of a server.
     #[must_use]
     pub fn state(&self) -> S {
         self.service.under_guard(&self.name, self.ticket, Arc::clone(&self.holding.0))

@@ -57,6 +57,7 @@
 //!   repeats no recorded step.
 //! - **Z6** A request to run a job now is neither lost nor doubled by a crash.
 //! - **Z7** An attempt that did not succeed gives up the lock, so no later attempt has its token.
+//! - **Z8** A service that can fence does so for every write in the scope of its lock. Only a clean release ends that.
 //!
 //! # Out of scope
 //!
@@ -80,6 +81,7 @@ mod node_discovery;
 mod paused_time;
 mod renewal;
 mod runnable;
+mod scope;
 mod store_id;
 mod work;
 

@@ -5,10 +5,11 @@ use std::task::Poll;
 use std::time::Duration;
 
 use quorate_core::internal::{catch_panic, with_causes};
-use quorate_core::mutant;
+use quorate_core::{LockService, mutant};
 use tokio::task::coop::has_budget_remaining;
 
-use crate::guard::Lock;
+use crate::guard::{Lock, scope_of};
+use crate::scope::Unfinished;
 
 /// The error of a run or a step. Any error converts into it, and so does a string.
 pub type RunError = Box<dyn std::error::Error + Send + Sync>;
@@ -26,19 +27,26 @@ pub enum Ending {
     Interrupted,
 }
 
-/// Runs one attempt under `lock`, and judges its result.
+/// Runs one attempt in the scope of `lock` alone, and judges its result.
 ///
 /// `is_stopping` tells whether a shutdown has begun, because the work may notice that a moment before the lock does.
-pub async fn run_attempt<S>(
+pub async fn run_attempt<S: LockService>(
     lock: &Lock<S>,
     work: impl Future<Output = Result<(), String>>,
     is_stopping: impl FnOnce() -> bool,
 ) -> Ending {
-    let work = pin!(catch_panic(work));
-    match share_budget(work).await.map_err(|message| format!("panicked: {message}")) {
+    let unfinished = Unfinished::new(lock.status());
+    let work = pin!(scope_of(lock).enter(catch_panic(work)));
+    let result = share_budget(work).await.map_err(|message| format!("panicked: {message}"));
+    let was_told_to_end = lock.is_ending() || is_stopping();
+    // Work that makes way for a successor may return `Ok` while its tasks still act as the holder.
+    if result == Ok(Ok(())) && !was_told_to_end {
+        unfinished.finish();
+    }
+    match result {
         Ok(Ok(())) => Ending::Succeeded,
         Ok(Err(error)) if mutant!("interruption-is-failure") => Ending::Failed(error),
-        Ok(Err(error)) if lock.is_ending() || is_stopping() => {
+        Ok(Err(error)) if was_told_to_end => {
             tracing::info!(error, "the work was interrupted, and the next holder resumes it");
             Ending::Interrupted
         }

@@ -444,7 +444,9 @@ impl Problem {
                 Self::failed(app, (507, "state_full", "the state is full"), detail)
             }
             Rejection::LockLost => {
-                Self::failed(app, (409, "lock_lost", "the lock was lost"), detail)
+                // A request names its lock, so the advice for scopes doesn't apply.
+                let detail = "the lock was lost, so nothing was written: acquire it again";
+                Self::failed(app, (409, "lock_lost", "the lock was lost"), detail.to_owned())
             }
             Rejection::AlreadyApplied => {
                 Self::failed(app, (409, "conflict", "already applied"), detail)

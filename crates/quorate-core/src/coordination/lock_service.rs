@@ -1,5 +1,6 @@
 //! The lock service trait, on which jobs and failover run.
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,6 +145,12 @@ pub trait LockService: Send + Sync {
     fn delay_stop(&self, _max: Duration) -> Box<dyn Send> {
         Box::new(())
     }
+
+    /// Describes the lock `name` with `ticket` to the service's own handles, so that they can fence the writes of work that
+    /// runs under it. The default suits a service that stores no data for its users. A wrapper should forward it.
+    fn fence(&self, _name: &str, _ticket: FencingToken) -> Option<Arc<dyn Any + Send + Sync>> {
+        None
+    }
 }
 
 // There is no blanket implementation for `Arc<T>`, because its methods would shadow `T`'s methods of the same names.
@@ -213,6 +220,10 @@ impl LockService for Arc<dyn LockService> {
 
     fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
         (**self).delay_stop(max)
+    }
+
+    fn fence(&self, name: &str, ticket: FencingToken) -> Option<Arc<dyn Any + Send + Sync>> {
+        (**self).fence(name, ticket)
     }
 }
 

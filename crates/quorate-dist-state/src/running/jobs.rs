@@ -40,7 +40,7 @@ impl<L: Link> State<L> {
 
     /// Lists and controls the jobs of the cluster.
     pub fn jobs(&self) -> Jobs<Self> {
-        Jobs::new(Self { under: None, ..self.clone() })
+        Jobs::new(self.unfenced())
     }
 
     /// Creates a runner, to which you add the servers, jobs and tasks of this service.

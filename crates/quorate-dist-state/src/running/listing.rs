@@ -27,13 +27,14 @@ impl<L: Link> State<L> {
     /// As [`get`](Self::get); [`ListingBehind`](Failure::ListingBehind) if it cannot follow the concurrent changes.
     pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
         let prefix = prefix.into_key();
+        let state = self.in_scope();
         let mut retry_until = None;
         loop {
-            let (page, revision) = self.page(&prefix, None).await?;
+            let (page, revision) = state.page(&prefix, None).await?;
             if !page.more {
                 return Ok(Listing { items: page.items, revision });
             }
-            match Box::pin(self.list_from(&prefix, page, revision)).await {
+            match Box::pin(state.list_from(&prefix, page, revision)).await {
                 Ok(listing) => return Ok(listing),
                 Err(ScanError::Read(error)) => return Err(error),
                 Err(ScanError::Behind) => {}

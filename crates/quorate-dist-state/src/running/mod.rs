@@ -31,6 +31,7 @@ mod memory;
 mod outage_checks;
 mod platform;
 pub(crate) mod pools;
+pub(crate) mod registered_keys;
 mod remote_client;
 mod runner;
 mod session_pool;
@@ -96,9 +97,13 @@ pub struct State<L> {
     wait: Duration,
     level: Option<ConsistencyLevel>,
     /// Writes take effect only while these locks are held.
-    under: Option<Arc<Fence>>,
+    under: Option<Fence>,
     /// If this handle serves a lock: the fence that the lock's own one extends.
-    acquired_under: Option<Arc<Fence>>,
+    acquired_under: Option<Fence>,
+    /// Whether a call adds the locks of the scope in which it begins.
+    takes_scope: bool,
+    /// Whether this handle makes the calls of other processes, which may write the keys that this one has registered.
+    is_relay: bool,
     /// Where this handle keeps locks and records as a `LockService`, if not in the shared state.
     external: Option<Arc<FailoverStore>>,
     /// The owner of locks that are acquired through this handle.
@@ -131,6 +136,8 @@ impl<L: Link> State<L> {
             level: None,
             under: None,
             acquired_under: None,
+            takes_scope: true,
+            is_relay: false,
             external: None,
             owner: None,
             call: DEFAULT_CALL,
@@ -156,6 +163,8 @@ impl<L: Link> State<L> {
             level: self.level,
             under: self.under,
             acquired_under: self.acquired_under,
+            takes_scope: self.takes_scope,
+            is_relay: self.is_relay,
             external: self.external,
             owner: self.owner,
             call: self.call,

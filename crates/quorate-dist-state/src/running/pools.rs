@@ -1,7 +1,7 @@
 //! [`Pools`]: the state that all handles of one link share.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use quorate_lock::internal::ProcessJobs;
 
@@ -9,6 +9,7 @@ use super::contention::claims::Claims;
 use super::contention::turns::Turns;
 use super::lifecycle::{Lifecycle, LifecycleHooks, NoHooks};
 use super::outage_checks::NextCheck;
+use super::registered_keys::RegisteredKeys;
 use super::session_pool::SessionPool;
 use super::shutdown_steps::ShutdownSteps;
 use super::update_queue::UpdateQueues;
@@ -32,7 +33,11 @@ struct Shared {
     claims: Claims,
     next_check: NextCheck,
     jobs: ProcessJobs,
+    registered_keys: Arc<RegisteredKeys>,
 }
+
+/// Identifies pools without keeping them alive.
+pub(super) struct PoolsId(Weak<Shared>);
 
 // A caller's code never runs in the middle of a change to the pools, so a panic leaves them intact.
 impl UnwindSafe for Pools {}
@@ -65,6 +70,18 @@ impl Pools {
 
     pub(super) fn are_shared_with(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared)
+    }
+
+    pub(super) fn id(&self) -> PoolsId {
+        PoolsId(Arc::downgrade(&self.shared))
+    }
+
+    pub(super) fn have_id(&self, id: &PoolsId) -> bool {
+        Arc::as_ptr(&self.shared) == id.0.as_ptr()
+    }
+
+    pub(super) fn registered_keys(&self) -> &Arc<RegisteredKeys> {
+        &self.shared.registered_keys
     }
 
     pub(super) fn key_sessions(&self) -> &Arc<SessionPool> {
@@ -111,6 +128,7 @@ pub fn new_pools(
         claims: Claims::default(),
         next_check: NextCheck::default(),
         jobs: ProcessJobs::default(),
+        registered_keys: Arc::default(),
     };
     Pools { lifecycle: Lifecycle::new(steps, hooks), shared: Arc::new(shared), are_spare: false }
 }

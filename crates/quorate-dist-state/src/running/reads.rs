@@ -12,6 +12,7 @@ use tracing::field::Empty;
 
 use super::State;
 use super::link::Link;
+use super::locks::fencing::Fence;
 use super::writes::{key_field, record_value};
 
 /// # Reading raw keys
@@ -96,10 +97,15 @@ impl<L: Link> State<L> {
         query: Query,
         level: ReadLevel,
     ) -> Result<(Found, Revision), L::ReadError> {
-        let mut wait = self.wait;
-        if let Some(under) = &self.under {
-            Box::pin(self.tickets(under, &mut wait)).await?;
-        }
+        self.read_under(self.current_fence(), query, level).await
+    }
+
+    pub(super) async fn read_under(
+        &self,
+        fence: Option<Fence>,
+        query: Query,
+        level: ReadLevel,
+    ) -> Result<(Found, Revision), L::ReadError> {
         let key = || match &query {
             Query::Get { key } | Query::Range { prefix: key, .. } => Some(key_field(key)),
             _ => None,
@@ -112,10 +118,12 @@ impl<L: Link> State<L> {
             revision = Empty,
             value = Empty
         );
-        let found = tokio::select! {
-            biased;
-            found = self.link.read(query, level, wait).instrument(span.clone()) => found,
-            lost = self.fence_lost() => Err(lost.into()),
+        let found = match fence {
+            // Boxed, so that the futures of reads without a fence stay small.
+            Some(fence) => {
+                Box::pin(self.read_fenced(fence, query, level)).instrument(span.clone()).await
+            }
+            None => self.link.read(query, level, self.wait).instrument(span.clone()).await,
         };
         span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
         span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));

@@ -110,8 +110,8 @@ impl<L: Link> Runner<L> {
     /// # use quorate_dist_state::running::{Error, Link, Runner, State};
     /// # fn add<L: Link>(state: State<L>) -> Runner<L> {
     /// let carts = state.collection::<u32>("cart/");
-    /// state.runner().job(state.job("sweeper"), async move |lock| {
-    ///     carts.under(&lock).delete("abandoned").await?;
+    /// state.runner().job(state.job("sweeper"), async move |_| {
+    ///     carts.delete("abandoned").await?;
     ///     Ok::<_, Error>(())
     /// })
     /// # }

@@ -30,7 +30,10 @@ impl<L: Link> Commands for State<L> {
 
     async fn find(&self, query: Query) -> Result<Found, Unanswered> {
         let level = if self.finds_locally { ReadLevel::Local } else { ReadLevel::Linearizable };
-        self.read(query, level).await.map_err(Into::into)
+        // These are quorate's own reads, so they take no scope.
+        let (found, _) =
+            self.read_under(self.own_fence(), query, level).await.map_err(Into::into)?;
+        Ok(found)
     }
 
     fn unexpected(reply: &Reply) -> L::WriteError {

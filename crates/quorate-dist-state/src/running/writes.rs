@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::internal::is_simulated;
 use quorate_kv::internal::set_op;
-use quorate_kv::{Command, Failure, IntoKey, NotDone, Op, Ran, Reply, Written};
+use quorate_kv::{Command, Failure, IntoKey, NotDone, Op, Ran, Rejection, Reply, Written};
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
@@ -68,10 +68,7 @@ impl<L: Link> State<L> {
     /// hands `op` to the link.
     pub(super) async fn write_with(&self, loan: Loan, op: Op) -> Result<Ran, L::WriteError> {
         check_reserved(&op)?;
-        let span = write_span(&op);
-        let ran = self.write_in_session(Some(loan), op, &span).instrument(span.clone()).await;
-        record_outcome(&span, &ran);
-        ran
+        self.submit(Command { tag: None, op }, Some(loan)).await
     }
 
     pub(super) async fn run(&self, op: Op) -> Result<Reply, L::WriteError> {
@@ -79,21 +76,49 @@ impl<L: Link> State<L> {
     }
 
     /// Like [`write`](Self::write), but reserved keys are allowed.
-    pub(super) async fn write_any(&self, command: Command) -> Result<Ran, L::WriteError> {
+    pub(super) fn write_any(
+        &self,
+        command: Command,
+    ) -> impl Future<Output = Result<Ran, L::WriteError>> + Send {
+        self.submit(command, None)
+    }
+
+    /// Every write begins here, and takes its scope unless it is one of quorate's own.
+    async fn submit(&self, command: Command, loan: Option<Loan>) -> Result<Ran, L::WriteError> {
+        if !self.is_relay {
+            self.pools().registered_keys().check(&command.op).map_err(rejected)?;
+        }
         let span = write_span(&command.op);
-        // Jobs and failover, which write the reserved keys, resolve unknown outcomes themselves.
-        let is_retried = self.retries
-            && command.tag.is_none()
-            && command.op.check_reserved().is_ok()
-            && command.op.changes_a_key()
-            && !matches!(command.op, Op::Keep { .. });
-        let ran = if is_retried {
-            self.write_in_session(None, command.op, &span).instrument(span.clone()).await
+        let fence =
+            if writes_user_data(&command.op) { self.current_fence() } else { self.own_fence() };
+        let ran = if fence.is_none() && self.under.is_none() {
+            self.send(command, loan, &span).instrument(span.clone()).await
         } else {
-            self.write_once(command, self.wait).instrument(span.clone()).await
+            // Boxed, so that the futures of writes without a fence stay small.
+            let write = Box::pin(self.write_fenced(fence, command, loan, &span));
+            write.instrument(span.clone()).await
         };
         record_outcome(&span, &ran);
         ran
+    }
+
+    /// Sends `command` in a session if it should be retried, and otherwise once.
+    pub(super) async fn send(
+        &self,
+        command: Command,
+        loan: Option<Loan>,
+        span: &Span,
+    ) -> Result<Ran, L::WriteError> {
+        // Jobs and failover, which write the reserved keys, resolve unknown outcomes themselves.
+        let is_retried = self.retries
+            && command.tag.is_none()
+            && writes_user_data(&command.op)
+            && !matches!(command.op, Op::Keep { .. });
+        if is_retried {
+            self.write_in_session(loan, command.op, span).await
+        } else {
+            self.write_once(command, self.wait).await
+        }
     }
 
     pub(super) async fn write_once(
@@ -102,14 +127,23 @@ impl<L: Link> State<L> {
         wait: Duration,
     ) -> Result<Ran, L::WriteError> {
         match &self.under {
-            Some(fence) => Box::pin(self.write_fenced(fence, command, wait)).await,
+            Some(_) => Box::pin(self.write_with_conditions(command, wait)).await,
             None => self.link.write(command, self.level, wait).await,
         }
     }
 }
 
+/// Whether `op` changes the keys or the state machine of the program, as opposed to sessions, locks and reserved keys.
+fn writes_user_data(op: &Op) -> bool {
+    (op.changes_a_key() || matches!(op, Op::StateMachine(_))) && op.check_reserved().is_ok()
+}
+
 fn check_reserved(op: &Op) -> Result<(), NotDone> {
-    op.check_reserved().map_err(|why| NotDone::Failed(Failure::Rejected(why)))
+    op.check_reserved().map_err(rejected)
+}
+
+const fn rejected(why: Rejection) -> NotDone {
+    NotDone::Failed(Failure::Rejected(why))
 }
 
 /// A key in a span: as text, unless it isn't UTF-8.
@@ -120,7 +154,7 @@ pub(super) fn key_field(key: &Bytes) -> Box<dyn tracing::Value + '_> {
     }
 }
 
-pub(super) fn write_span(op: &Op) -> Span {
+fn write_span(op: &Op) -> Span {
     let key = || match op {
         Op::Lock(op) => op.name().map(key_field),
         op => op.key_write().map(|write| key_field(write.key)),
@@ -148,7 +182,7 @@ pub(super) fn record_value(span: &Span, value: Option<&Bytes>) {
     }
 }
 
-pub(super) fn record_outcome(span: &Span, ran: &Result<Ran, impl WriteFailure>) {
+fn record_outcome(span: &Span, ran: &Result<Ran, impl WriteFailure>) {
     let outcome = match ran {
         Ok(_) => "ok",
         Err(error) if error.unknown_outcome().is_some() => "unknown",

@@ -5,7 +5,7 @@ use std::fmt;
 use futures_util::FutureExt as _;
 use quorate_core::{LockService, Unanswered};
 use quorate_lock::Lock;
-use quorate_lock::internal::{ERROR_MAX, lend};
+use quorate_lock::internal::{ERROR_MAX, lend, scope_of};
 use tokio::time::Instant;
 
 use super::Failover;
@@ -34,7 +34,9 @@ impl<S: LockService + Clone + 'static> Failover<S> {
             while let Some(Granted { guard, role, node, group, .. }) = failover.next_turn().await? {
                 let began = Instant::now();
                 let epoch = guard.token();
+                let scope = scope_of(&guard);
                 let (program, stand_in) = lend(guard, &mut work);
+                let program = scope.enter(program);
                 let outcome = while_primary(&role, program).await.map(|it| format!("{it:?}"));
                 drop(stand_in);
                 let was_asked_to_end = role.borrow().is_taken_away();

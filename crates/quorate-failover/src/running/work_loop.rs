@@ -25,8 +25,9 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     /// - An error or a panic is recorded in the [status](crate::FailoverStatus::last_failure). The pause doubles, up to
     ///   30 s, while the work keeps failing or returning at once.
     /// - When [`Lock::ends`] returns, finish within 10 s. An error then is an interruption, and is not recorded.
-    /// - If the role is lost, the future is dropped. Tasks and threads that it started keep running; only their writes
-    ///   through `Lock::state` fail.
+    /// - The writes of `work` to the shared state are fenced by the role. If the role is lost, the future is dropped.
+    /// - Tasks and threads that it starts, such as the handlers of a server, keep running and aren't fenced. Give them
+    ///   `Lock::state`.
     ///
     /// Returns `Ok` when this node or the lock service was asked to stop, and this node has released the role.
     ///

@@ -388,7 +388,7 @@ impl Op {
     }
 
     /// The keys that the operation may set, with their new values.
-    pub(crate) fn puts(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+    pub fn puts(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         self.key_writes().filter_map(|write| Some((write.key, write.value?)))
     }
 

@@ -305,7 +305,10 @@ pub enum Rejection {
     )]
     LockTime,
     /// The lock of the caller is not held any more, and never will be under this ticket.
-    #[error("the lock was lost, so nothing was written: acquire it again")]
+    #[error(
+        "the lock was lost, so nothing was written: acquire it again, or use `unfenced()` for a write that doesn't \
+         depend on it"
+    )]
     LockLost,
     /// A transaction may only set, delete, and compare and swap, each key once.
     #[error("a transaction may only set, delete, and compare and swap, and each key only once")]
@@ -328,6 +331,11 @@ pub enum Rejection {
     /// The store has applied no [`Op::ExpireKeys`](crate::Op::ExpireKeys), so nothing might ever delete the key.
     #[error("this backend does not expire keys: write the key without a TTL")]
     NoKeyExpiry,
+    /// The caller's process has registered the key. The store never returns this.
+    #[error(
+        "this process has registered the key, and a write would make it permanent: register it again with the new value"
+    )]
+    Registered,
 }
 
 impl Rejection {

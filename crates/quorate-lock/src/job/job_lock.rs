@@ -85,6 +85,7 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
 
     /// Releases the lock, even if a task that the work has spawned still has a guard.
     pub(super) async fn release(self) {
+        self.guard.status().release(BootClock.now());
         self.orders.send_replace(Order::Release);
         // If the service does not respond, the release is repeated in the background.
         let _ = tokio::time::timeout(RELEASE_WITHIN, self.keeping).await;

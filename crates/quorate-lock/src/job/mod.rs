@@ -170,8 +170,9 @@ impl<S: LockService + Clone + 'static> Job<S> {
     ///   new token, and the other nodes get a head start for it. The pauses double from 1 s to 5 minutes.
     /// - When [`Lock::ends`] returns, finish soon. An error then means that the run was interrupted: it is not counted,
     ///   and the next holder resumes it.
-    /// - If the lock is lost, or the [time to finish](Self::finish_within) is over, the future is dropped. Tasks and
-    ///   threads that it started keep running; only their writes through [`Lock::state`] fail.
+    /// - If the lock is lost, or the [time to finish](Self::finish_within) is over, the future is dropped.
+    /// - The lock fences the writes of `work` to its shared state. Tasks and threads that the work starts keep running
+    ///   and aren't fenced, so give them [`Lock::state`].
     ///
     /// # Errors
     ///

@@ -62,8 +62,10 @@ fn a_periodic_run_that_was_given_up_or_cancelled_stays_so_wherever_its_holder_di
 /// The runtime's clock stands still, as it does in a suspend, so no timer fires.
 #[tokio::test(start_paused = true)]
 async fn work_that_is_woken_after_its_lease_is_not_polled() {
+    // On this thread, the store would make the boot clock follow the runtime's.
+    let store = std::thread::spawn(MemoryLocks::new).join().unwrap();
     let until = BootClock.now() + Duration::from_millis(20);
-    let (lock, _keeper) = Lock::new((), "cart".to_owned(), FencingToken(1), until);
+    let (lock, _keeper) = Lock::new(store, "cart".to_owned(), FencingToken(1), until);
     let mut work = pin!(lock.run(|_| pending::<()>()));
     let result = poll_fn(|cx| {
         let first = work.as_mut().poll(cx);

@@ -91,7 +91,8 @@ fn a_task_that_outlives_lost_work_does_not_keep_the_lock() {
 fn work_that_loses_its_lock_after_its_last_await_has_no_result() {
     in_simulated_time(async {
         let token = quorate_core::FencingToken(1);
-        let (lock, keeper) = Lock::new((), "x".to_owned(), token, BootClock.now() + TTL);
+        let (lock, keeper) =
+            Lock::new(MemoryLocks::new(), "x".to_owned(), token, BootClock.now() + TTL);
         assert_eq!(lock.run(|_| async { keeper.lost() }).await, None);
     });
 }

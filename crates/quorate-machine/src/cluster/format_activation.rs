@@ -43,7 +43,7 @@ pub(crate) fn why_held(op: &Op, raft: &RaftReplica, peers: &Peers) -> Failure {
         return failure;
     }
     if can_be_read(op, raft) {
-        let is_queued = matches!(op, Op::StateMachine(_)) && !raft.state().commands().has_room();
+        let is_queued = op.state_machine_op().is_some() && !raft.state().commands().has_room();
         return if is_queued { Failure::Overloaded } else { Failure::NoLeader };
     }
     if !matches!(op, Op::StateMachine(_)) && op.format() > raft.log().format() {

@@ -24,6 +24,7 @@ struct Task {
     /// The task withdraws the key when this is dropped.
     keep: oneshot::Receiver<()>,
     handle: JoinHandle<Result<(), quorate::Error>>,
+    registered: internal::Registered,
 }
 
 /// Returns once the key is written. After the timeout of `state`, the registration keeps trying in the background.
@@ -34,14 +35,14 @@ pub(crate) async fn start(
     caller: Caller,
     max_stall: Option<Duration>,
 ) -> CallResult {
-    let registration = internal::Registration::new(&state, key, value);
+    let (registration, registered) = internal::Registration::new(&state, key, value);
     let mut has_written = registration.has_written();
     let (owner, keep) = oneshot::channel();
     let keeper = Keeper { state: state.clone(), registration, owner, caller, max_stall };
     let handle = tokio::spawn(async {
         keeper.run().await.inspect_err(|error| tracing::error!("a registration has ended: {error}"))
     });
-    let task = Task { keep, handle };
+    let task = Task { keep, handle, registered };
     let has_ended = matches!(timeout(state.timeout(), has_written.changed()).await, Ok(Err(_)));
     if has_ended {
         task.end().await?;
@@ -62,7 +63,8 @@ impl Registration {
 impl Task {
     /// The withdrawal begins at once, even if the future is never polled.
     fn end(self) -> impl Future<Output = CallResult> {
-        let Self { keep, handle } = self;
+        let Self { keep, handle, registered } = self;
+        drop(registered);
         drop(keep);
         async move {
             handle.await.map_err(|_| Raise::panicked())?.map_err(Raise::of_key)?;

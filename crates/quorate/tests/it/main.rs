@@ -28,6 +28,7 @@ mod released_6bb20eb6_state;
 mod released_ephemeral;
 mod released_job_status;
 mod running;
+mod scopes;
 mod separate_fates;
 mod state_machine_calls;
 mod stress;

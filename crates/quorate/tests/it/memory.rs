@@ -284,3 +284,53 @@ async fn every_lock_of_a_collection_fences_it() {
         assert_eq!(codes.set("k", &2).await.unwrap_err().kind(), ErrorKind::LockLost, "{lost}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn it_refuses_writes_after_its_shutdown_and_can_still_be_read() {
+    let store = MemoryStore::new();
+    let state = adopt(store.connect());
+    let numbers = state.collection::<u32>("n/");
+    let last_write = {
+        let state = state.clone();
+        async move {
+            state.stopping().await;
+            state.collection::<u32>("n/").set("a", &1).await
+        }
+    };
+    state.runner().task("last write", last_write).run_until(async {}).await.unwrap();
+    assert_eq!(numbers.set("a", &2).await.unwrap_err().kind(), ErrorKind::Unavailable);
+    assert_eq!(numbers.get("a").await.unwrap(), Some(1));
+    store.connect().set("n/a", "3").await.expect("another process is still running");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_process_cannot_write_a_key_while_it_has_registered_it() {
+    let store = MemoryStore::new();
+    let state = adopt(store.connect());
+    let loads = state.collection::<u32>("web/");
+    let registration = tokio::spawn(loads.register("a", &0));
+    sleep(SECOND).await;
+    let errors: [Error; 4] = [
+        loads.set("a", &1).await.unwrap_err(),
+        loads.update("a", |load| *load += 1).await.unwrap_err(),
+        state.transact(async |tx| tx.set(&loads, "a", &1).await).await.unwrap_err(),
+        state.set("web/a", "1").await.unwrap_err().into(),
+    ];
+    for error in errors {
+        assert_eq!(error.kind(), ErrorKind::Rejected);
+        assert!(error.to_string().contains("register it again"), "{error}");
+    }
+    loads.set("b", &1).await.unwrap();
+
+    let second = tokio::spawn(loads.register("a", &2));
+    sleep(SECOND).await;
+    registration.abort();
+    sleep(SECOND).await;
+    assert_eq!(loads.get("a").await.unwrap(), Some(2));
+    assert!(loads.set("a", &1).await.is_err());
+
+    store.connect().set("web/a", "3").await.expect("another process may write it");
+    second.abort();
+    assert!(second.await.is_err());
+    assert_eq!(loads.update("a", |load| *load += 1).await.unwrap(), 4);
+}

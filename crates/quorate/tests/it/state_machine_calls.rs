@@ -90,6 +90,27 @@ async fn a_command_under_a_lock_counts_only_while_the_lock_is_held() {
     node.shutdown().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_command_in_the_block_of_a_lock_is_fenced_by_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = start(directory.path(), "a", None).await;
+    let state = node.state().within(PATIENCE);
+    let stock = handle(&node);
+    let lock = state.lock("x", PATIENCE).await.expect("it is free");
+    let block = lock.run(async |lock| {
+        assert_eq!(stock.apply(Order::Sell { amount: 3 }).await, Ok(Some(7)));
+        assert!(
+            state.release_lock("x", lock.token()).await.expect("an answer"),
+            "somebody ends it"
+        );
+        let lost = Err(ApplyError::Failed(Failure::Rejected(Rejection::LockLost)));
+        assert_eq!(stock.apply(Order::Sell { amount: 3 }).await, lost);
+        assert_eq!(stock.unfenced().apply(Order::Sell { amount: 1 }).await, Ok(Some(6)));
+    });
+    block.await.expect("the holder has not noticed the loss");
+    node.shutdown().await;
+}
+
 #[test]
 fn each_command_counts_once_when_the_leader_crashes() {
     let directory = tempfile::tempdir().unwrap();

@@ -118,6 +118,40 @@ fn the_first_read_of_a_new_primary_fences_off_the_old_one() {
 }
 
 #[test]
+fn a_read_through_the_outer_handle_fences_off_the_old_primary() {
+    let store = MemoryLocks::new();
+    let notes = play((1, 30), &[], move |me| {
+        let store = store.clone();
+        async move {
+            let node = start(&me, Some(store.clone())).await?;
+            let owner = node.state().collection::<usize>("owner/");
+            at([3_000, 6_000, 100_000][me.index()]).await;
+            let primary = node.failover().primary().await?;
+            if me.index() == 0 {
+                let unaware = primary.state().collection::<usize>("owner/");
+                unaware.set("", &0).await?;
+                at(8_000).await;
+                node.failover().set_healthy(false).await;
+                store.release(PRIMARY, primary.token()).await?;
+                at(15_000).await;
+                let late = unaware.set("", &7).await;
+                assert_eq!(late.map_err(|it| it.kind()), Err(ErrorKind::LockLost));
+                note(&me, "refused");
+            } else {
+                let work = primary.run(async |_| {
+                    assert_eq!(owner.get("").await.ok(), Some(Some(0)));
+                    note(&me, "read");
+                    at(40_000).await;
+                });
+                work.await;
+            }
+            Ok(())
+        }
+    });
+    assert!(notes.time("read") < notes.time("refused"));
+}
+
+#[test]
 fn a_holder_that_pauses_while_it_fences_never_displaces_a_later_one() {
     use quorate_core::Fenced as _;
 

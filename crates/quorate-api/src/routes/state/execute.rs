@@ -5,6 +5,7 @@ use axum::http::HeaderMap;
 use quorate::{
     Command, ConsistencyLevel, Failure, Found, Op, Query, Ran, ReadLevel, Revision, WriteError,
 };
+use quorate_dist_state::internal::as_relay;
 
 use crate::app::App;
 use crate::http::forwarding::refuse_forwarding;
@@ -46,7 +47,7 @@ pub(super) async fn write_command(
 ) -> Result<Ran, Problem> {
     let tag = command.tag;
     refuse_forwarding(app, headers)?;
-    let mut state = app.node.state().within(deadline(app, headers)?);
+    let mut state = as_relay(app.node.state()).within(deadline(app, headers)?);
     if let Some(level) = level {
         state = state.at_level(level);
     }

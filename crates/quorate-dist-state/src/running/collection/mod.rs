@@ -81,7 +81,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// The same collection, but its writes fail with [`LockLost`](ErrorKind::LockLost) once `lock` is no longer held. It
     /// keeps its other settings, including any earlier fence. `lock` must be a lock of the same shared state.
     ///
-    /// To fence a transaction, call `transact` on [`lock.state()`](Lock::state).
+    /// The work of a lock, a job or the primary is fenced without this. Use it with a bare guard or in a spawned task, and
+    /// [`lock.state()`](Lock::state) for a transaction there.
     #[must_use]
     pub fn under(&self, lock: &Lock<State<L>>) -> Self {
         Self {
@@ -89,6 +90,12 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             prefix: self.prefix.clone(),
             ..*self
         }
+    }
+
+    /// The same collection, for writes that don't depend on any lock: see [`State::unfenced`].
+    #[must_use]
+    pub fn unfenced(&self) -> Self {
+        Self { state: self.state.unfenced(), prefix: self.prefix.clone(), ..*self }
     }
 
     /// The value of `key`. The read is linearizable.

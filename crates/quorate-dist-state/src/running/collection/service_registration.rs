@@ -17,6 +17,7 @@ use super::encoding::encode;
 use crate::running::State;
 use crate::running::error::Error;
 use crate::running::link::{Link, WriteFailure as _};
+use crate::running::registered_keys::Registered;
 use crate::running::sessions::Session;
 use crate::running::sessions::retries::has_session_ended;
 use crate::running::watch::{POLL, RETRY};
@@ -27,8 +28,10 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// The key disappears 10 s after the process has died. It is withdrawn at once while a critical health check
     /// fails, when a shutdown begins, and when the future is dropped. It is restored if it expires or is deleted, and
-    /// it outlasts elections. Writing it with [`set`](Self::set) or [`update`](Self::update) makes it permanent.
-    /// A lock fences only the writes, so drop the future when the lock ends.
+    /// it outlasts elections.
+    ///
+    /// To change the value, drop the future and register again. Until then, this process's own writes of the key fail as
+    /// [`Rejected`](ErrorKind::Rejected). A write by another process makes the key permanent. A lock fences only the writes, so drop the future when the lock ends.
     ///
     /// Returns `Ok` after a requested shutdown.
     ///
@@ -46,11 +49,11 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         key: &str,
         value: &T,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<T, L> {
-        let state = self.state.clone();
+        let state = self.state.in_scope();
         let key = self.full(key);
         let value = encode(&key, value);
         async move {
-            let mut registration = Registration::new(&state, key, value?);
+            let (mut registration, _registered) = Registration::new(&state, key, value?);
             let (mut caller, result) = oneshot::channel();
             // The task outlives this future, so that it can still withdraw.
             state.link.spawn(async move {
@@ -77,9 +80,14 @@ pub struct Registration<L> {
 
 impl<L: Link> Registration<L> {
     /// Writes nothing yet. A shutdown waits a moment for this to be dropped, so that it can withdraw the key.
-    pub fn new(state: &State<L>, key: Bytes, value: Bytes) -> Self {
+    ///
+    /// The second result protects the key from the other writes of this process. Drop it before the withdrawal, which
+    /// the program need not wait for.
+    pub fn new(state: &State<L>, key: Bytes, value: Bytes) -> (Self, Registered) {
+        let registered = state.pools().registered_keys().add(key.clone());
         let state = state.with_retries().within(CALL_TIMEOUT).delaying_stop(true);
-        Self { state, key, value, session: None, has_written: watch::Sender::new(false) }
+        let has_written = watch::Sender::new(false);
+        (Self { state, key, value, session: None, has_written }, registered)
     }
 
     /// Becomes true at the first write.

@@ -115,7 +115,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             attempts = Empty,
             outcome = Empty
         );
-        let update = Update::new(&self.state, &key, self.ttl, SWAPS_MAX);
+        let state = self.state.in_scope();
+        let update = Update::new(&state, &key, self.ttl, SWAPS_MAX);
         let compute = |stored: Option<&Bytes>, _: &mut Context<'_>| {
             Poll::Ready(Self::changed(&key, stored, missing, &mut change))
         };

@@ -32,7 +32,7 @@ pub async fn update_bytes<L: Link, F: Future<Output = Option<Bytes>>>(
     ttl: Option<Duration>,
     mut change: impl FnMut(Option<Bytes>) -> F,
 ) -> Result<(), Error> {
-    let state = state.with_retries();
+    let state = state.with_retries().in_scope();
     let update = Update::new(&state, &key, ttl, SHORT_ROUND);
     let mut running = None;
     let compute = |stored: Option<&Bytes>, context: &mut Context<'_>| {

@@ -22,6 +22,7 @@ pub(super) async fn check<L: Link>(
     prefix: &str,
 ) -> Result<(), String> {
     handover(one, other, &format!("{prefix}handover")).await?;
+    scope(one, other, &format!("{prefix}scope")).await?;
     abandoned_waits(one, other, &format!("{prefix}abandoned")).await?;
     expiry(one, other, prefix).await?;
     owners(one, other, &format!("{prefix}owned")).await?;
@@ -43,6 +44,20 @@ async fn handover<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> R
     let is_fenced = is_refused && value(other, name).await? == Some("first".into());
     expect(is_fenced, "a write under a lost lock must fail")?;
     ok(second.release().await)
+}
+
+/// The lock ends without its holder noticing, as in a pause.
+async fn scope<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
+    let lock = ok(one.lock(name, PATIENCE).await)?;
+    let token = lock.token();
+    let work = lock.run(|_| async {
+        ok(one.set(name, "held").await)?;
+        ok(other.release(name, token).await)?;
+        Ok::<_, String>(one.set(name, "late").await.is_err())
+    });
+    let is_refused = work.await.transpose()?.unwrap_or(true);
+    let is_fenced = is_refused && value(other, name).await? == Some("held".into());
+    expect(is_fenced, "a write in the scope of a lost lock must fail")
 }
 
 /// Callers that time out or are dropped must not get the lock later.

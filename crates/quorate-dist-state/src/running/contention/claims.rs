@@ -163,7 +163,7 @@ fn claim_name(key: &[u8]) -> String {
 
 /// The handle without the caller's fence, owner and timeout, because claims serve the whole process.
 fn plain<L: Link>(state: &State<L>) -> State<L> {
-    State { under: None, external: None, owner: None, wait: TTL, ..state.clone() }
+    State { external: None, owner: None, wait: TTL, ..state.unfenced() }
 }
 
 /// What all tasks of a process know about claims.

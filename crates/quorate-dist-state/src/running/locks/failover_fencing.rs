@@ -75,7 +75,7 @@ impl FailoverStore {
     pub(super) async fn bound<L: Link>(&self, link: &L) -> Result<&dyn LockService, Unanswered> {
         if self.bound_id.lock().is_none() {
             let id = store_id(&*self.store).await?;
-            let binding = self.read_binding(&State::over(link.clone()), &id).await?;
+            let binding = self.read_binding(&State::over(link.clone()).unfenced(), &id).await?;
             if binding != id {
                 return Err(mismatch(&binding));
             }

@@ -1,166 +1,197 @@
-//! Fencing: a handle whose writes take effect only while its locks are held.
+//! Fencing: writes that take effect only while certain locks are held.
+//!
+//! A call is fenced by the locks of its handle, as from `Lock::state`, and by those of the [`Scope`] in which it begins.
+//! This file decides which locks those are, and `fenced_calls` makes the calls depend on them.
 
-use std::future::pending;
+use std::any::Any;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::internal::GuardStatus;
-use quorate_core::{BootClock, Clock as _, Fenced, FencingToken, Instant};
+use quorate_core::{Fenced, FencingToken};
 use quorate_kv::internal::DEFAULT_CALL;
-use quorate_kv::{Command, Failure, NotDone, Op, Ran, Rejection, Reply, UnknownOutcome};
+use quorate_lock::internal::Scope;
 
 use super::bytes;
 use super::failover_fencing::FailoverStore;
 use crate::running::State;
 use crate::running::link::Link;
+use crate::running::pools::PoolsId;
 
-/// The locks on which the writes of a handle depend.
-pub(in crate::running) struct Fence {
-    own: FencingLock,
-    /// The locks under which `own` was acquired. Each counts until its holder releases it.
-    outer: Vec<FencingLock>,
-}
+/// The locks on which a write depends. It is never empty.
+pub(in crate::running) type Fence = Arc<[FencingLock]>;
 
 #[derive(Clone)]
-struct FencingLock {
-    name: Bytes,
-    ticket: FencingToken,
+pub(in crate::running) struct FencingLock {
+    pub(super) name: Bytes,
+    pub(super) ticket: FencingToken,
     /// The store of the lock, if that is not the shared state.
-    external: Option<Arc<FailoverStore>>,
-    guard: Option<Arc<GuardStatus>>,
-}
-
-impl Fence {
-    fn locks(&self) -> impl Iterator<Item = &FencingLock> {
-        self.outer.iter().filter(|lock| !lock.is_released()).chain([&self.own])
-    }
+    pub(super) external: Option<Arc<FailoverStore>>,
+    pub(super) guard: Option<Arc<GuardStatus>>,
+    /// A lock that is inherited from a scope or from another handle counts only until its clean release.
+    is_inherited: bool,
 }
 
 impl FencingLock {
-    fn is_released(&self) -> bool {
-        self.guard.as_ref().is_some_and(|guard| guard.is_released())
+    pub(super) fn still_counts(&self) -> bool {
+        !(self.is_inherited && self.guard.as_ref().is_some_and(|guard| guard.is_released()))
     }
+
+    fn inherited(&self) -> Self {
+        Self { is_inherited: true, ..self.clone() }
+    }
+
+    fn is_same(&self, other: &Self) -> bool {
+        self.name == other.name && self.ticket == other.ticket
+    }
+}
+
+/// What a [`Scope`] knows about a lock of the shared state.
+struct ScopeFence {
+    /// Only the handles with these pools are known to reach the state that has the lock.
+    pools: PoolsId,
+    /// The locks under which `own` was acquired.
+    outer: Vec<FencingLock>,
+    own: FencingLock,
 }
 
 impl<L: Link> Fenced for State<L> {
     fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
-        self.fenced_by(name, ticket, None)
+        self.fenced_by(self.own_lock(name, ticket))
     }
 
     fn under_guard(&self, name: &str, ticket: FencingToken, guard: Arc<GuardStatus>) -> Self {
-        self.fenced_by(name, ticket, Some(guard))
+        self.fenced_by(FencingLock { guard: Some(guard), ..self.own_lock(name, ticket) })
     }
 }
 
+/// # Fencing
+///
+/// The work of a job, of the primary and of [`exclusively`](Self::exclusively) is *fenced*: once its lock is lost, its
+/// writes fail with [`LockLost`](quorate_kv::ErrorKind::LockLost). That goes for every handle of the same node or
+/// connection. A fenced write uses at least the level `Quorum`.
 impl<L: Link> State<L> {
-    fn fenced_by(&self, name: &str, ticket: FencingToken, guard: Option<Arc<GuardStatus>>) -> Self {
-        let own = FencingLock { name: bytes(name), ticket, external: self.external.clone(), guard };
-        let inherited = self.under.iter().chain(&self.acquired_under).flat_map(|it| it.locks());
-        // A lock that is acquired again replaces its earlier ticket.
-        let outer = inherited.filter(|lock| lock.name != own.name).cloned().collect();
-        let under = Some(Arc::new(Fence { own, outer }));
+    /// The same handle, for writes that don't depend on any lock, even if work under a lock makes them.
+    #[must_use]
+    pub fn unfenced(&self) -> Self {
+        Self { under: None, acquired_under: None, takes_scope: false, ..self.clone() }
+    }
+
+    /// The handle for all steps of a call that begins now. It keeps the current scope, wherever the call is polled.
+    pub(in crate::running) fn in_scope(&self) -> Self {
+        self.with_fence(self.current_fence())
+    }
+
+    /// The same handle, fenced by exactly `fence`.
+    pub(in crate::running) fn with_fence(&self, fence: Option<Fence>) -> Self {
+        Self { under: fence, takes_scope: false, ..self.clone() }
+    }
+
+    /// The locks that fence a call which begins now.
+    pub(in crate::running) fn current_fence(&self) -> Option<Fence> {
+        Scope::with_current(|scope| self.fence_in(scope)).unwrap_or_else(|| self.own_fence())
+    }
+
+    /// The locks that fence this handle outside of any scope.
+    pub(in crate::running) fn own_fence(&self) -> Option<Fence> {
+        let under = self.under.as_ref()?;
+        if under.iter().all(FencingLock::still_counts) {
+            return Some(Arc::clone(under));
+        }
+        fence_of(self.fencing_locks().cloned().collect())
+    }
+
+    fn fence_in(&self, scope: &Scope) -> Option<Fence> {
+        if !self.takes_scope {
+            return self.own_fence();
+        }
+        let mut locks = Vec::new();
+        for scoped in scope.locks() {
+            if let Some(fence) = scoped.fence.downcast_ref::<ScopeFence>()
+                && self.pools().have_id(&fence.pools)
+            {
+                let own =
+                    FencingLock { guard: Some(scoped.status.clone()), ..fence.own.inherited() };
+                add(&mut locks, fence.outer.iter().cloned().chain([own]));
+            }
+        }
+        // The handle of a lost lock stays fenced, even in the scope of that lock's next acquisition.
+        locks.retain(|scoped| !self.fencing_locks().any(|own| own.is_same(scoped)));
+        locks.extend(self.fencing_locks().cloned());
+        fence_of(locks)
+    }
+
+    /// As [`LockService::fence`](quorate_core::LockService::fence).
+    pub(super) fn scope_fence(
+        &self,
+        name: &str,
+        ticket: FencingToken,
+    ) -> Arc<dyn Any + Send + Sync> {
+        let own = self.own_lock(name, ticket);
+        Arc::new(ScopeFence { pools: self.pools().id(), outer: self.outer_locks(), own })
+    }
+
+    fn fenced_by(&self, own: FencingLock) -> Self {
+        let mut locks = self.outer_locks();
+        add(&mut locks, [own]);
         // The program may keep this handle for longer than the lock.
         let state = self.delaying_stop(false);
-        Self { under, acquired_under: None, external: None, call: DEFAULT_CALL, ..state }
+        Self {
+            under: fence_of(locks),
+            acquired_under: None,
+            takes_scope: true,
+            external: None,
+            call: DEFAULT_CALL,
+            ..state
+        }
+    }
+
+    fn own_lock(&self, name: &str, ticket: FencingToken) -> FencingLock {
+        let external = self.external.clone();
+        FencingLock { name: bytes(name), ticket, external, guard: None, is_inherited: false }
+    }
+
+    /// The locks that a lock of this handle inherits.
+    fn outer_locks(&self) -> Vec<FencingLock> {
+        let fences = self.under.iter().chain(&self.acquired_under);
+        fences.flat_map(|fence| fence.iter().map(FencingLock::inherited)).collect()
     }
 
     /// The same handle, fenced by the locks of `other` too.
     pub(in crate::running) fn with_fence_of(&self, other: &Self) -> Self {
-        let Some(Fence { own, outer }) = other.under.as_deref() else { return self.clone() };
-        let is_replaced =
-            |lock: &FencingLock| other.fencing_locks().any(|newer| newer.name == lock.name);
-        let kept = self.fencing_locks().filter(|lock| !is_replaced(lock));
-        let fence = Fence { own: own.clone(), outer: kept.chain(outer).cloned().collect() };
-        Self { under: Some(Arc::new(fence)), ..self.clone() }
+        let mut locks = self.fencing_locks().map(FencingLock::inherited).collect();
+        add(&mut locks, other.fencing_locks().cloned());
+        Self { under: fence_of(locks), ..self.clone() }
     }
 
     /// Whether every lock that fences `other` also fences this handle.
     pub(in crate::running) fn has_fence_of(&self, other: &Self) -> bool {
-        other.fencing_locks().all(|needed| {
-            self.fencing_locks()
-                .any(|lock| lock.name == needed.name && lock.ticket == needed.ticket)
-        })
+        other.fencing_locks().all(|needed| self.fencing_locks().any(|lock| lock.is_same(needed)))
     }
 
-    fn fencing_locks(&self) -> impl Iterator<Item = &FencingLock> {
-        self.under.iter().flat_map(|fence| fence.locks())
-    }
-
-    /// Sends `command` with the locks of `fence` as its conditions.
-    pub(in crate::running) async fn write_fenced(
-        &self,
-        fence: &Fence,
-        mut command: Command,
-        mut wait: Duration,
-    ) -> Result<Ran, L::WriteError> {
-        let outlives_lock =
-            matches!(command.op, Op::Lock(_) | Op::KeepAlive { .. } | Op::CloseSession { .. });
-        let mut is_wrapped = false;
-        for (name, ticket) in self.tickets(fence, &mut wait).await? {
-            let (fenced, has_wrapped) = command.under_lock(name, ticket);
-            command = fenced;
-            is_wrapped |= has_wrapped;
-        }
-        let mut ran = tokio::select! {
-            biased;
-            ran = self.link.write(command, self.level, wait) => ran?,
-            _ = self.fence_lost(), if !outlives_lock => return Err(NotDone::Unknown(UnknownOutcome::Deadline).into()),
-        };
-        if is_wrapped && let Reply::Txn { replies, .. } = &mut ran.reply {
-            ran.reply = replies.swap_remove(0);
-        }
-        Ok(ran)
-    }
-
-    /// The tickets in the shared state that stand for the locks of `fence`. Getting them reduces `wait`.
-    pub(in crate::running) async fn tickets<'a>(
-        &self,
-        fence: &'a Fence,
-        wait: &mut Duration,
-    ) -> Result<Vec<(&'a Bytes, FencingToken)>, NotDone> {
-        let mut tickets = Vec::new();
-        for FencingLock { name, ticket, external, .. } in fence.locks() {
-            let Some(external) = external else {
-                tickets.push((name, *ticket));
-                continue;
-            };
-            let deadline = BootClock.now() + *wait;
-            tokio::select! {
-                biased;
-                proxy = external.proxy_ticket(&self.link, name, *ticket, *wait) => tickets.push((name, proxy?)),
-                lost = self.fence_lost() => return Err(lost),
-            }
-            *wait = deadline.since(BootClock.now());
-        }
-        Ok(tickets)
-    }
-
-    /// Returns when a call that begins now [should end](Self::has_outlasted_fence), with the error for one that has
-    /// written nothing.
-    pub(in crate::running) async fn fence_lost(&self) -> NotDone {
-        if self.under.is_none() {
-            return pending().await;
-        }
-        loop {
-            // Boxed, so that the futures of calls without a fence stay small.
-            Box::pin(self.sleep(RESPONSE_WITHIN)).await;
-            if self.is_fence_lost() {
-                return NotDone::Failed(Failure::Rejected(Rejection::LockLost));
-            }
-        }
-    }
-
-    /// Whether a call that began at `began` should stop waiting, because one of its locks is lost.
-    pub(in crate::running) fn has_outlasted_fence(&self, began: Instant) -> bool {
-        self.is_fence_lost() && BootClock.now() >= began + RESPONSE_WITHIN
-    }
-
-    fn is_fence_lost(&self) -> bool {
-        let mut guards = self.fencing_locks().filter_map(|lock| lock.guard.as_ref());
-        guards.any(|guard| guard.is_lost(BootClock.now()))
+    pub(super) fn fencing_locks(&self) -> impl Iterator<Item = &FencingLock> {
+        self.under.iter().flat_map(|fence| fence.iter()).filter(|lock| lock.still_counts())
     }
 }
 
-/// How long a call under a lost lock waits for the store, whose response would give it a definite outcome.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(1);
+/// The handle for all steps of a call that begins now.
+pub fn in_current_scope<L: Link>(state: &State<L>) -> State<L> {
+    state.in_scope()
+}
+
+/// The handle for one call of another language, which keeps track of its `scope` itself.
+pub fn in_scope_of<L: Link>(state: &State<L>, scope: &Scope) -> State<L> {
+    state.with_fence(state.fence_in(scope))
+}
+
+/// Adds the `inner` locks that still count. A lock that was acquired again replaces its earlier ticket.
+fn add(locks: &mut Vec<FencingLock>, inner: impl IntoIterator<Item = FencingLock>) {
+    for lock in inner.into_iter().filter(FencingLock::still_counts) {
+        locks.retain(|earlier| earlier.name != lock.name);
+        locks.push(lock);
+    }
+}
+
+fn fence_of(locks: Vec<FencingLock>) -> Option<Fence> {
+    if locks.is_empty() { None } else { Some(locks.into()) }
+}

@@ -2,6 +2,8 @@
 //!
 //! Each call goes to the handle's external store if it has one, and otherwise to the shared state.
 
+use std::any::Any;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{Asked, BoxFuture, FencingToken, LockService, Unanswered};
@@ -144,5 +146,9 @@ impl<L: Link> LockService for State<L> {
 
     fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
         Box::new((self.lifecycle().delay_stop(max), self.shutdown_steps().add_work()))
+    }
+
+    fn fence(&self, name: &str, ticket: FencingToken) -> Option<Arc<dyn Any + Send + Sync>> {
+        Some(self.scope_fence(name, ticket))
     }
 }

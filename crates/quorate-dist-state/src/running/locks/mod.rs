@@ -16,7 +16,8 @@
 
 pub(super) mod call_number;
 pub(crate) mod failover_fencing;
-pub(super) mod fencing;
+pub(crate) mod fenced_calls;
+pub(crate) mod fencing;
 mod lock_service;
 pub(super) mod take_lock;
 mod waiter;
@@ -44,6 +45,8 @@ impl<L: Link> State<L> {
     /// released or dropped. Waiters get the lock in the order of their calls. If the process dies, the lock is free
     /// after `ttl`, which is 100 ms to 24 h.
     ///
+    /// The guard alone fences nothing. Do the work in [`Lock::run`], or write through [`Lock::state`].
+    ///
     /// # Cancel safety
     ///
     /// Dropping the future gives the place in the queue back.
@@ -53,9 +56,10 @@ impl<L: Link> State<L> {
         ttl: Duration,
     ) -> Result<Lock<Self>, LockError> {
         let name = name.into();
+        let acquired_under = self.current_fence();
         let taken = self.take_lock(name.clone(), ttl, self.wait, new_call()).await?;
         let TakenLock { ticket, call, since, ttl } = taken;
-        let state = Self { call, ..self.for_lock() };
+        let state = Self { call, acquired_under, ..self.for_lock() };
         let until = Lease::new(ttl, since).until();
         let (lock, keeper) = Lock::new(state.clone(), name.clone(), ticket, until);
         // Before format 4, all guards of a named owner are one call.
@@ -65,8 +69,8 @@ impl<L: Link> State<L> {
         Ok(lock)
     }
 
-    /// Runs `work` while the lock `name` is held. If the lock is lost, the work is dropped. Tasks and threads that the
-    /// work started keep running; only their writes through [`Lock::state`] fail. The lock has a TTL of 10 s.
+    /// Runs `work` while the lock `name` is held, and fences its writes. If the lock is lost, the work is dropped. Tasks
+    /// and threads that the work starts keep running, so give them [`Lock::state`]. The lock has a TTL of 10 s.
     ///
     /// # Errors
     ///

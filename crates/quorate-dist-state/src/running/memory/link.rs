@@ -2,11 +2,11 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, ConsistencyLevel, Unanswered};
+use quorate_core::{Asked, BootClock, Clock as _, ConsistencyLevel, Unanswered};
 use quorate_kv::internal::{answer_query, check_query};
 use quorate_kv::{
     Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Revision, Seen,
@@ -16,12 +16,15 @@ use tokio::runtime::Handle;
 use tokio::task::yield_now;
 
 use super::{MemoryStore, MemoryWatch};
+use crate::running::lifecycle::LifecycleHooks;
+use crate::running::pools::new_pools;
+use crate::running::shutdown_steps::ShutdownSteps;
 use crate::running::{
     Changes, Error, Link, LockQueue, Pools, QueuePlace, TakeLock, TakenLock, Turn, take_lock,
 };
 
 /// The [`Link`] of a handle from [`MemoryStore::connect`]. Each read and write yields once, so that concurrent callers
-/// interleave as they do over a network.
+/// interleave as they do over a network. Like a node, it refuses writes after its shutdown. A test can still read its results.
 #[derive(Debug, Clone)]
 pub struct MemoryLink {
     store: MemoryStore,
@@ -32,7 +35,10 @@ pub struct MemoryLink {
 
 impl MemoryLink {
     pub(super) fn new(store: MemoryStore) -> Self {
-        Self { store, seen: Arc::default(), pools: Pools::default(), runtime: Handle::current() }
+        let runtime = Handle::current();
+        let hooks = MemoryHooks { has_stopped: Arc::default(), runtime: runtime.clone() };
+        let pools = new_pools(ShutdownSteps::default(), Arc::new(hooks), None);
+        Self { store, seen: Arc::default(), pools, runtime }
     }
 
     fn saw(&self, revision: Revision) {
@@ -53,6 +59,9 @@ impl Link for MemoryLink {
         _: Duration,
     ) -> Result<Ran, NotDone> {
         yield_now().await;
+        if self.pools.lifecycle().has_stopped() {
+            return Err(NotDone::Failed(Failure::Stopping));
+        }
         if command.op.state_machine_op().is_some() || matches!(command.op, Op::ExpireKeys { .. }) {
             let why = "the shared state in memory does not accept this command".to_owned();
             return Err(NotDone::Failed(Failure::Unsupported(why)));
@@ -167,5 +176,27 @@ impl LockQueue for MemoryLink {
             NotDone::Failed(failure) => LockError::Failed(failure),
             NotDone::Unknown(_) => LockError::Unknown { waited: Duration::ZERO },
         }
+    }
+}
+
+struct MemoryHooks {
+    has_stopped: Arc<AtomicBool>,
+    runtime: Handle,
+}
+
+impl LifecycleHooks for MemoryHooks {
+    fn stop<'a>(&'a self, steps: &'a ShutdownSteps) -> Asked<'a, ()> {
+        steps.begin_stop();
+        let steps = steps.clone();
+        let has_stopped = Arc::clone(&self.has_stopped);
+        let stopping = self.runtime.spawn(async move {
+            steps.close().await;
+            has_stopped.store(true, Ordering::SeqCst);
+        });
+        Box::pin(async { stopping.await.map_err(|_| Unanswered::Stopped) })
+    }
+
+    fn has_stopped(&self) -> bool {
+        self.has_stopped.load(Ordering::SeqCst)
     }
 }

@@ -6,16 +6,13 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use quorate_core::internal::Backoff;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
-use quorate_kv::{
-    Command, Failure, NotDone, Op, Ran, Rejection, Reply, StateMachineOp, Tag, UnknownOutcome,
-};
+use quorate_kv::{Command, Failure, NotDone, Op, Ran, Rejection, Reply, Tag, UnknownOutcome};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
 
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::{Loan, SessionPool, TurnToOpen};
-use crate::running::writes::{record_outcome, write_span};
 use crate::running::{State, unexpected};
 
 impl<L: Link> State<L> {
@@ -205,19 +202,7 @@ impl<L: Link> State<L> {
     }
 }
 
-/// Commits a command of a node's state machine exactly once, as [`State::with_retries`] does for keys.
-pub async fn write_command<L: Link>(
-    state: &State<L>,
-    command: StateMachineOp,
-) -> Result<Ran, L::WriteError> {
-    let op = Op::StateMachine(command);
-    let span = write_span(&op);
-    let ran = state.write_in_session(None, op, &span).instrument(span.clone()).await;
-    record_outcome(&span, &ran);
-    ran
-}
-
-/// Returns when a session for [`write_command`] is open.
+/// Returns when a session for the commands of a state machine is open.
 pub async fn open_command_session<L: Link>(state: &State<L>) -> Result<(), L::WriteError> {
     state.borrow_open_session(state.pools().command_sessions()).await.map(drop)
 }

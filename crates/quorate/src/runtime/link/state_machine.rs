@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant};
-use quorate_dist_state::internal::{open_command_session, over_own_link, write_command};
+use quorate_dist_state::internal::{
+    fence_off_predecessors, in_current_scope, open_command_session, over_own_link,
+};
 use quorate_dist_state::running::{State, unexpected};
-use quorate_dist_state::{Failure, Rejection, Reply, StateMachineOp, UnknownOutcome};
+use quorate_dist_state::{Command, Failure, Op, Rejection, Reply, StateMachineOp, UnknownOutcome};
 use quorate_machine::NodeMachine;
 use quorate_machine::internal::keep_decoded;
 use quorate_raft::internal::{encode_and_read_back, finalization, with_enough_stack};
@@ -74,7 +76,7 @@ impl<S> fmt::Debug for StateMachineHandle<S> {
 
 impl<S> StateMachineHandle<S> {
     pub(crate) fn new(inner: &Arc<Inner>) -> Self {
-        let state = over_own_link(Embedded::new(inner));
+        let state = over_own_link(Embedded::new(inner)).with_retries();
         Self { state, of: PhantomData }
     }
 
@@ -82,6 +84,12 @@ impl<S> StateMachineHandle<S> {
     #[must_use]
     pub fn within(self, wait: Duration) -> Self {
         Self { state: self.state.within(wait), of: PhantomData }
+    }
+
+    /// The same handle, for commands that don't depend on any lock, even if work under a lock applies them.
+    #[must_use]
+    pub fn unfenced(&self) -> Self {
+        Self { state: self.state.unfenced(), of: PhantomData }
     }
 
     fn name(&self) -> &str {
@@ -106,10 +114,14 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// node are in flight at once. Further ones wait, and fail as [`Overloaded`](Failure::Overloaded), without effect, if
     /// their turn doesn't come in time.
     ///
+    /// In the work of a job, of the primary or of a lock, the command is fenced like the write of a key. Once that lock is
+    /// lost, it fails with [`LockLost`](Rejection::LockLost).
+    ///
     /// # Cancel safety
     ///
     /// If the future is dropped, the command may or may not take effect.
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
+        let state = in_current_scope(&self.state);
         let required = S::required_version(&command);
         let inner = &*self.state.link().inner;
         let drop_fields = &inner.config.state_machine.drop_fields;
@@ -121,10 +133,10 @@ impl<S: StateMachine> StateMachineHandle<S> {
         let end = BootClock.now() + self.state.timeout();
         if !inner.published.status().is_member() {
             // Opening the session waits for the join, or says why this node can't join.
-            open_command_session(&self.state).await.map_err(|error| self.apply_error(error))?;
+            open_command_session(&state).await.map_err(|error| self.apply_error(error))?;
         }
         let agreed = upgrades::agree_on(inner, encoded, required, end).await;
-        let reply = self.propose(agreed.map_err(ApplyError::Failed)?, end).await?;
+        let reply = self.propose(&state, agreed.map_err(ApplyError::Failed)?, end).await?;
         with_enough_stack(&reply, decode).map_err(|error| ApplyError::UnreadableReply(error.0))
     }
 
@@ -146,17 +158,23 @@ impl<S: StateMachine> StateMachineHandle<S> {
             _ => return Ok(S::VERSION.max(1)),
         };
         upgrades::check_all_support(inner, S::VERSION, end).await.map_err(ApplyError::Failed)?;
-        let reply = self.propose(finalization(S::VERSION), end).await?;
+        let reply = self.propose(&self.state.unfenced(), finalization(S::VERSION), end).await?;
         let active = decode(&reply).map_err(|error| ApplyError::UnreadableReply(error.0))?;
         runs.saw_active(active);
         Ok(active)
     }
 
     /// Commits an encoded command exactly once, and returns the encoded reply.
-    async fn propose(&self, command: Bytes, end: Instant) -> Result<Bytes, ApplyError> {
-        let command = StateMachineOp::Apply { name: self.name().to_owned(), command };
-        let state = self.state.within(end.since(BootClock.now()));
-        let ran = write_command(&state, command).await.map_err(|error| self.apply_error(error))?;
+    async fn propose(
+        &self,
+        state: &State<Embedded>,
+        command: Bytes,
+        end: Instant,
+    ) -> Result<Bytes, ApplyError> {
+        let op = Op::StateMachine(StateMachineOp::Apply { name: self.name().to_owned(), command });
+        let state = state.within(end.since(BootClock.now()));
+        let ran = state.write(Command { tag: None, op }).await;
+        let ran = ran.map_err(|error| self.apply_error(error))?;
         match ran.reply {
             Reply::StateMachine { answer, .. } => Ok(answer),
             Reply::Pending => Err(ApplyError::UnreadableReply(
@@ -186,7 +204,8 @@ impl<S: StateMachine> StateMachineHandle<S> {
             let read = read.take()?;
             Some(catch_unwind(AssertUnwindSafe(|| read(state))))
         };
-        let (found, _) = self.state.link().in_newest_state(self.state.timeout(), run).await?;
+        let wait = fence_off_predecessors(&self.state).await?;
+        let (found, _) = self.state.link().in_newest_state(wait, run).await?;
         Ok(found.unwrap_or_else(|panic| resume_unwind(panic)))
     }
 }

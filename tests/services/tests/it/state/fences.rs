@@ -8,6 +8,7 @@ use quorate_sim::{Direction, Fault};
 
 use super::over_both_links;
 use crate::support::scene::{at, now, partition};
+use crate::support::tricky_link::{Trick, Tricky};
 
 const TTL: Duration = Duration::from_secs(3);
 
@@ -66,4 +67,41 @@ fn calls_in_an_outage_end_soon_after_their_lock() {
         (6_000, partition(1, Direction::Both, 25_000)),
     ];
     over_both_links!(&FAULTS, check);
+}
+
+#[test]
+fn a_block_fences_the_outer_handle() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let block = state.lock("a", TTL).await?.run(async |lock| {
+            assert_eq!(write(&state).await, Ok(()));
+            state.release_lock("a", lock.token()).await;
+            assert_eq!(write(&state).await, Err(ErrorKind::LockLost));
+            assert_eq!(write(&state.unfenced()).await, Ok(()));
+        });
+        assert!(block.await.is_some());
+        assert_eq!(write(&state).await, Ok(()));
+        Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+/// With other conditions, the store would take the resend for another command with the same number.
+#[test]
+fn a_resend_keeps_its_conditions_although_an_outer_lock_was_released_meanwhile() {
+    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+        let outer = state.lock("a", TTL).await?;
+        let inner = outer.state().lock("b", TTL).await?;
+        let lossy = inner.state().map_link(|link| Tricky::new(link, Trick::LoseResponseLate));
+        let numbers = lossy.collection::<u32>("n/");
+        let add = lossy.transact(async |tx| tx.update_or_default(&numbers, "a", |n| *n += 1).await);
+        let release = async {
+            while state.get("n/a").await.is_ok_and(|item| item.is_none()) {}
+            outer.release().await
+        };
+        let (added, released) = tokio::join!(biased; add, release);
+        released?;
+        assert_eq!(added?, 1);
+        Ok(())
+    }
+    over_both_links!(&[], check);
 }

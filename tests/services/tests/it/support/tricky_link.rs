@@ -20,6 +20,8 @@ const DELAY: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Trick {
     LoseResponse,
+    /// The caller learns of the loss only after a while.
+    LoseResponseLate,
     /// Another writer sets the key to this value before the retry.
     LoseResponseAndSet(&'static str),
     /// The session ends before the retry.
@@ -135,7 +137,7 @@ impl<L: Link> Link for Tricky<L> {
         let session = command.tag.expect("an update has a session").session;
         let expire = Command { tag: None, op: Op::CloseSession { session } };
         let (before, after) = match trick {
-            Trick::LoseResponse => (None, None),
+            Trick::LoseResponse | Trick::LoseResponseLate => (None, None),
             Trick::LoseResponseAndSet(value) => (None, Some(set(value))),
             Trick::LoseResponseAndExpire => (None, Some(expire)),
             Trick::SetFirst(value) => (Some(set(value)), None),
@@ -150,6 +152,9 @@ impl<L: Link> Link for Tricky<L> {
         }
         for command in std::iter::once(command).chain(after) {
             write(command).await?;
+        }
+        if matches!(trick, Trick::LoseResponseLate) {
+            sleep(DELAY).await;
         }
         Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into())
     }

@@ -56,7 +56,8 @@ impl<L: Link> State<L> {
     ///
     /// The reads of [`Tx`] show the state as it was at one moment, and its writes are committed together when `work`
     /// returns `Ok`. If a key that it has read changes first, `work` is dropped and runs again, so it should have no side
-    /// effects. The transaction has the timeout, level and fence of this handle, and the timeout includes `work`.
+    /// effects. The transaction has the timeout, level and fence of this handle, and the timeout includes `work`. In the
+    /// work of a lock, that lock fences it too.
     ///
     /// The closure must borrow its captures immutably, so it can't be `async move`. If nothing else names its error type,
     /// end it with `Ok::<_, Error>(..)`. The call needs a tokio runtime.
@@ -82,8 +83,9 @@ impl<L: Link> State<L> {
     {
         reject_nesting()?;
         let span = tracing::debug_span!("quorate.transact", attempts = Empty, outcome = Empty);
+        let state = self.in_scope();
         // Boxed, so that the caller's future stays small.
-        let result = Box::pin(Call::new(self).run(work, &span)).instrument(span.clone()).await;
+        let result = Box::pin(Call::new(&state).run(work, &span)).instrument(span.clone()).await;
         let outcome = match &result {
             Ok(Ok(_)) => "ok",
             Ok(Err(_)) => "aborted",

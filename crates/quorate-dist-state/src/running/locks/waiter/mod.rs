@@ -76,7 +76,7 @@ impl<L: LockQueue> Waiter<L> {
         let is_named = owner.is_some();
         let anonymous = || format!("{process}/{:x}", entropy());
         Self {
-            state: State::over(link.clone()).delaying_stop(!is_remote),
+            state: State::over(link.clone()).unfenced().delaying_stop(!is_remote),
             is_remote,
             name,
             is_named,
