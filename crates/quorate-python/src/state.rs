@@ -7,15 +7,16 @@ use bytes::Bytes;
 use pyo3::prelude::*;
 use quorate::{ErrorKind, LockError};
 use quorate_core::LockService as _;
-use quorate_dist_state::internal::swap_with_ttl;
+use quorate_dist_state::internal::{in_scope_of, swap_with_ttl};
 use quorate_dist_state::running::Link as _;
 use quorate_dist_state::{Found, Query, ReadLevel};
+use quorate_lock::internal::Scope;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::bridge::call::Call;
 use crate::bridge::fork_safety::Owned;
-use crate::bridge::loan::{Borrower, give_up};
+use crate::bridge::loan::{Borrower, Loan, give_up};
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
 use crate::keys::attempts::Attempts;
@@ -29,7 +30,14 @@ use crate::work::job_commands;
 pub(crate) struct State(Owned<Handle>);
 
 #[derive(Clone)]
-enum Handle {
+struct Handle {
+    keys: Keys,
+    /// The locks around the calling code; `None` if nothing fences this handle.
+    scope: Option<Scope>,
+}
+
+#[derive(Clone)]
+enum Keys {
     Open(Arc<Connection>),
     /// The keys of a lock.
     Fenced(Box<quorate::State>),
@@ -37,21 +45,32 @@ enum Handle {
 
 impl State {
     pub(crate) fn open(connection: Arc<Connection>) -> Self {
-        Self(Owned::new(Handle::Open(connection)))
+        Self::of(Keys::Open(connection), Some(Scope::default()))
     }
 
     pub(crate) fn fenced(state: quorate::State) -> Self {
-        Self(Owned::new(Handle::Fenced(Box::new(state))))
+        Self::of(Keys::Fenced(Box::new(state)), Some(Scope::default()))
+    }
+
+    fn of(keys: Keys, scope: Option<Scope>) -> Self {
+        Self(Owned::new(Handle { keys, scope }))
     }
 
     pub(crate) fn duplicate(&self) -> Result<Self, Raise> {
         Ok(Self(Owned::new(self.0.get()?.clone())))
     }
 
+    /// The handle for a call of the keys. Locks, jobs and mirrors use the connection, and so take no scope.
     fn state(&self) -> Result<quorate::State, Raise> {
-        Ok(match self.0.get()? {
-            Handle::Open(connection) => connection.state(),
-            Handle::Fenced(state) => quorate::State::clone(state),
+        let Handle { keys, scope } = self.0.get()?;
+        let state = match keys {
+            Keys::Open(connection) => connection.state(),
+            Keys::Fenced(state) => quorate::State::clone(state),
+        };
+        Ok(match scope {
+            Some(scope) if scope.locks().is_empty() => state,
+            Some(scope) => in_scope_of(&state, scope),
+            None => state.unfenced(),
         })
     }
 
@@ -67,15 +86,26 @@ impl State {
     }
 
     fn connection(&self) -> Result<Arc<Connection>, Raise> {
-        match self.0.get()? {
-            Handle::Open(connection) => Ok(connection.clone()),
-            Handle::Fenced(_) => unreachable!("Python offers only the keys of a lock"),
+        match &self.0.get()?.keys {
+            Keys::Open(connection) => Ok(connection.clone()),
+            Keys::Fenced(_) => unreachable!("Python offers only the keys of a lock"),
         }
     }
 }
 
 #[pymethods]
 impl State {
+    /// The same handle, for a call in the scope of these locks. The outermost one comes first.
+    fn in_scope(&self, loans: Vec<PyRef<'_, Loan>>) -> Result<Self, Raise> {
+        let Handle { keys, scope } = self.0.get()?;
+        let nested = || loans.iter().fold(Scope::default(), |outer, loan| outer.nest(loan.scope()));
+        Ok(Self::of(keys.clone(), scope.is_some().then(nested)))
+    }
+
+    fn unfenced(&self) -> Result<Self, Raise> {
+        Ok(Self::of(self.0.get()?.keys.clone(), None))
+    }
+
     fn get(&self, key: &[u8]) -> Result<Call, Raise> {
         self.read(key, ReadLevel::Linearizable)
     }
@@ -187,8 +217,8 @@ impl State {
     fn watch(&self, prefix: &[u8]) -> Result<Call, Raise> {
         let prefix = copy(prefix);
         let connection = self.connection()?;
+        let state = self.state()?;
         Ok(Call::new(async move {
-            let state = connection.state();
             if !state.link().sees_changes() {
                 return Err(Raise("Failed", "a witness has no keys to watch".to_owned()));
             }

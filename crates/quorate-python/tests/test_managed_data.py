@@ -207,6 +207,24 @@ class Data(ManagedCase):
         await n1(f"state.release_lock('b', {third})")
         self.assertGreater(time.monotonic() - began, 1)
 
+    async def test_a_paused_holder_loses_no_deposit_and_can_lock_again(self):
+        paused, other, _ = members = await self.members()
+        await everywhere(members, "state.enable()")
+        lock_id = await paused.until("state.acquire_lock('account', ttl_seconds=5)")
+        paused.program.process.send_signal(signal.SIGSTOP)
+        later_id = await other.until("state.acquire_lock('account', ttl_seconds=600)")
+        await other.until("state.set_state('balance', 500)")
+        await other(f"state.release_lock('account', {later_id})")
+        paused.program.process.send_signal(signal.SIGCONT)
+
+        await paused.until("state.get_state('balance')")
+        with self.assertRaisesRegex(Refused, "LockLost|Unknown"):
+            await paused("state.set_state('balance', 10)")
+        self.assertFalse(await paused(f"state.release_lock('account', {lock_id})"))
+        await paused.until("state.acquire_lock('account', ttl_seconds=600)")
+        self.assertEqual(await paused.until("state.get_state('balance')"), 500)
+        await paused.until("state.set_state('balance', 510)")
+
     async def test_a_cluster_forms_only_with_its_minimum_of_nodes(self):
         n1, n2, _ = await self.members(HA_MIN_NODES=2)
         await everywhere([n1, n2], "cluster.enable()")

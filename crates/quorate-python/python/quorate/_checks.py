@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sized
 from concurrent.futures import Future
 from types import SimpleNamespace
 
-from . import _arguments, _bridge, _deferred, _native, _runs, _threads
+from . import _arguments, _bridge, _deferred, _native, _runs, _scope, _threads
 from ._log import logger
 
 _STATUSES = ("healthy", "degraded", "unhealthy", "unknown")
@@ -46,6 +46,8 @@ class Check:
         self._timeout = timeout
         self._has_warned = False
         self._context = contextvars.copy_context()
+        # The check outlasts any lock around the code that adds it.
+        self._context.run(_scope.current.set, ())
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self, node: _native.Node, *, may_recover: bool) -> None:

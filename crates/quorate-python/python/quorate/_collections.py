@@ -30,6 +30,10 @@ class Collection(Generic[T]):
         """This collection as a part of the transaction."""
         return TxCollection(tx, self._schema)
 
+    def unfenced(self) -> "Collection[T]":
+        """See `Keys.unfenced`."""
+        return Collection(self._keys.unfenced(), self._schema)
+
     async def get(self, key: str) -> T | None:
         return self._schema.decode_optional(key, await self._keys.get(self._schema.key(key)))
 

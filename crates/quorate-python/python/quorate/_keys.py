@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, TypeVar
 
-from . import _arguments, _bridge, _json, _misuse, _native, _transactions, _updates
+from . import _arguments, _bridge, _json, _misuse, _native, _scope, _transactions, _updates
 from ._arguments import Data, data, optional_data
 from ._collections import Collection
 from ._schema import Schema
@@ -17,11 +17,12 @@ class Keys:
     """Reads and writes bytes. Text is encoded as UTF-8.
 
     A write raises `Failed` if it had no effect, and `Unknown` if it may have had one. The outcome
-    of a cancelled write is unknown, too.
+    of a cancelled write is unknown, too. In a job, the primary or the block of a lock, writes are
+    fenced: they raise `LockLost` once that lock is lost.
     """
 
     def __init__(self, state: Callable[[], _native.State]) -> None:
-        self._state = _misuse.guarded(state)
+        self._state = _misuse.guarded(_scope.fenced(state))
         self._max_stall: float | None = None
 
     @property
@@ -32,6 +33,10 @@ class Keys:
     def collection(self, prefix: str, model: type[T], *, ttl: float | None = None) -> Collection[T]:
         """The dataclasses or Pydantic models below `prefix`. With `ttl`, their keys expire."""
         return Collection(self, Schema(prefix, model, ttl))
+
+    def unfenced(self) -> "Keys":
+        """The same keys, for writes that don't depend on any lock around the caller."""
+        return _UnfencedKeys(self)
 
     async def get(self, key: Data) -> bytes | None:
         """The value, or None. It includes every write that was acknowledged before the call."""
@@ -125,7 +130,10 @@ class Keys:
 
         The key disappears 10 s after a crash, while a critical check fails, and while the event
         loop is blocked beyond `max_stall`. The block begins once the key is written, or else after
-        the timeout; outages are logged and retried. Any other write makes the key permanent.
+        the timeout; outages are logged and retried.
+
+        To change the value, register again: this process's own writes of the key raise `Failed`.
+        A write by another process makes the key permanent.
         """
         state = await self._ready()
         call = state.register(data("key", key), data("value", value), self._max_stall)
@@ -149,11 +157,24 @@ class Keys:
         return swapped, current
 
 
+class _UnfencedKeys(Keys):
+    def __init__(self, keys: Keys) -> None:
+        super().__init__(keys._state)
+        self._keys = keys
+        self._max_stall = keys._max_stall
+
+    async def _ready(self) -> _native.State:
+        return (await self._keys._ready()).unfenced()
+
+
 class JsonKeys:
     """Like `Keys`, for objects. A stored value that is not JSON is returned as text."""
 
     def __init__(self, keys: Keys) -> None:
         self._keys = keys
+
+    def unfenced(self) -> "JsonKeys":
+        return JsonKeys(self._keys.unfenced())
 
     async def get(self, key: Data) -> Any:
         return _json.decode(await self._keys.get(key))

@@ -1,12 +1,9 @@
 """Logs the tasks that outlive the run that has started them, such as the poller of a library."""
 
 import asyncio
-import contextvars
-import gc
 import weakref
-from typing import Any
 
-from . import _runs
+from . import _runs, _scope
 from ._cancellation import CLEANUP
 from ._held import HeldRun
 from ._log import logger
@@ -35,7 +32,7 @@ def _search() -> None:
     runs = _due.pop(asyncio.get_running_loop())
     leftovers: dict[str, list[str]] = {}
     for task in asyncio.all_tasks():
-        run = _runs.run_of(_context_of(task))
+        run = _runs.run_of(_scope.context_of(task))
         if run is not None and run in runs:
             function = getattr(task.get_coro(), "__qualname__", "?")
             leftovers.setdefault(run.name, []).append(f"{task.get_name()} ({function})")
@@ -46,12 +43,3 @@ def _search() -> None:
             name,
             ", ".join(sorted(tasks)[:_NAMED_MAX]),
         )
-
-
-def _context_of(task: asyncio.Task[Any]) -> contextvars.Context:
-    if get_context := getattr(task, "get_context", None):
-        context: contextvars.Context = get_context()
-        return context
-    # Python 3.11 has no accessor. The task's own context comes before those of its callbacks.
-    contexts = (it for it in gc.get_referents(task) if isinstance(it, contextvars.Context))
-    return next(contexts, contextvars.Context())

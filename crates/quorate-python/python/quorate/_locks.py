@@ -1,7 +1,6 @@
 """Held locks, and the context manager that acquires them."""
 
 import asyncio
-import contextvars
 import functools
 import inspect
 import os
@@ -12,21 +11,19 @@ from datetime import UTC, tzinfo
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar, cast
 
-from . import _bridge, _native, _threads
+from . import _bridge, _executor, _native, _scope, _threads
 from ._arguments import function as check_function
 from ._arguments import refuse_generator
 from ._cached import cached_property
 from ._cancellation import Cancellation
 from ._errors import Failed, LockLost
+from ._executor import ExecutorCall
 from ._held import HeldLock, HeldRun, loss_of, released, used_request
 from ._keys import Keys
 from ._runs import is_clean_exit
 
 P = ParamSpec("P")
 T = TypeVar("T")
-
-#: The locks in whose bodies the calling code is, or was when its task was created.
-_around: contextvars.ContextVar[tuple["Lock", ...]] = contextvars.ContextVar("quorate locks")
 
 
 class Lock(HeldLock):
@@ -43,19 +40,22 @@ class Lock(HeldLock):
         self._waiters = 0
         # The task that runs the body, until the body ends.
         self._holder: asyncio.Task[Any] | None = None
+        # The calls in the default executor that have begun during the body, and have not ended.
+        self._executor_calls: set[ExecutorCall] = set()
         # The body and its threads. The end of a block waits for them.
         self._users = 1
-        # The users as one, and the threads of other locks. The last of them returns the loan.
+        # The users as one, and the threads of executors and other locks. The last returns the loan.
         self._keepers = 1
         self._unused: Future[None] = Future()
         self._counting = threading.Lock()
         self._error: str | None = None
+        self._is_interrupted = False
         # Whether the lock was still held when its last user left.
         self._was_held: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
     @cached_property
     def state(self) -> Keys:
-        """The keys, for writes that take effect only while this lock is held."""
+        """The keys, fenced by this lock even in tasks and threads outside of its scope."""
         return Keys(self._loan.state)
 
     async def ends(self, timeout: float | None = None) -> bool:
@@ -109,10 +109,27 @@ class Lock(HeldLock):
     def _enter(self) -> None:
         """The body begins in the calling task."""
         self._holder = asyncio.current_task()
-        _around.set((*_open_locks(), self))
+        _executor.follow(asyncio.get_running_loop(), _note_executor_call)
+
+    def _note(self, call: ExecutorCall) -> None:
+        self._executor_calls.add(call)
+        call.ended.add_done_callback(lambda _: self._executor_calls.discard(call))
+
+    def _may_outlast(self, call: ExecutorCall) -> bool:
+        """Whether `call` belongs to a background task, which a clean release sets free."""
+        is_awaited_elsewhere = call.task is not self._holder and not call.result.cancelled()
+        return is_awaited_elsewhere and not self._is_interrupted
+
+    def _interrupt(self) -> None:
+        """The body has not run to its end, so the tasks that it has left behind stay fenced."""
+        self._is_interrupted = True
+        self._loan.interrupt()
 
     def _close(self, error: str | None = None) -> None:
         """The body has ended."""
+        for call in self._executor_calls.copy():
+            if not self._may_outlast(call):
+                self._keep(call.ended)
         self._holder = None
         self._error = error
         self._loan.end()
@@ -143,8 +160,13 @@ class Lock(HeldLock):
         self._loan.finish(self._error)
 
 
-def _open_locks() -> tuple[Lock, ...]:
-    return tuple(lock for lock in _around.get(()) if lock._holder)
+def _open_locks() -> list[Lock]:
+    return [lock for lock in _scope.locks() if isinstance(lock, Lock) and lock._holder]
+
+
+def _note_executor_call(call: ExecutorCall) -> None:
+    for lock in _open_locks():
+        lock._note(call)
 
 
 def _keep_locks_of(holders: Container[object], until: Future[None]) -> None:
@@ -156,6 +178,10 @@ def _keep_locks_of(holders: Container[object], until: Future[None]) -> None:
 
 class Run(Lock, HeldRun):
     """The lock of a job or of the primary, during one call of its function."""
+
+    def _may_outlast(self, call: ExecutorCall) -> bool:
+        """Another process would run the job beside it."""
+        return False
 
     def _call_blocking(self, function: Callable[[], T]) -> T:
         """In a task that the job has spawned, `SystemExit` would end the event loop."""
@@ -175,11 +201,14 @@ class LockRequest:
         self._call = call
         self._process: int | None = None
         self._lock: Lock | None = None
+        self._fence = _scope.Fence()
         self._cancellation: Cancellation | None = None
 
     async def __aenter__(self) -> Lock:
         lock = await self.acquire()
         lock._enter()
+        self._fence.lock = lock
+        _scope.enter(self._fence)
         if body := asyncio.current_task():
             self._cancellation = Cancellation(body)
         return lock
@@ -191,6 +220,10 @@ class LockRequest:
             return  # A forked child must not release the lock of its parent.
         is_ours = self._cancellation is not None and self._cancellation.withdraw(error)
         self._cancellation = None
+        assert self._lock
+        if error is not None:
+            self._lock._interrupt()
+        _scope.leave(self._fence, self._lock._holder)
         lost = await self.release()
         if is_ours:
             raise lost or loss_of(self._name) from error
@@ -223,7 +256,6 @@ class LockRequest:
         """Returns the exception to raise if the lock was lost. Cancelling it changes nothing."""
         assert self._lock
         self._lock._close()
-        _around.set(_open_locks())
         try:
             was_held = await asyncio.shield(self._lock._was_held)
         except asyncio.CancelledError:

@@ -2,23 +2,36 @@
 
 import asyncio
 import secrets
+import sys
 import weakref
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any
 
-from . import _bridge
+from . import _bridge, _scope
+from ._blocking import is_in_event_loop
 from ._errors import Deadlock, LockHeld
 from ._locks import Lock
 from ._log import logger
 from ._node import Node
 
 
+class _Request(_scope.Fence):
+    """A call of `acquire_lock`. Once it has succeeded, its lock fences the caller."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        #: The task that has asked for the lock.
+        self.task = asyncio.current_task() if is_in_event_loop() else None
+        #: The exception that the task was handling. Any other one at the release has ended its work.
+        self.handled = sys.exception()
+
+
 @dataclass(eq=False)
 class _Held:
     lock: Lock
     ttl: float
-    #: The task that has asked for the lock.
-    task: asyncio.Task[Any] | None
+    request: _Request
     owner: "_Owner | None"
 
     def task_ended(self, task: asyncio.Task[Any]) -> None:
@@ -41,16 +54,32 @@ class _Owner:
 
 class ManagedLocks:
     def __init__(self) -> None:
-        self._held: dict[str, _Held] = {}
+        self._held: dict[tuple[str, int], _Held] = {}
         self._owners: weakref.WeakKeyDictionary[object, _Owner] = weakref.WeakKeyDictionary()
 
     @property
     def is_any_held(self) -> bool:
         return any(held.lock.is_held for held in self._held.values())
 
-    async def acquire(
-        self, node: Node, name: str, ttl: float, timeout: float, task: asyncio.Task[Any] | None
+    def acquire(
+        self, node: Callable[[], Node], name: str, ttl: float, timeout: float
+    ) -> Coroutine[Any, Any, int | None]:
+        """Not async, because `wait_for` and `gather` would run it in a task that ends at once."""
+        request = _Request()
+        _scope.enter(request)
+
+        async def acquire() -> int | None:
+            try:
+                return await self._acquire(node(), name, ttl, timeout, request)
+            finally:
+                request.is_void = request.lock is None
+
+        return acquire()
+
+    async def _acquire(
+        self, node: Node, name: str, ttl: float, timeout: float, request: _Request
     ) -> int | None:
+        task = request.task
         owner = self._enter_owner(node, name, task)
         lock = None
         try:
@@ -63,7 +92,8 @@ class ManagedLocks:
         finally:
             if owner and lock is None:
                 owner.locks.discard(name)
-        held = self._held[name] = _Held(lock, ttl, task, owner)
+        request.lock = lock
+        held = self._held[name, lock.token] = _Held(lock, ttl, request, owner)
         if task:
             task.add_done_callback(held.task_ended)
         return lock.token
@@ -80,21 +110,34 @@ class ManagedLocks:
         owner.locks.add(name)
         return owner
 
-    async def release(self, name: str, token: int) -> bool:
-        """Returns whether the lock was still held. Cancelling this doesn't stop the release."""
-        held = self._held.get(name)
-        if held is None or held.lock.token != token:
+    def release(self, name: str, token: int) -> Coroutine[Any, Any, bool]:
+        """Returns whether the lock was still held. Cancelling this doesn't stop the release.
+
+        Not async, so that it ends the fence of the caller, in whichever task the release runs.
+        """
+        held = self._held.get((name, token))
+        if held:
+            if sys.exception() not in (None, held.request.handled):
+                held.lock._interrupt()
+            _scope.leave(held.request, held.request.task)
+        return self._release(name, token)
+
+    async def release_all(self) -> None:
+        """The holders don't know of it, so they stay fenced."""
+        for held in self._held.values():
+            held.lock._interrupt()
+        await asyncio.gather(*(self._release(name, token) for name, token in self._held))
+
+    async def _release(self, name: str, token: int) -> bool:
+        held = self._held.pop((name, token), None)
+        if held is None:
             return False
-        del self._held[name]
-        if held.task:
-            held.task.remove_done_callback(held.task_ended)
-        was_held = held.lock.is_held
-        held.lock._close()
-        await _bridge.run(held.lock._loan.released())
+        lock, task = held.lock, held.request.task
+        if task:
+            task.remove_done_callback(held.task_ended)
+        was_held = lock.is_held
+        lock._close()
+        await _bridge.run(lock._loan.released())
         if held.owner:
             held.owner.locks.discard(name)
         return was_held
-
-    async def release_all(self) -> None:
-        locks = [held.lock for held in self._held.values()]
-        await asyncio.gather(*(self.release(lock.name, lock.token) for lock in locks))

@@ -50,6 +50,9 @@ class _EitherKeys(_Either):
     def json(self) -> Any:
         return _EitherKeys(self._blocking.json, self._awaited.json)
 
+    def unfenced(self) -> Any:
+        return _EitherKeys(self._blocking.unfenced(), self._awaited.unfenced())
+
     def collection(self, *arguments: object, **named: object) -> Any:
         """A collection may be created in one thread and used in another."""
         blocking = self._blocking.collection(*arguments, **named)

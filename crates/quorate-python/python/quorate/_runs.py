@@ -15,7 +15,7 @@ from datetime import UTC, tzinfo
 from types import CodeType, FrameType
 from typing import Literal, TypeAlias, TypedDict, get_args
 
-from . import _arguments, _exit, _native
+from . import _arguments, _exit, _native, _scope
 from ._arguments import seconds
 from ._errors import Failed
 from ._held import HeldRun
@@ -101,9 +101,13 @@ class JobSettings:
 
 
 def context_of(run: HeldRun, starter: contextvars.Context) -> contextvars.Context:
-    """Each run gets its own copy of the context variables of the code that has started the job."""
+    """Each run gets a copy of the context variables of the code that has started the job.
+
+    Only the run's own lock fences it, because the job may outlast any lock around that code.
+    """
     context = starter.copy()
     context.run(_current.set, run)
+    context.run(_scope.current.set, (_scope.Fence(run),))
     return context
 
 

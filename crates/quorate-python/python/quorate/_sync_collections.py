@@ -25,6 +25,9 @@ class Collection(Generic[T]):
     def inside(self, tx: Tx) -> "TxCollection[T]":
         return TxCollection(tx, self._schema)
 
+    def unfenced(self) -> "Collection[T]":
+        return Collection(self._keys.unfenced(), self._schema)
+
     def get(self, key: str) -> T | None:
         return self._schema.decode_optional(key, self._keys.get(self._schema.key(key)))
 

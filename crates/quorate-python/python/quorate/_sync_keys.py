@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Any, Self, TypeVar
 
-from . import _arguments, _json, _misuse, _native, _sync_transactions, _updates
+from . import _arguments, _json, _misuse, _native, _scope, _sync_transactions, _updates
 from ._arguments import Data, data, optional_data
 from ._blocking import refuse_event_loop, wait
 from ._cached import cached_property
@@ -24,7 +24,7 @@ class Keys:
     """See `quorate.Keys`. The outcome of a write that is interrupted by a signal is unknown."""
 
     def __init__(self, state: Callable[[], _native.State]) -> None:
-        self._state = _misuse.guarded(state)
+        self._state = _misuse.guarded(_scope.fenced(state))
 
     @cached_property
     def json(self) -> "JsonKeys":
@@ -33,6 +33,10 @@ class Keys:
 
     def collection(self, prefix: str, model: type[T], *, ttl: float | None = None) -> Collection[T]:
         return Collection(self, Schema(prefix, model, ttl))
+
+    def unfenced(self) -> "Keys":
+        state = self._state
+        return Keys(lambda: state().unfenced())
 
     def get(self, key: Data) -> bytes | None:
         return self._read(_native.State.get, data("key", key))
@@ -107,6 +111,9 @@ class JsonKeys:
 
     def __init__(self, keys: Keys) -> None:
         self._keys = keys
+
+    def unfenced(self) -> "JsonKeys":
+        return JsonKeys(self._keys.unfenced())
 
     def get(self, key: Data) -> Any:
         return _json.decode(self._keys.get(key))

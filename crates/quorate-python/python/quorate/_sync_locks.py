@@ -5,7 +5,7 @@ import inspect
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
-from . import _deferred, _native
+from . import _deferred, _native, _scope
 from ._arguments import refuse_generator
 from ._blocking import refuse_event_loop, wait
 from ._cached import cached_property
@@ -21,7 +21,7 @@ class Lock(HeldLock):
 
     @cached_property
     def state(self) -> Keys:
-        """The keys, for writes that take effect only while this lock is held."""
+        """The keys, fenced by this lock even in threads outside of its scope."""
         return Keys(self._loan.state)
 
     def ends(self, timeout: float | None = None) -> bool:
@@ -49,8 +49,12 @@ class LockRequest(_native.LockBlock):
             raise used_request()
         self._is_used = True
         refuse_event_loop()
+        fence = _scope.Fence()
         try:
-            return Lock(self._name, self._acquire(self._call(), self._name))
+            loan = self._acquire(self._call(), self._name, (_scope.current, fence))
+            fence.lock = lock = Lock(self._name, loan)
+            _scope.enter(fence)
+            return lock
         except BaseException:
             self._abandon()  # Keep this first: Python checks for signals after each call.
             raise

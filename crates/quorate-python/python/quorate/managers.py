@@ -12,9 +12,9 @@ from typing import Any, Self, TypeVar
 
 # Programs also get these names with `from quorate.managers import *`.
 from . import ConfigError, Failed, Leader, LockHeld, LockLost, Merged, Node, Run  # noqa: F401
-from ._blocking import is_in_event_loop
 from ._checks import Check
 from ._jobs import Work
+from ._keys import JsonKeys
 from ._log import logger
 from ._managed_node import PATIENCE, ManagedNode
 from ._presets import PRESETS
@@ -177,6 +177,13 @@ class ReplicationManager(_Manager):
 
 
 class DistributedStateManager(_Manager):
+    def unfenced(self) -> "DistributedStateManager":
+        """The same calls, for writes that don't depend on any lock around the caller."""
+        return _UnfencedStateManager()
+
+    def _keys(self) -> JsonKeys:
+        return _shared.data_node.json
+
     async def enable(self, node_id: str = "node-default") -> None:
         is_named = node_id != "node-default"
         await _shared.enable(node_id if is_named else None)
@@ -187,32 +194,32 @@ class DistributedStateManager(_Manager):
             raise ConfigError("DISTRIBUTED_STATE_ENABLED is false: remove it, or set it to true")
 
     async def set_state(self, key: str, value: object, ttl_seconds: float | None = None) -> bool:
-        await _shared.data_node.json.set(key, value, ttl=ttl_seconds)
+        await self._keys().set(key, value, ttl=ttl_seconds)
         return True
 
     async def get_state(self, key: str) -> Any:
         """With the consistency EVENTUAL, it reads the local copy while there is no leader."""
-        keys = _shared.data_node.json
+        keys = self._keys()
         if _shared.node.options["replication.consistency"] != "eventual":
             return await keys.get(key)
         return await _unless_leaderless(lambda: keys.get_dirty(key), lambda: keys.get_local(key))
 
     async def delete_state(self, key: str) -> bool:
-        return await _shared.data_node.delete(key)
+        return await self._keys().delete(key)
 
     async def get_ttl(self, key: str) -> float | None:
         """The seconds until the key expires, or None if it is permanent or absent."""
-        return await _shared.data_node.ttl(key)
+        return await self._keys().ttl(key)
 
     async def compare_and_swap(
         self, key: str, expected: object, new_value: object, ttl_seconds: float | None = None
     ) -> bool:
-        keys = _shared.data_node.json
+        keys = self._keys()
         return await keys.compare_and_swap(key, expected, new_value, ttl=ttl_seconds)
 
     async def transact(self, function: Callable[[JsonTx], Awaitable[_T]]) -> _T:
         """See `quorate.Keys.transact`. Like `set_state`, its `tx` stores objects as JSON."""
-        return await _shared.data_node.json.transact(function)
+        return await self._keys().transact(function)
 
     def acquire_lock(
         self, resource_key: str, ttl_seconds: float = 30, timeout_seconds: float = 10
@@ -220,17 +227,20 @@ class DistributedStateManager(_Manager):
         """Returns a fencing token, or None if the lock stayed busy or waiting would deadlock.
 
         The lock is extended until `release_lock`. If this process dies, it is free after its TTL.
+        Meanwhile it fences the writes of the calling task, and of the tasks that this one starts.
         """
-        # Not async, because `wait_for` and `gather` would run it in a task that ends at once.
-        task = asyncio.current_task() if is_in_event_loop() else None
-        return self._acquire(resource_key, ttl_seconds, timeout_seconds, task)
+        return _shared.locks.acquire(
+            lambda: _shared.data_node, resource_key, ttl_seconds, timeout_seconds
+        )
 
-    async def _acquire(self, name: str, ttl: float, timeout: float, task: Any) -> int | None:
-        return await _shared.locks.acquire(_shared.data_node, name, ttl, timeout, task)
+    def release_lock(self, resource_key: str, lock_id: int) -> Coroutine[Any, Any, bool]:
+        """Returns False if the lock was lost in the meantime. Either way, it fences no longer."""
+        return _shared.locks.release(resource_key, lock_id)
 
-    async def release_lock(self, resource_key: str, lock_id: int) -> bool:
-        """Returns False if the lock was lost in the meantime."""
-        return await _shared.locks.release(resource_key, lock_id)
+
+class _UnfencedStateManager(DistributedStateManager):
+    def _keys(self) -> JsonKeys:
+        return super()._keys().unfenced()
 
 
 class HealthMonitor(_Manager):

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
+use pyo3::types::PyTuple;
 use tokio::task::AbortHandle;
 
 use crate::bridge::call::{Call, Caller};
@@ -121,6 +122,21 @@ struct Holding {
     call: Running,
     loan: Py<Loan>,
     name: String,
+    fence: ScopeEntry,
+}
+
+/// An entry that Python adds to the tuple in a context variable: see `_scope.py`.
+#[derive(FromPyObject)]
+struct ScopeEntry(Py<PyAny>, Py<PyAny>);
+
+impl ScopeEntry {
+    /// As `_scope.leave`, but no signal handler can interrupt it and leave the thread fenced forever.
+    fn leave(&self, py: Python<'_>) -> PyResult<()> {
+        let Self(variable, entry) = self;
+        let entries: Vec<Bound<'_, PyAny>> = variable.bind(py).call_method0("get")?.extract()?;
+        let others: Vec<_> = entries.into_iter().filter(|other| !other.is(entry)).collect();
+        variable.call_method1(py, "set", (PyTuple::new(py, others)?,)).map(drop)
+    }
 }
 
 #[pymethods]
@@ -134,12 +150,18 @@ impl LockBlock {
 
     /// Runs a call of `State::lock` until the lock arrives.
     #[pyo3(name = "_acquire")]
-    fn acquire(&self, py: Python<'_>, call: &Call, name: String) -> PyResult<Py<Loan>> {
+    fn acquire(
+        &self,
+        py: Python<'_>,
+        call: &Call,
+        name: String,
+        fence: ScopeEntry,
+    ) -> PyResult<Py<Loan>> {
         let call = Running::start(call)?;
         match call.next(py)? {
             Message::Begin(loan) if loan.is_held()? => {
                 let loan = Py::new(py, loan)?;
-                *lock(&self.0) = Some(Holding { call, loan: loan.clone_ref(py), name });
+                *lock(&self.0) = Some(Holding { call, loan: loan.clone_ref(py), name, fence });
                 Ok(loan)
             }
             Message::End(Err(error)) if error.0 != "LockLost" => Err(error.into()),
@@ -153,8 +175,8 @@ impl LockBlock {
 
     /// Releases the lock in the background.
     #[pyo3(name = "_abandon")]
-    fn abandon(&self) {
-        drop(self.take());
+    fn abandon(&self, py: Python<'_>) -> PyResult<()> {
+        self.take().map_or(Ok(()), |holding| holding.fence.leave(py))
     }
 
     /// Waits for the release. If that is interrupted, the release continues in the background.
@@ -166,9 +188,13 @@ impl LockBlock {
         error: Option<Bound<'_, PyAny>>,
         _traceback: &Bound<'_, PyAny>,
     ) -> PyResult<()> {
-        let Some(Holding { call, loan, name }) = self.take() else { return Ok(()) };
+        let Some(Holding { call, loan, name, fence }) = self.take() else { return Ok(()) };
+        fence.leave(py)?;
         // A forked child must not release the lock of its parent.
         let Ok(was_held) = loan.get().is_held() else { return Ok(()) };
+        if error.is_some() {
+            loan.get().interrupt();
+        }
         loan.get().finish(None)?;
         while !matches!(call.next(py)?, Message::End(_)) {}
         if was_held {

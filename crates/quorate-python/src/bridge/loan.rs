@@ -9,6 +9,7 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use quorate_health::{Finding, HealthStatus};
 use quorate_lock::Lock;
+use quorate_lock::internal::{Scope, scope_of};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
@@ -27,6 +28,8 @@ pub(crate) struct Loan {
     #[pyo3(get)]
     run: Option<(f64, String)>,
     fenced: Option<State>,
+    /// The lock, for the calls that Python makes in its scope. It is empty for a check.
+    scope: Scope,
 }
 
 struct Terms {
@@ -68,6 +71,18 @@ impl Loan {
     /// The state, fenced by the lock.
     fn state(&self) -> Result<State, Raise> {
         self.fenced.as_ref().expect("only checks have no lock").duplicate()
+    }
+
+    /// Whether the lock was released cleanly, so that it no longer fences the tasks that its work has left behind.
+    fn is_released(&self) -> bool {
+        self.scope.locks().iter().all(|lock| lock.status.is_released())
+    }
+
+    /// Reports that the work has not run to its end, so that its tasks stay fenced. Call it before `finish`.
+    pub(crate) fn interrupt(&self) {
+        for lock in self.scope.locks() {
+            lock.status.interrupt();
+        }
     }
 
     /// Returns `true` when the work should finish, or `false` after `wait`.
@@ -113,6 +128,10 @@ impl Loan {
 }
 
 impl Loan {
+    pub(crate) const fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
     fn give_back(&self, problem: Option<Problem>) -> Result<(), Raise> {
         // This frees the turn first. An error means that nobody waits for the work any more.
         let done = lock(&self.terms.get()?.open).take().map(|open| open.done);
@@ -174,7 +193,8 @@ impl Borrower {
     /// Sends `event`, and waits for the function's result.
     pub(crate) async fn ask(self, event: &'static str) -> Finding {
         let (terms, done) = self.open(Box::new(|| false), watch::Sender::default()).await;
-        self.caller.send(event, Value::Loan(Loan { terms, token: 0, run: None, fenced: None }));
+        let loan = Loan { terms, token: 0, run: None, fenced: None, scope: Scope::default() };
+        self.caller.send(event, Value::Loan(loan));
         match problem(done).await {
             Some(Problem { status, text }) => Finding::new(status, text),
             None => Finding::healthy(),
@@ -194,7 +214,8 @@ impl Borrower {
         let is_ending = watch::Sender::new(false);
         let (terms, done) = self.open(Box::new(is_held), is_ending.clone()).await;
         let fenced = Some(State::fenced(guard.state().within(timeout)));
-        self.caller.send("begin", Value::Loan(Loan { terms, token: guard.token().0, run, fenced }));
+        let loan = Loan { terms, token: guard.token().0, run, fenced, scope: scope_of(&guard) };
+        self.caller.send("begin", Value::Loan(loan));
         let _lost = Lost { borrower: &self, is_ending: &is_ending };
         // Declared last, so that the loan is void before Python hears of it.
         let guard = guard;
