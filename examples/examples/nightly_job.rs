@@ -15,12 +15,12 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use quorate::{Config, Lock, Node};
+use quorate::{Config, Node, State};
 
 /// The writes of the report count only while this instance holds the lock of the job.
-async fn report(lock: &Lock) -> anyhow::Result<()> {
+async fn report(state: &State) -> anyhow::Result<()> {
     println!("this instance writes the report");
-    lock.state().collection::<bool>("report/").set("written", &true).await?;
+    state.collection::<bool>("report/").set("written", &true).await?;
     Ok(())
 }
 
@@ -41,7 +41,7 @@ pub(crate) async fn main() -> anyhow::Result<()> {
 pub(crate) async fn run(node: Node) -> anyhow::Result<()> {
     let state = node.state();
     let job = state.job("report").every(Duration::from_secs(10));
-    let runner = state.runner().job(job, async |lock| report(&lock).await);
+    let runner = state.runner().job(job, async move |_| report(&state).await);
     // At SIGTERM or Ctrl-C the job finishes, and then the node stops.
     Ok(runner.run_until_signal().await?)
 }

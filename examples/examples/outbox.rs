@@ -30,10 +30,10 @@ where
 {
     let outbox = state.collection::<String>("outbox/");
     let job = state.job("outbox").every(Duration::from_secs(1));
-    state.runner().job(job, async move |lock| {
+    state.runner().job(job, async move |_| {
         for (id, message) in outbox.list().await? {
             send(id.clone(), message).await?;
-            outbox.under(&lock).delete(&id).await?;
+            outbox.delete(&id).await?;
         }
         Ok::<_, BoxError>(())
     })

@@ -46,7 +46,7 @@ use axum::routing::{get, post, put};
 use axum::serve::Listener;
 use axum::{Json, Router};
 use quorate::parts::Registry;
-use quorate::{Collection, Config, Lock, Node, State};
+use quorate::{Collection, Config, Node, State};
 use quorate_kubernetes::KubernetesLocks;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
@@ -101,8 +101,7 @@ fn take_one(product: &mut Product) -> Result<(), (StatusCode, &'static str)> {
 }
 
 /// Runs on one instance. Its writes count only while that instance holds the job's lock.
-async fn take_inventory(lock: &Lock) -> anyhow::Result<()> {
-    let state = lock.state();
+async fn take_inventory(state: &State) -> anyhow::Result<()> {
     let products = state.collection::<Product>("product/").list().await?;
     let cents: u64 = products.values().map(|it| u64::from(it.cents) * u64::from(it.stock)).sum();
     state.collection::<u64>("report/").set("stock-value", &cents).await?;
@@ -137,11 +136,12 @@ pub(crate) async fn run<L: Listener<Addr = SocketAddr>>(
     let instances = state.collection::<String>("service/shop/");
     let address = listener.local_addr()?.to_string();
     let nightly = state.job("inventory").cron("0 2 * * *", "UTC");
+    let inventory = state.clone();
     state
         .runner()
         .server("http", |stop| axum::serve(listener, app).with_graceful_shutdown(stop))
         .task("registration", instances.register(name, &address))
-        .job(nightly, async |lock| take_inventory(&lock).await)
+        .job(nightly, async move |_| take_inventory(&inventory).await)
         .run_until_signal()
         .await?;
     Ok(())

@@ -48,9 +48,9 @@ state = shared_state()
 
 async def send_mails(run: quorate.Run) -> None:
     """A crash before the delete repeats a mail, so a real mailer uses `key` for idempotency."""
-    for key, mail in (await run.state.json.list("outbox/")).items():
+    for key, mail in (await state.json.list("outbox/")).items():
         print(f"to {mail['to']}: your code is {mail['code']}", flush=True)
-        await run.state.delete(key)
+        await state.delete(key)
 
 
 async def run_mailer() -> None:
