@@ -161,7 +161,7 @@ fn is_blocked(fault: &Fault) -> bool {
 }
 
 /// The version that `sql/fence.sql` names. It rises at most once per release.
-const VERSION: i32 = 8;
+const VERSION: i32 = 9;
 
 /// Functions that still pin the former name of a renamed schema count as version 1, so that they are replaced.
 const LOCATE: &str = "

@@ -98,7 +98,7 @@ END $$;
 -- Fails unless `lock_token` is the newest token of the lock. No higher one counts until the transaction ends.
 CREATE OR REPLACE FUNCTION quorate_fence(lock_name text, lock_token bigint) RETURNS void
 LANGUAGE plpgsql SET search_path FROM CURRENT AS $$
--- Clients read this line, because the script of every release replaces this function: schema version 8
+-- Clients read this line, because the script of every release replaces this function: schema version 9
 BEGIN
     -- A restore replaces the table, and with it the key of the advisory lock.
     LOCK TABLE quorate_fences IN ACCESS SHARE MODE;

@@ -49,7 +49,8 @@ BEGIN
     PERFORM set_config('plan_cache_mode', 'force_generic_plan', true), set_config('jit', 'off', true),
         set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
         set_config('lock_timeout', '2s', true), set_config('client_min_messages', 'warning', true);
-    IF current_setting('synchronous_commit') = 'off' THEN
+    -- Neither of these waits for a synchronous standby, so a failover could lose an acknowledged write.
+    IF current_setting('synchronous_commit') IN ('off', 'local') THEN
         PERFORM set_config('synchronous_commit', 'on', true);
     END IF;
 END $$;

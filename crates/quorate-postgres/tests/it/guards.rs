@@ -146,11 +146,14 @@ async fn a_commit_is_synchronous_whatever_the_default() {
     let trigger = "
         CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
             $$ BEGIN NEW.value := current_setting('synchronous_commit'); RETURN NEW; END $$;
-        CREATE TRIGGER note BEFORE INSERT ON quorate_keys FOR EACH ROW EXECUTE FUNCTION note();
-        SET synchronous_commit = off";
+        CREATE TRIGGER note BEFORE INSERT ON quorate_keys FOR EACH ROW EXECUTE FUNCTION note();";
     client.batch_execute(trigger).await.unwrap();
-    first(&client, &commit(NO_LOCK)).await;
-    assert_eq!(first(&client, "SELECT encode(value, 'escape') FROM quorate_keys").await, "on");
+    for (default, used) in [("off", "on"), ("local", "on"), ("remote_apply", "remote_apply")] {
+        let reset = format!("DELETE FROM quorate_keys; SET synchronous_commit = {default}");
+        client.batch_execute(&reset).await.unwrap();
+        first(&client, &commit(NO_LOCK)).await;
+        assert_eq!(first(&client, "SELECT encode(value, 'escape') FROM quorate_keys").await, used);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

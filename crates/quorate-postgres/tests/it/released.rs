@@ -12,7 +12,7 @@ use quorate_lock::{Outcome, Registry};
 use quorate_postgres::{Claim as _, FENCE, FenceError, LockError, State, Watched};
 use quorate_tests::PATIENCE;
 
-use crate::database::Database;
+use crate::database::{Database, until};
 use crate::released_4ef273a5_jobs::{DueTimes, check_jobs};
 use crate::released_6bb20eb6_state::{check_retry, check_ttls};
 use crate::released_job_status::{HOUR, after_third_run, history};
@@ -188,6 +188,21 @@ async fn the_deadlines_and_the_given_up_run_of_6bb20eb6_are_kept() {
     let state = restore(&database, DUMP_6BB20EB6).await;
     check_ttls(&state, 2_114_402_365).await;
     check_retry(&state).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_migrated_schema_waits_for_its_standby_although_commits_are_local() {
+    let Some(database) = Database::start() else { return };
+    database.configure("synchronous_commit", "local").await;
+    let state = restore(&database, DUMP_6BB20EB6).await.within(Duration::from_secs(2));
+    database.configure("synchronous_standby_names", "absent").await;
+    // The checkpointer announces the setting to the other processes.
+    let waits = async || {
+        let is_acknowledged = state.set("order", "paid").await.is_ok();
+        !is_acknowledged
+            && database.count("pg_stat_activity WHERE wait_event = 'SyncRep'").await > 0
+    };
+    until("a commit waits for the standby", waits).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
