@@ -144,6 +144,23 @@ fn a_node_stops_when_its_multi_master_journal_fails() {
 }
 
 #[test]
+fn only_an_explicit_null_deletes_a_register() {
+    let file = Some("[replication]\nmode = 'multi_master'\n".to_owned());
+    let (cluster, _) = ready_cluster(ClusterOptions { file, ..ClusterOptions::of(1) });
+    let client = cluster.client(0);
+    let path = "/v1/merged/register/cart";
+    for (body, status, value) in [
+        (Some(json!({ "value": "tea" })), 200, json!("tea")),
+        (Some(json!({})), 400, json!("tea")),
+        (None, 400, json!("tea")),
+        (Some(json!({ "value": null })), 200, json!(null)),
+    ] {
+        assert_eq!(client.call_with_retry("POST", path, body.as_ref()).0, status, "{body:?}");
+        assert_eq!(client.call_with_retry("GET", path, None).1["value"], value, "{body:?}");
+    }
+}
+
+#[test]
 fn a_set_is_continued_after_a_binary_element() {
     let file = Some("[replication]\nmode = 'multi_master'\n".to_owned());
     let (cluster, leader) = ready_cluster(ClusterOptions { file, ..ClusterOptions::of(3) });

@@ -138,6 +138,15 @@ pub(crate) fn json<T: DeserializeOwned>(app: &dyn Responder, body: &[u8]) -> Res
     serde_json::from_slice(text).map_err(|error| unreadable(app, error.to_string()))
 }
 
+/// Distinguishes `null` from a missing field.
+pub(crate) fn deserialize_present<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: serde::Deserializer<'de>,
+    T: serde::Deserialize<'de>,
+{
+    T::deserialize(deserializer).map(Some)
+}
+
 /// Converts an error message from serde to a problem. An unknown field gets a code of its own and a hint.
 pub(crate) fn unreadable(app: &dyn Responder, detail: String) -> Problem {
     match detail.split_once("unknown field `") {

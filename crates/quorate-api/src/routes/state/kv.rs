@@ -140,10 +140,10 @@ struct PutBody {
 struct CasBody {
     /// The expected value; `null` expects an absent key. Without the field, `expected_revision`
     /// applies.
-    #[serde(default, deserialize_with = "deserialize_present")]
+    #[serde(default, deserialize_with = "body::deserialize_present")]
     expected: Option<Option<String>>,
     expected_revision: Option<u64>,
-    #[serde(default, deserialize_with = "deserialize_present")]
+    #[serde(default, deserialize_with = "body::deserialize_present")]
     value: Option<Option<String>>,
     #[serde(default)]
     encoding: Encoding,
@@ -151,15 +151,6 @@ struct CasBody {
     expected_encoding: Encoding,
     /// Applies only if the swap creates the key.
     ttl_ms: Option<u64>,
-}
-
-/// Distinguishes `null` from a missing field.
-fn deserialize_present<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
-where
-    D: serde::Deserializer<'de>,
-    T: Deserialize<'de>,
-{
-    T::deserialize(deserializer).map(Some)
 }
 
 #[derive(Debug, Serialize)]

@@ -80,7 +80,8 @@ struct SetParams {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RegisterBody {
-    value: Option<String>,
+    #[serde(default, deserialize_with = "body::deserialize_present")]
+    value: Option<Option<String>>,
     #[serde(default)]
     encoding: Encoding,
     consistency: Option<ConsistencyLevel>,
@@ -154,6 +155,9 @@ pub(crate) async fn write_register(
 ) -> Result<Response, Problem> {
     let name = params::path(&app, name)?.into();
     let RegisterBody { value, encoding, consistency } = body::json(&app, &body)?;
+    let Some(value) = value else {
+        return Err(Problem::bad_request(&app, "`value` is missing; null deletes the register"));
+    };
     let change = match value {
         Some(value) => Write::Set { name, value: bytes_of(&app, value, encoding)? },
         None => Write::Delete { name },
