@@ -2,13 +2,14 @@
 
 import asyncio
 import enum
+import functools
 import json
 import textwrap
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from pathlib import Path
-from typing import Any, Literal, NewType
+from typing import Any, Generic, Literal, NewType, TypeVar
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -64,6 +65,8 @@ class Calls(BackendCase):
         self.assert_ttl(await products.ttl("tea"), 6000)
         self.assertTrue(await products.persist("tea"))
         self.assertTrue(await products.touch("tea"))
+        await products.update("tea", restock)
+        await state.transact(lambda tx: products.inside(tx).update("tea", restock))
         self.assertIsNone(await products.ttl("tea"))
         self.assertIs(await products.touch("gone"), False)
         self.assertIs(await products.persist("gone"), False)
@@ -274,14 +277,112 @@ class Models(InMemory):
             self.assertNotIn("swordfish", f"{caught.exception} {caught.exception.__context__}")
 
     async def test_keys_of_a_dict_that_json_cannot_hold_get_a_clear_error(self):
-        def count(counts):
-            return counts | {7: 1}
-
-        await self.state.json.update("k", count, default={})
-        with self.assertRaisesRegex(TypeError, r"must be str in JSON, not int.*str\(key\)"):
-            await self.state.json.update("k", count)
+        keys = self.state.json
+        for write in [
+            lambda: keys.set("k", {7: 1}),
+            lambda: keys.compare_and_swap("k", None, [{7: 1}]),
+            lambda: keys.update("k", lambda counts: counts | {7: 1}, default={}),
+            lambda: keys.transact(lambda tx: tx.set("k", {"a": {7: 1}})),
+            lambda: keys.register("k", {7: 1}),
+        ]:
+            with self.assertRaisesRegex(TypeError, r"must be str in JSON, not int.*str\(key\)"):
+                await write()
         with self.assertRaisesRegex(TypeError, "not tuple"):
-            await self.state.json.set("k", [{"a": {(1, 2): 3}}])
+            await keys.set("k", [{"a": {(1, 2): 3}}])
+        self.assertEqual(await keys.list(), {})
+
+    async def test_the_keys_of_a_dataclass_may_be_any_kind_of_integer(self):
+        class Level(enum.Enum):
+            LOW = -1
+
+        @dataclass
+        class Counts:
+            by_chat: dict[ChatId, int]
+            by_level: dict[Level, int]
+            by_name: dict[str, int]
+
+        counts = Counts({ChatId(7): 1}, {Level.LOW: 2}, {"7": 3})
+        await self.state.collection("", Counts).set("k", counts)
+        self.assertEqual(await self.state.collection("", Counts).get("k"), counts)
+
+    async def test_a_subclass_of_the_declared_model_is_refused(self):
+        pydantic, Model = self.pydantic_models()
+
+        class SpecialModel(Model):
+            discount: int = 0
+
+        class Shelf(pydantic.BaseModel):
+            products: list[Model]
+
+        @dataclass
+        class Cube(Size):
+            depth: int
+
+        special = SpecialModel(name="Tea", discount=5)
+        for model, value, path in [
+            (Model, special, "Model"),
+            (Shelf, Shelf(products=[special]), "Shelf.products"),
+            (Size, Cube(1, 2), "Size"),
+            (Product, Product("Tea", size=Cube(1, 2)), "Product.size"),
+        ]:
+            with self.assertRaisesRegex(ValueError, f"^{path} would be read back.*subclass"):
+                await self.state.collection("", model).set("k", value)
+        self.assertEqual(await self.state.list(), {})
+
+    async def test_the_parameter_of_a_generic_model_makes_no_subclass(self):
+        pydantic, _ = self.pydantic_models()
+        Item = TypeVar("Item")
+
+        class Page(pydantic.BaseModel, Generic[Item]):
+            items: list[Item]
+
+        await self.state.collection("", Page).set("k", Page[int](items=[1]))
+        self.assertEqual(await self.state.collection("", Page).get("k"), Page(items=[1]))
+
+    async def test_a_value_that_is_nested_too_deeply_is_refused(self):
+        pydantic, _ = self.pydantic_models()
+
+        @dataclass
+        class Event:
+            payload: Any
+
+        class ModelEvent(pydantic.BaseModel):
+            payload: Any
+
+        def nested(levels):
+            return functools.reduce(lambda inner, _: [inner], range(levels), 0)
+
+        for model in (Event, ModelEvent):
+            await self.state.collection("", model).set("deepest", model(payload=nested(126)))
+            with self.assertRaisesRegex(ValueError, "more than 127 levels"):
+                await self.state.collection("", model).set("k", model(payload=nested(127)))
+        with self.assertRaisesRegex(ValueError, "more than 127 levels"):
+            await self.state.collection("", Event).set("k", Event(nested(5000)))
+        await self.state.json.set("deepest", nested(127))
+        with self.assertRaisesRegex(ValueError, "more than 127 levels"):
+            await self.state.json.set("k", nested(128))
+        self.assertEqual(await self.state.json.list(), {"deepest": nested(127)})
+
+    async def test_a_stored_value_that_is_nested_too_deeply_is_named(self):
+        await self.state.set("deep", "[" * 400_000 + "]" * 400_000)
+        for keys in (self.state.json, self.state.collection("", Product)):
+            with self.assertRaisesRegex(quorate.Failed, "'deep'.*nested too deeply"):
+                await keys.list()
+
+    async def test_a_field_that_the_model_forbids_is_named(self):
+        pydantic, _ = self.pydantic_models()
+
+        class Closed(pydantic.BaseModel, extra="forbid"):
+            pass
+
+        @dataclass
+        class Outer:
+            inner: Closed
+
+        await self.state.json.set("k", {"inner": {"coupon": 1}})
+        for model, field_name in [(Closed, "inner"), (Outer, "coupon")]:
+            with self.assertRaisesRegex(quorate.Failed, f"'k'.*field {field_name} .*forbid"):
+                await self.state.collection("", model).list()
 
     async def test_the_package_does_not_import_pydantic(self):
         program = await self.program("print('pydantic' in sys.modules)")
@@ -329,9 +430,42 @@ class UnknownFields(InMemory):
 
         await self.state.set("k", self.STORED)
         for model in (Product, self.pydantic_models()[1]):
-            with self.assertRaisesRegex(quorate.Failed, 'know the stored field "size.depth"'):
+            with self.assertRaisesRegex(quorate.Failed, "^'k' was not updated") as caught:
                 await self.state.collection("", model).update("k", widen)
+            for part in ['field "size.depth"', "`depth: Any = None`", 'ConfigDict(extra="allow")']:
+                self.assertIn(part, str(caught.exception))
         self.assertEqual(await self.state.get("k"), self.STORED.encode())
+
+    async def test_a_value_that_the_function_leaves_alone_keeps_its_stored_text(self):
+        class Status(enum.Enum):
+            OTHER = "other"
+
+            @classmethod
+            def _missing_(cls, value):
+                return cls.OTHER
+
+        @dataclass
+        class Order:
+            status: Status
+            rate: float
+            stock: int
+            earlier: Status | None
+
+        def archive(order):
+            return replace(order, earlier=order.status)
+
+        stored = '{"earlier":null,"rate":0.12345678901234567890,"status":"refunded","stock":1}'
+        await self.state.set("k", stored)
+        await self.state.json.update("k", lambda order: order | {"stock": 2})
+        self.assertEqual(await self.state.get("k"), stored.replace(":1}", ":2}").encode())
+
+        orders = self.state.collection("", Order)
+        await orders.update("k", restock)
+        await self.state.transact(lambda tx: orders.inside(tx).update("k", restock))
+        with self.assertRaisesRegex(quorate.Failed, 'value of "status" as "other"'):
+            await orders.update("k", archive)
+        expected = b'{"status":"refunded","rate":0.12345678901234567890,"stock":4,"earlier":null}'
+        self.assertEqual(await self.state.get("k"), expected)
 
     async def test_a_field_that_the_model_reads_under_an_old_name_is_not_kept(self):
         pydantic, _ = self.pydantic_models()

@@ -41,11 +41,8 @@ class _PydanticCodec:
     def decode(self, text: str) -> object:
         return self._model.__pydantic_validator__.validate_json(text)
 
-    def describe(self, error: Any) -> str:
-        if not hasattr(error, "errors"):
-            return type(error).__name__
-        first = error.errors()[0]
-        return f"{'.'.join(map(str, first['loc'])) or 'the value'}: {first['type']}"
+    def describe(self, error: ValueError) -> str:
+        return _dataclass_json.describe_pydantic_error(error)
 
 
 class _DataclassCodec:

@@ -55,8 +55,9 @@ class Collection(Generic[T]):
     async def update(self, key: str, function: Callable[[T], T], *, default: T | None = None) -> T:
         """Like `Keys.update`. An absent key starts as a copy of `default`, or raises `KeyError`.
 
-        It keeps the stored fields that the model doesn't know, at the top level and in unchanged
-        nested values. If it could lose one, it writes nothing and raises `Failed`.
+        A field that `function` leaves alone keeps its stored text. Fields that the model doesn't
+        know are kept at the top level and in unchanged nested values. If the update could lose
+        one, it writes nothing and raises `Failed`.
         """
         schema = self._schema
         transform = schema.transform(key, function, default)

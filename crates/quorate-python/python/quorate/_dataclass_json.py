@@ -4,6 +4,7 @@ import collections.abc
 import dataclasses
 import enum
 import json
+import re
 import types
 import typing
 from collections.abc import Callable
@@ -38,6 +39,17 @@ class Mismatch(ValueError):
 
 def is_pydantic(model: type) -> bool:
     return hasattr(model, "__pydantic_validator__")
+
+
+def describe_pydantic_error(error: Any) -> str:
+    """The field and the kind of the first problem, without the data."""
+    if not hasattr(error, "errors"):
+        return type(error).__name__
+    first = error.errors()[0]
+    field = ".".join(map(str, first["loc"])) or "the value"
+    if first["type"] == "extra_forbidden":
+        return f'the stored field {field} is unknown: declare it, or remove extra="forbid"'
+    return f"{field}: {first['type']}"
 
 
 def to_plain(value: Any) -> object:
@@ -102,21 +114,16 @@ class _Readers:
         if isinstance(hint, type) and issubclass(hint, enum.Enum):
             return lambda data: _convert(hint, hint, data)
         if isinstance(hint, type) and is_pydantic(hint):
-            validate = typing.cast(Any, hint).__pydantic_validator__.validate_json
-            return lambda data: _convert(hint, validate, json.dumps(data))
+            return _pydantic_model_of(hint)
         if isinstance(hint, type) and dataclasses.is_dataclass(hint):
             return self._dataclass_of(hint)
         raise TypeError(f"a dataclass can't store {hint!r} as JSON: use a Pydantic model for that")
 
     def _dict_of(self, key: Any, value: Any) -> Reader:
-        read_key, read_value = self.of(key), self.of(value)
-        is_number = isinstance(key, type) and issubclass(key, int)
+        read_key, read_value = _key_of(self.of(key)), self.of(value)
 
         def read(data: Any) -> object:
-            return {
-                read_key(_convert(int, int, name) if is_number else name): read_value(part)
-                for name, part in _expect(dict, data).items()
-            }
+            return {read_key(name): read_value(part) for name, part in _expect(dict, data).items()}
 
         return read
 
@@ -164,6 +171,30 @@ def _convert(kind: type, convert: Reader, data: Any) -> Any:
         return convert(data)
     except (ValueError, ArithmeticError):
         raise Mismatch(f"expected a valid {kind.__name__}") from None
+
+
+def _pydantic_model_of(model: Any) -> Reader:
+    def read(data: Any) -> object:
+        try:
+            return model.__pydantic_validator__.validate_json(json.dumps(data))
+        except (ValueError, ArithmeticError) as error:
+            raise Mismatch(describe_pydantic_error(error)) from None
+
+    return read
+
+
+def _key_of(reader: Reader) -> Reader:
+    """JSON stores an integer key as text."""
+
+    def read(name: str) -> object:
+        try:
+            return reader(name)
+        except Mismatch:
+            if not re.fullmatch("-?[0-9]+", name):
+                raise
+        return reader(int(name))
+
+    return read
 
 
 def _first_of(readers: list[Reader]) -> Reader:

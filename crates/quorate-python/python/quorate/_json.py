@@ -3,19 +3,33 @@
 import json
 from typing import Any, NoReturn
 
+from ._errors import Failed
+
+#: As deep as Rust reads. Python's own limit depends on the stack of each reader.
+DEPTH_MAX = 127
+
+TOO_DEEP = f"the value contains itself, or is nested more than {DEPTH_MAX} levels deep: flatten it"
+
+_CONTAINERS = (dict, list, tuple)
+
 
 def encode(value: object) -> bytes:
-    try:
-        text = json.dumps(
-            value, sort_keys=True, separators=(",", ":"), allow_nan=False, default=_refuse
-        )
-    except TypeError:
-        _check_keys(value, set())
-        raise
-    return text.encode()
+    """Refuses a value that would not be read back."""
+    _check(value, DEPTH_MAX)
+    return _encode_unchecked(value)
 
 
-def decode(stored: bytes | None) -> Any:
+def encode_optional(value: object) -> bytes | None:
+    """None stands for an absent key."""
+    return None if value is None else encode(value)
+
+
+def encode_expected(value: object) -> bytes | None:
+    """Like `encode_optional`, for a value that is only compared."""
+    return None if value is None else _encode_unchecked(value)
+
+
+def decode(stored: bytes | None, key: str | None = None) -> Any:
     """A stored value that is not JSON is returned as text."""
     if stored is None:
         return None
@@ -24,37 +38,57 @@ def decode(stored: bytes | None) -> Any:
         return json.loads(text, parse_constant=_not_json)
     except ValueError:
         return text
+    except RecursionError:
+        what = "the stored value" if key is None else f"the value of {key!r}"
+        raise Failed(f"{what} is nested too deeply to be read: replace or delete it") from None
 
 
 def decode_all(items: dict[bytes, bytes]) -> dict[str, Any]:
-    return {key.decode(errors="surrogateescape"): decode(value) for key, value in items.items()}
-
-
-def encode_optional(value: object) -> bytes | None:
-    """None stands for an absent key."""
-    return None if value is None else encode(value)
+    keys = (key.decode(errors="surrogateescape") for key in items)
+    return {key: decode(value, key) for key, value in zip(keys, items.values(), strict=True)}
 
 
 def is_same(stored: bytes | None, value: object) -> bool:
     """Another program may have written the same object with other spacing or order."""
+    if stored is None:
+        return False
     # Numbers as keys become text, which sorts differently.
-    return stored is not None and encode(decode(stored)) == encode(decode(encode(value)))
+    expected = decode(_encode_unchecked(value))
+    return _encode_unchecked(decode(stored)) == _encode_unchecked(expected)
 
 
-def _check_keys(value: object, seen: set[int]) -> None:
-    """Numbers alone are stored as text. They fail once they meet keys that were read back."""
-    if id(value) in seen or not isinstance(value, dict | list | tuple):
+def check_depth(text: str) -> None:
+    """Raises `ValueError` if this JSON is nested more deeply than `encode` allows."""
+    if text.count("[") + text.count("{") > DEPTH_MAX:
+        _check(json.loads(text), DEPTH_MAX)
+
+
+def _check(value: object, levels_left: int) -> None:
+    if not isinstance(value, _CONTAINERS):
         return
-    seen.add(id(value))
+    if levels_left == 0:
+        raise ValueError(TOO_DEEP)
     if isinstance(value, dict):
-        others = [key for key in value if not isinstance(key, str)]
-        if others and not all(isinstance(key, int | float) for key in value):
-            raise TypeError(
-                f"the keys of a dict must be str in JSON, not {type(others[0]).__name__}, and are "
-                "read back as str: use str(key)"
-            ) from None
+        _check_keys(value)
     for part in value.values() if isinstance(value, dict) else value:
-        _check_keys(part, seen)
+        if isinstance(part, _CONTAINERS):
+            _check(part, levels_left - 1)
+
+
+def _check_keys(value: dict[object, object]) -> None:
+    for key in value:
+        if not isinstance(key, str):
+            raise TypeError(
+                f"the keys of a dict must be str in JSON, not {type(key).__name__}, because they "
+                "are read back as str: use str(key)"
+            )
+
+
+def _encode_unchecked(value: object) -> bytes:
+    text = json.dumps(
+        value, sort_keys=True, separators=(",", ":"), allow_nan=False, default=_refuse
+    )
+    return text.encode()
 
 
 def _refuse(value: object) -> NoReturn:

@@ -97,7 +97,7 @@ class Keys:
     ) -> bool:
         """Sets the key if it has the `expected` value. None stands for an absent key.
 
-        The key keeps its deadline. If it has none, it expires after `ttl`.
+        `ttl` applies only if the call creates the key.
         """
         old = optional_data("expected", expected)
         swapped, _ = await self._swap(key, old, optional_data("new", new), ttl)
@@ -109,7 +109,7 @@ class Keys:
         """Atomically replaces the value with `function(value)`, and returns the new one.
 
         `function` may run several times, so it should have no side effects. If it raises, nothing
-        is written. The key keeps its deadline. If it has none, it expires after `ttl`.
+        is written. `ttl` applies only if the call creates the key.
         """
         state = await self._ready()
         return await _updates.update(state, key, _updates.of_bytes(function), ttl)
@@ -209,7 +209,7 @@ class JsonKeys:
         self, key: Data, expected: object, new: object, *, ttl: float | None = None
     ) -> bool:
         value = _json.encode_optional(new)
-        swapped, current = await self._keys._swap(key, _json.encode_optional(expected), value, ttl)
+        swapped, current = await self._keys._swap(key, _json.encode_expected(expected), value, ttl)
         if not swapped and _json.is_same(current, expected):
             swapped, _ = await self._keys._swap(key, current, value, ttl)
         return swapped

@@ -10,7 +10,10 @@ from ._dataclass_json import is_pydantic
 
 def first_difference(value: Any, read_back: Any) -> list[str] | None:
     """The names of the fields that lead to a difference, or None if there is none."""
-    if (names := _field_names(read_back)) is not None and isinstance(value, type(read_back)):
+    if (names := _field_names(read_back)) is not None and isinstance(value, _class_of(read_back)):
+        # A subclass would lose its own fields and methods.
+        if _class_of(value) is not _class_of(read_back):
+            return []
         for name in names:
             path = first_difference(getattr(value, name, None), getattr(read_back, name))
             if path is not None:
@@ -30,6 +33,12 @@ def first_difference(value: Any, read_back: Any) -> list[str] | None:
 def _first_among(pairs: list[tuple[Any, Any]]) -> list[str] | None:
     paths = (first_difference(*pair) for pair in pairs)
     return next((path for path in paths if path is not None), None)
+
+
+def _class_of(value: object) -> type:
+    """Pydantic makes `Page[int]` a subclass of `Page`, although their values can be equal."""
+    generic = getattr(type(value), "__pydantic_generic_metadata__", {})
+    return generic.get("origin") or type(value)
 
 
 def _field_names(value: Any) -> list[str] | None:

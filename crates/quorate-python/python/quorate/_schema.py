@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Generic, TypeVar, cast
 
-from . import _arguments, _native, _updates
+from . import _arguments, _json, _native, _updates
 from ._codecs import codec_of
 from ._errors import Failed
 from ._read_back import first_difference
@@ -33,12 +33,18 @@ class Schema(Generic[T]):
         """Refuses a value that would be read back with a loss, or would fail every `list`."""
         if not isinstance(value, self._model):
             raise TypeError(f"the value must be {self._model.__name__}, not {type(value).__name__}")
-        text = self._codec.encode(value)
-        if path := first_difference(value, self._codec.decode(text)):
+        try:
+            text = self._codec.encode(value)
+            _json.check_depth(text)
+        except RecursionError:
+            raise ValueError(_json.TOO_DEEP) from None
+        path = first_difference(value, self._codec.decode(text))
+        if path is not None:
             raise ValueError(
                 f"{'.'.join([self._model.__name__, *path])} would be read back with another value. "
-                "Declare its exact type, such as dict[int, int], assign what its validator would "
-                "return, and don't make it a secret, exclude it or give it a one-way alias"
+                "Declare its exact type, such as dict[int, int] or the subclass, assign what its "
+                "validator would return, and don't make it a secret, exclude it or give it a "
+                "one-way alias"
             )
         return text.encode()
 
@@ -47,6 +53,8 @@ class Schema(Generic[T]):
             return cast(T, self._codec.decode(stored.decode()))
         except ValueError as error:
             why = self._codec.describe(error)
+        except RecursionError:
+            why = "it is nested too deeply"
         # Not chained, because errors are logged, and the cause may quote the stored data.
         raise Failed(f"the value of {self.key(key)!r} is no valid {self._model.__name__}: {why}")
 
@@ -60,7 +68,7 @@ class Schema(Generic[T]):
     def transform(
         self, key: str, function: Callable[[T], T], default: T | None
     ) -> _updates.Transform:
-        """Applies `function` to the stored bytes, and keeps the fields that the model lacks."""
+        """Applies `function` to the stored bytes, and keeps the data that the model lacks."""
         _arguments.function("function", function, "value")
         absent = None if default is None else self.encode(default)
 
@@ -72,7 +80,10 @@ class Schema(Generic[T]):
             before = self._codec.encode(value)
             after = self.encode(cast(T, _updates.new_value(function(value))))
             versions = old.decode(), before, after.decode()
-            return _native.with_unknown_fields(self.key(key), *versions, self._reencode).encode()
+            try:
+                return _native.with_unknown_fields(*versions, self._reencode).encode()
+            except Failed as why:
+                raise Failed(f"{self.key(key)!r} was not updated: {why}") from None
 
         return transform
 

@@ -146,7 +146,7 @@ class JsonKeys:
         self, key: Data, expected: object, new: object, *, ttl: float | None = None
     ) -> bool:
         value = _json.encode_optional(new)
-        swapped, current = self._keys._swap(key, _json.encode_optional(expected), value, ttl)
+        swapped, current = self._keys._swap(key, _json.encode_expected(expected), value, ttl)
         if not swapped and _json.is_same(current, expected):
             swapped, _ = self._keys._swap(key, current, value, ttl)
         return swapped

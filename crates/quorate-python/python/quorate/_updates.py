@@ -36,9 +36,29 @@ def of_json(function: Callable[[Any], object], default: object) -> Transform:
 
     def transform(stored: bytes | None) -> bytes:
         value = _json.decode(absent if stored is None else stored)
-        return _json.encode(new_value(function(value)))
+        new = _json.encode(new_value(function(value)))
+        return new if stored is None else _with_stored_text(stored, new)
 
     return transform
+
+
+def _with_stored_text(stored: bytes, new: bytes) -> bytes:
+    """A number that the function has left alone may have more digits than a float holds."""
+    try:
+        text = stored.decode()
+    except UnicodeDecodeError:
+        return new
+    before = _reencode_json(text)
+    if before is None:
+        return new
+    return _native.with_unknown_fields(text, before, new.decode(), _reencode_json).encode()
+
+
+def _reencode_json(text: str) -> str | None:
+    try:
+        return _json.encode(_json.decode(text.encode())).decode()
+    except ValueError:
+        return None
 
 
 def new_value(result: object) -> object:

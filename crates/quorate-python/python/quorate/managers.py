@@ -214,6 +214,7 @@ class DistributedStateManager(_Manager):
     async def compare_and_swap(
         self, key: str, expected: object, new_value: object, ttl_seconds: float | None = None
     ) -> bool:
+        """None stands for an absent key. `ttl_seconds` applies only if the call creates the key."""
         keys = self._keys()
         return await keys.compare_and_swap(key, expected, new_value, ttl=ttl_seconds)
 

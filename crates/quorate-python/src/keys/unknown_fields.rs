@@ -1,4 +1,4 @@
-//! Applies the rule of Rust's strict collections to the update of a Python model.
+//! Applies the rules of Rust's collections to the update of a Python model.
 
 use std::cell::OnceCell;
 
@@ -7,11 +7,10 @@ use quorate_dist_state::internal::{Undecided, Versions, keep_unknown_fields};
 
 use crate::bridge::value::Raise;
 
-/// `after`, with the fields of `stored` that the model doesn't know. `reencode` decodes a text as the model, and returns its
+/// `after`, with the data of `stored` that the model doesn't know. `reencode` decodes a text as the model, and returns its
 /// JSON, or `None` if it doesn't fit.
 #[pyfunction]
 pub(crate) fn with_unknown_fields(
-    key: &str,
     stored: &str,
     before: &str,
     after: &str,
@@ -27,14 +26,18 @@ pub(crate) fn with_unknown_fields(
     }
     let why = match merged {
         Ok(merged) => return Ok(merged.unwrap_or_else(|| after.to_owned())),
-        Err(Undecided::Place(field)) => format!(
-            "this program doesn't know the stored field {field:?}, and the update could lose it. Declare the field, \
-             or give its Pydantic model extra=\"allow\""
+        Err(Undecided::Place { path, name }) => format!(
+            "this program doesn't know the stored field {path:?}, and the update could lose it. Add a line to its \
+             class: `{name}: Any = None`, or in a Pydantic model `model_config = ConfigDict(extra=\"allow\")`"
+        ),
+        Err(Undecided::CatchAll { path, read_as }) => format!(
+            "this program reads the stored value of {path:?} as {read_as}, and the update could lose the original. \
+             Declare the field as `str`, or add the stored value to its enum"
         ),
         Err(Undecided::Fields(field)) => format!(
             "the stored value differs so much from how this program writes it that its unknown fields cannot be \
              found, for example at {field:?}. Rewrite it with set, from a program that knows all its fields"
         ),
     };
-    Err(Raise("Failed", format!("{key:?} was not updated: {why}")).into())
+    Err(Raise("Failed", why).into())
 }

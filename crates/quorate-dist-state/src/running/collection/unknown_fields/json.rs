@@ -121,6 +121,23 @@ impl<'a> Json<'a> {
         path.strip_prefix('.').unwrap_or(&path).to_owned()
     }
 
+    /// The name of the field at `position`.
+    pub(super) fn name_at(&self, position: Position) -> &str {
+        let inner = self.parts().iter().find(|part| part.span().contains(&position));
+        inner.map_or(&self.name, |part| part.name_at(position))
+    }
+
+    /// A text that is equal for values that differ only in their order, which a hash set or map doesn't keep.
+    pub(super) fn contents(&self) -> String {
+        if self.parts().is_empty() {
+            return self.text.to_owned();
+        }
+        let mut parts: Vec<_> =
+            self.parts().iter().map(|part| part.with_value(&part.contents())).collect();
+        parts.sort_unstable();
+        format!("({})", parts.join(","))
+    }
+
     /// A hash of the field names and their nesting. Values and order don't count, because a type may write the time
     /// or a hash set.
     pub(super) fn structure(&self) -> u64 {
@@ -215,6 +232,32 @@ impl<'a> Json<'a> {
         texts.sort_unstable();
         texts
     }
+}
+
+/// The indexes at which equal elements occur in an array, before and after a change.
+#[derive(Default)]
+pub(super) struct EqualElements {
+    pub(super) before: Vec<usize>,
+    pub(super) after: Vec<usize>,
+}
+
+impl EqualElements {
+    /// Whether it is certain which element has become which: there is only one, or none has moved.
+    pub(super) fn are_paired(&self) -> bool {
+        (self.before.len() == 1 && self.after.len() == 1) || self.before == self.after
+    }
+}
+
+/// Groups the elements of an array by their text.
+pub(super) fn equal_elements(before: &[Json<'_>], after: &[Json<'_>]) -> Vec<EqualElements> {
+    let mut by_text: BTreeMap<&str, EqualElements> = BTreeMap::new();
+    for (index, element) in before.iter().enumerate() {
+        by_text.entry(element.text()).or_default().before.push(index);
+    }
+    for (index, element) in after.iter().enumerate() {
+        by_text.entry(element.text()).or_default().after.push(index);
+    }
+    by_text.into_values().collect()
 }
 
 /// Other languages escape other characters, and may write a float without its fraction.

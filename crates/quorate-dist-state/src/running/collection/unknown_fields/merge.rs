@@ -2,19 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::json::{Json, Position};
+use super::json::{Json, Position, equal_elements};
+use super::stored_text::StoredText;
 
 /// The text to store, or an unknown field that has no certain place.
 type Merged = Result<String, Position>;
 
 pub(super) fn merge<'a>(
     unknown: &BTreeSet<Position>,
+    stored_text: &StoredText<'a>,
     stored: &Json<'a>,
     before: &Json<'a>,
     after: &Json<'a>,
 ) -> Merged {
+    if unknown.is_empty() {
+        return Ok(stored_text.text_of(after));
+    }
     let may_delete = only_deletes(before, after);
-    let mut merge = Merge { unknown, may_delete, kept: BTreeMap::new() };
+    let mut merge = Merge { unknown, stored_text, may_delete, kept: BTreeMap::new() };
     let merged = merge.value(stored, before, after)?;
     merge.check_copies(before, after)?;
     Ok(merged)
@@ -39,16 +44,10 @@ fn only_deletes(before: &Json<'_>, after: &Json<'_>) -> bool {
 
 struct Merge<'a, 'u> {
     unknown: &'u BTreeSet<Position>,
+    stored_text: &'u StoredText<'a>,
     may_delete: bool,
     /// The known contents of each unchanged part that has kept unknown fields, and one of those fields.
     kept: BTreeMap<&'a str, Position>,
-}
-
-/// The indexes at which equal elements occur in an array.
-#[derive(Default)]
-struct Indexes {
-    before: Vec<usize>,
-    after: Vec<usize>,
 }
 
 impl<'a> Merge<'a, '_> {
@@ -61,7 +60,9 @@ impl<'a> Merge<'a, '_> {
     }
 
     fn value(&mut self, stored: &Json<'a>, before: &Json<'a>, after: &Json<'a>) -> Merged {
-        let Some(field) = self.unknown_within(stored) else { return Ok(after.text().to_owned()) };
+        let Some(field) = self.unknown_within(stored) else {
+            return Ok(self.stored_text.text_of(after));
+        };
         let is_unchanged = before.text() == after.text();
         if is_unchanged {
             self.kept.insert(before.text(), field);
@@ -135,25 +136,17 @@ impl<'a> Merge<'a, '_> {
 
     fn array(&mut self, stored: &Json<'a>, before: &Json<'a>, after: &Json<'a>) -> Merged {
         let [stored, before, after] = [stored, before, after].map(Json::parts);
-        let mut by_text: BTreeMap<&str, Indexes> = BTreeMap::new();
-        for (index, element) in before.iter().enumerate() {
-            by_text.entry(element.text()).or_default().before.push(index);
-        }
-        for (index, element) in after.iter().enumerate() {
-            by_text.entry(element.text()).or_default().after.push(index);
-        }
-        let mut elements: Vec<_> = after.iter().map(|element| element.text().to_owned()).collect();
-        for Indexes { before: from, after: to } in by_text.into_values() {
-            let Some(field) = from.iter().find_map(|index| self.unknown_within(&stored[*index]))
-            else {
+        let mut elements: Vec<_> = after.iter().map(|new| self.stored_text.text_of(new)).collect();
+        for equal in equal_elements(before, after) {
+            let mut sources = equal.before.iter().map(|&index| &stored[index]);
+            let Some(field) = sources.find_map(|source| self.unknown_within(source)) else {
                 continue;
             };
-            let is_unique = from.len() == 1 && to.len() == 1;
-            let is_deleted = to.is_empty() && self.may_delete;
-            if !(is_unique || is_deleted || from == to) {
+            let is_deleted = equal.after.is_empty() && self.may_delete;
+            if !(equal.are_paired() || is_deleted) {
                 return Err(field);
             }
-            for (from, to) in from.into_iter().zip(to) {
+            for (from, to) in equal.before.into_iter().zip(equal.after) {
                 elements[to] = self.value(&stored[from], &before[from], &after[to])?;
             }
         }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use serde::{Deserialize, Serialize};
 
-use super::tests::strictly;
+use super::tests::updated;
 
 /// Which change, at which index, and a new ID. The rule counts structs with equal contents as one, so IDs are unique.
 type Change = (u8, usize, u32);
@@ -90,7 +90,7 @@ fn depot(marked: &BTreeSet<u32>) -> String {
 }
 
 #[test]
-fn a_strict_update_is_right_or_refused_and_with_rest_it_is_always_right() {
+fn an_update_is_right_or_refused_and_with_rest_it_is_always_right() {
     let config = Config {
         cases: 2_000,
         rng_seed: RngSeed::Fixed(7),
@@ -108,11 +108,11 @@ fn a_strict_update_is_right_or_refused_and_with_rest_it_is_always_right() {
         let mut expected = read(&stored);
         expected.change(&changes);
 
-        if let Ok(json) = strictly::<old::Depot>(&stored, |depot| depot.change(&changes)) {
+        if let Ok(json) = updated::<old::Depot>(&stored, |depot| depot.change(&changes)) {
             prop_assert_eq!(&read(&json), &expected);
             accepted.set(accepted.get() + 1);
         }
-        let json = strictly::<with_rest::Depot>(&stored, |depot| depot.change(&changes))?;
+        let json = updated::<with_rest::Depot>(&stored, |depot| depot.change(&changes))?;
         prop_assert_eq!(read(&json), expected);
         Ok(())
     });
