@@ -2,7 +2,7 @@
 
     async with quorate.Node("n1", data_dir="data") as node:
         await node.set("stock", "10")
-        async with node.lock("report") as lock:
+        async with node.lock("report"):
             await node.set("sent", "yes")
 
 `connect` reaches a cluster or PostgreSQL without a node, and `quorate.sync` does so without asyncio.

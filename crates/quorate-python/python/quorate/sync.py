@@ -1,8 +1,8 @@
 """A blocking client, for servers such as gunicorn and Celery.
 
     cluster = quorate.sync.connect(["127.0.0.1:7946"])
-    with cluster.lock("counter") as lock:
-        lock.state.set("count", "1")
+    with cluster.lock("counter"):
+        cluster.set("count", "1")
 
 It has the calls of the asyncio client. It connects at its first call in each process, so you can
 create it before a fork.
