@@ -13,7 +13,7 @@
 //!
 //! # Invariants
 //!
-//! - **I1** One writer: once a later attempt has begun, an earlier one neither runs nor writes through its lock.
+//! - **I1** One writer: once a later attempt has begun, an earlier one neither runs nor writes, whichever handle it uses.
 //! - **I2** Nothing acknowledged is lost or doubled, except in a disaster. Only a member that crashes or is cut off can
 //!   cause one. All ready pods belong to one cluster.
 //! - **I3** A read shows a state that existed, and a mirror catches up or fails.
@@ -44,6 +44,7 @@ pub const MUTANTS: &[&str] = &[
     "pause-keeps-requests",
     "program-outlives-role",
     "received-piece-zeroed",
+    "scope-does-not-fence",
     "spread-keeps-dead-members",
     "spread-never-hands-over",
     "streamed-replay-skips-commands",

@@ -39,6 +39,7 @@ fn a_failing_plan_replays_identically_from_its_file() {
 const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("program-outlives-role", 1, 2, &["primary"]),
     ("work-outlives-lock", 1, 73, &[]),
+    ("scope-does-not-fence", 1, 0, &["invoices"]),
     ("job-not-recorded", 2, 1, &["jobs"]),
     ("streamed-replay-skips-commands", 2, 11, &["small-snapshots"]),
     ("transaction-reruns-unknown-commit", 2, 152, &["transfers"]),

@@ -32,6 +32,10 @@ pub(super) const TRANSFERS: &str = "transfers";
 pub(super) const CODES: &str = "codes";
 /// Shards that spread over the pods.
 pub(super) const SPREAD: &str = "spread";
+/// A job and a primary that read a number and write the next one, through the service's own handle.
+pub(super) const INVOICES: &str = "invoices";
+/// That primary keeps its role in the outside store.
+pub(super) const OUTSIDE_ROLE: &str = "outside-role";
 
 // The kinds of steps.
 pub(super) const STOPS: &str = "stops";
@@ -79,4 +83,6 @@ pub const OPTIONS: &[&str] = &[
     TRANSFERS,
     CODES,
     SPREAD,
+    INVOICES,
+    OUTSIDE_ROLE,
 ];

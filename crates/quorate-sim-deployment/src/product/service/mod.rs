@@ -4,6 +4,7 @@ mod attempt;
 mod check;
 mod codes;
 mod console;
+mod invoices;
 mod jobs;
 mod node;
 mod readers;
@@ -25,7 +26,9 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 
 use super::Outside;
-use super::options::{CLIENT, CODES, JOBS, PRIMARY, READERS, REGISTRATION, SPREAD, TRANSFERS};
+use super::options::{
+    CLIENT, CODES, INVOICES, JOBS, PRIMARY, READERS, REGISTRATION, SPREAD, TRANSFERS,
+};
 use super::world::pods::{Container, Exec, Kind, PodId, Probe, Template};
 use super::world::{FIRST_DAY, Invariant, Shared, millis, seconds};
 pub(super) use check::has_checks;
@@ -274,6 +277,9 @@ impl Service {
         }
         if world.has(PRIMARY) {
             runner = jobs::add_primary(runner, &self, failover);
+        }
+        if world.has(INVOICES) {
+            runner = invoices::add_billing(runner, &self);
         }
         if world.has(READERS) {
             runner = readers::add_readers(runner, &self);

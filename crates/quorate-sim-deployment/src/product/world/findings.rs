@@ -39,6 +39,7 @@ pub(crate) enum Action {
     MultiMasterWrite,
     Transfer,
     IssueCode,
+    IssueInvoice,
     WorkSucceeds,
     WorkFails,
     WorkPanics,
@@ -50,7 +51,7 @@ pub(crate) enum Action {
 }
 
 impl Action {
-    pub(crate) const ALL: [Self; 24] = [
+    pub(crate) const ALL: [Self; 25] = [
         Self::Pause,
         Self::Resume,
         Self::RunNow,
@@ -67,6 +68,7 @@ impl Action {
         Self::MultiMasterWrite,
         Self::Transfer,
         Self::IssueCode,
+        Self::IssueInvoice,
         Self::WorkSucceeds,
         Self::WorkFails,
         Self::WorkPanics,
@@ -95,6 +97,7 @@ impl Action {
             Self::MultiMasterWrite => "a multi-master write",
             Self::Transfer => "a transfer",
             Self::IssueCode => "a key with a TTL",
+            Self::IssueInvoice => "a write that its scope fences",
             Self::WorkSucceeds => "work succeeds",
             Self::WorkFails => "work fails",
             Self::WorkPanics => "work panics",

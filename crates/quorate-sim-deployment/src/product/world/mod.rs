@@ -6,6 +6,7 @@ pub(super) mod codes;
 pub(super) mod conditions;
 pub(super) mod data;
 mod findings;
+pub(super) mod invoices;
 pub(super) mod job_status;
 pub(super) mod pods;
 pub(super) mod shards;
@@ -30,6 +31,7 @@ use codes::Codes;
 use conditions::Conditions;
 use data::Data;
 pub(super) use findings::{Action, Findings, Invariant};
+use invoices::Invoices;
 use job_status::JobStatusChecks;
 pub(super) use pods::{GRACE_PERIOD, SEATS};
 use pods::{PodId, Pods};
@@ -84,6 +86,7 @@ pub(super) struct World {
     pub(super) bank: Bank,
     pub(super) codes: Codes,
     pub(super) shards: Shards,
+    pub(super) invoices: Invoices,
     /// The outside store, for registries and for the primary.
     pub(super) store: MemoryLocks,
     /// What the critical check finds on each pod that is not healthy.
