@@ -24,13 +24,14 @@ pub(crate) struct Release {
 }
 
 /// All releases, the newest last.
-pub(crate) const RELEASED: [Release; 6] = [
+pub(crate) const RELEASED: [Release; 7] = [
     Release { commit: "5ac82e6", format: 2, shop: None, stores: false },
     Release { commit: "29345a6", format: 3, shop: None, stores: false },
     Release { commit: "fda78c76", format: 4, shop: None, stores: false },
     Release { commit: "5b78d025", format: 4, shop: Some("shop_postgres"), stores: false },
     Release { commit: "4ef273a5", format: 5, shop: Some("shop"), stores: true },
     Release { commit: "6bb20eb6", format: 5, shop: Some("shop"), stores: true },
+    Release { commit: "a754b90f", format: 5, shop: Some("shop"), stores: true },
 ];
 
 pub(crate) const PREVIOUS: Release = RELEASED[RELEASED.len() - 1];
