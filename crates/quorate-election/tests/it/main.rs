@@ -8,6 +8,8 @@ mod cluster;
 mod invariants;
 mod mutants;
 mod raft_paper;
+#[cfg(feature = "tokio")]
+mod released;
 mod rollback_check;
 #[cfg(feature = "tokio")]
 mod running;

@@ -23,17 +23,21 @@ fn id(name: &str) -> NodeId {
 }
 
 /// The address of each voter.
-fn addresses(names: &[&str]) -> Vec<(NodeId, String)> {
+pub(crate) fn addresses(names: &[&str]) -> Vec<(NodeId, String)> {
     names.iter().map(|name| (id(name), own_address().to_string())).collect()
 }
 
-fn options(at: &(NodeId, String), voters: &[(NodeId, String)], data_dir: &Path) -> Options {
+pub(crate) fn options(
+    at: &(NodeId, String),
+    voters: &[(NodeId, String)],
+    data_dir: &Path,
+) -> Options {
     let options = Options::new("test", at.0.clone(), data_dir.join(at.0.as_str()));
     options.bind(at.1.parse().unwrap()).voters(voters.to_vec())
 }
 
 /// Waits for a leader that satisfies `wanted`.
-async fn wait_for_leader(node: &Election, wanted: impl Fn(&Leader) -> bool) -> Leader {
+pub(crate) async fn wait_for_leader(node: &Election, wanted: impl Fn(&Leader) -> bool) -> Leader {
     within_limit(async {
         let mut known = node.leader();
         loop {

@@ -27,5 +27,7 @@ mod clocks;
 mod released_4ef273a5_jobs;
 #[path = "../../../quorate/tests/it/released_6bb20eb6_state.rs"]
 mod released_6bb20eb6_state;
+#[path = "../../../quorate/tests/it/released_a754b90f_spread.rs"]
+mod released_a754b90f_spread;
 #[path = "../../../quorate/tests/it/released_job_status.rs"]
 mod released_job_status;

@@ -1,4 +1,4 @@
-//! Work continues on the tables that releases `5b78d025`, `4ef273a5` and `6bb20eb6` wrote.
+//! Work continues on the tables that releases `5b78d025`, `4ef273a5`, `6bb20eb6` and `a754b90f` wrote.
 //! `crates/quorate/tests/released` describes what they hold.
 #![allow(deprecated, reason = "superseded calls must keep working")]
 
@@ -15,11 +15,13 @@ use quorate_tests::PATIENCE;
 use crate::database::{Database, until};
 use crate::released_4ef273a5_jobs::{DueTimes, check_jobs};
 use crate::released_6bb20eb6_state::{check_retry, check_ttls};
+use crate::released_a754b90f_spread::check_spread;
 use crate::released_job_status::{HOUR, after_third_run, history};
 
 const DUMP_5B78D025: &str = include_str!("released/5b78d025.sql");
 const DUMP_4EF273A5: &str = include_str!("released/4ef273a5.sql");
 const DUMP_6BB20EB6: &str = include_str!("released/6bb20eb6.sql");
+const DUMP_A754B90F: &str = include_str!("released/a754b90f.sql");
 
 /// Sessions, locks and old changes expire by the server's clock, so the dump has to look new.
 const MAKE_RECENT: &str = "\
@@ -73,6 +75,7 @@ async fn a_session_answers_a_retry_and_takes_its_key_with_it() {
     check_session(DUMP_5B78D025, SessionId(1_524_029_913_102_912)).await;
     check_session(DUMP_4EF273A5, SessionId(3_941_935_589_157_877)).await;
     check_session(DUMP_6BB20EB6, SessionId(1_375_175_040_015_456)).await;
+    check_session(DUMP_A754B90F, SessionId(4_238_346_062_983_538)).await;
 }
 
 async fn check_session(dump: &str, session: SessionId) {
@@ -203,6 +206,18 @@ async fn a_migrated_schema_waits_for_its_standby_although_commits_are_local() {
             && database.count("pg_stat_activity WHERE wait_event = 'SyncRep'").await > 0
     };
     until("a commit waits for the standby", waits).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_deadlines_and_the_spread_of_a754b90f_are_kept() {
+    let Some(database) = Database::start() else { return };
+    let state = restore(&database, DUMP_A754B90F).await;
+    let greeting = state.get("greeting").await.expect("the server runs").expect("it is stored");
+    assert_eq!((greeting.value, greeting.mod_revision), ("hello again".into(), Revision(3)));
+    let holder = ("job-7".to_owned(), FencingToken(1_799_182_424_501));
+    assert_eq!(state.holder("held").await, Ok(Some(holder)));
+    check_ttls(&state, 2_114_542_424).await;
+    check_spread(&state, [(1_799_182_424_502, "web-2"), (1_799_182_424_503, "web-1")]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

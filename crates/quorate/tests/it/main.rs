@@ -25,6 +25,10 @@ mod released_4ef273a5_jobs;
 mod released_6bb20eb6;
 #[cfg(all(feature = "cron", feature = "multi-master"))]
 mod released_6bb20eb6_state;
+#[cfg(all(feature = "cron", feature = "multi-master"))]
+mod released_a754b90f;
+#[cfg(all(feature = "cron", feature = "multi-master"))]
+mod released_a754b90f_spread;
 mod released_ephemeral;
 mod released_job_status;
 mod running;

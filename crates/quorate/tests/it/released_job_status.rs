@@ -9,7 +9,7 @@ use quorate_lock::{JobStatus, Outcome};
 pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
 
 /// A generous limit, which is reached only if a test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The due time, the outcome and the number of attempts of each past run, the newest first.
 pub(crate) fn history(job: &JobStatus) -> Vec<(u64, Outcome, u32)> {

@@ -14,5 +14,6 @@ pub(crate) mod node_choice;
 pub(crate) mod offline;
 pub(crate) mod one_node;
 pub(crate) mod quoratectl;
+pub(crate) mod released_setup;
 pub(crate) mod setup;
 pub(crate) mod verify_backup;

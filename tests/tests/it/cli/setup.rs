@@ -34,7 +34,7 @@ fn has_secret(text: &str) -> bool {
 }
 
 /// The text of each file below `quorate-shop`, by its relative path.
-fn files(at: &Path) -> BTreeMap<String, String> {
+pub(super) fn files(at: &Path) -> BTreeMap<String, String> {
     let root = at.join("quorate-shop");
     let mut found = BTreeMap::new();
     let mut pending = vec![root.clone()];
@@ -49,7 +49,7 @@ fn files(at: &Path) -> BTreeMap<String, String> {
 }
 
 /// The files of `before` that `arguments` change.
-fn changed_by(at: &Path, arguments: &str) -> Vec<String> {
+pub(super) fn changed_by(at: &Path, arguments: &str) -> Vec<String> {
     let before = files(at);
     setup_ok(at, arguments);
     let after = files(at);
@@ -57,7 +57,7 @@ fn changed_by(at: &Path, arguments: &str) -> Vec<String> {
 }
 
 /// The options of a machine under systemd.
-fn config(at: &Path, machine: &str) -> Config {
+pub(super) fn config(at: &Path, machine: &str) -> Config {
     let files = files(at);
     let variables =
         files[&format!("{machine}/seeds.env")].lines().filter_map(|it| it.split_once('='));
