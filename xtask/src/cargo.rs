@@ -42,9 +42,9 @@ pub(crate) fn cargo_command() -> Command {
 }
 
 /// A call of the program in `xtask/rules`.
-pub(crate) fn rules(task: &str) -> Command {
+pub(crate) fn rules() -> Command {
     let mut cargo = cargo_command();
-    cargo.args(["run", "--quiet", "--package=xtask-rules", "--", task]);
+    cargo.args(["run", "--quiet", "--package=xtask-rules"]);
     cargo
 }
 

@@ -71,7 +71,7 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
     let readme = fs::read_to_string(root().join("README.md"))?;
     let mut names = vec!["readme".to_owned()];
     copy(directory, "readme", &readme, &program(&readme, "readme")?)?;
-    names.extend(copy_tutorial(directory)?);
+    names.extend(copy_tutorial(root(), directory)?);
     for (name, page) in PAGES_ON_STORES {
         copy_examples_of_page(directory, name, page)?;
         names.push((*name).to_owned());
@@ -102,10 +102,12 @@ fn copy_programs(directory: &Path) -> io::Result<()> {
     write_workspace(directory, &names, "")
 }
 
-/// Creates a package for each state of the tutorial's project, and returns their names. A Rust block is the file that
-/// its first line names. A `diff` block replaces the removed lines of such a file with the added ones.
-fn copy_tutorial(directory: &Path) -> io::Result<Vec<String>> {
-    let text = fs::read_to_string(root().join("docs/tutorial.md"))?;
+pub(crate) const TUTORIAL: &str = "docs/tutorial.md";
+
+/// Creates a package for each state of the tutorial's project in the checkout `source`, and returns their names. A Rust
+/// block is the file that its first line names. A `diff` block replaces the removed lines of such a file with the added ones.
+pub(crate) fn copy_tutorial(source: &Path, directory: &Path) -> io::Result<Vec<String>> {
+    let text = fs::read_to_string(source.join(TUTORIAL))?;
     let mut files = BTreeMap::new();
     let mut names = Vec::new();
     for (kind, block) in blocks(&text).filter(|(kind, _)| ["rust", "diff"].contains(kind)) {
@@ -160,7 +162,7 @@ fn copy_examples_of_page(directory: &Path, name: &str, page: &str) -> io::Result
 }
 
 /// Creates a package from `program` with the dependencies in `text`.
-fn copy(directory: &Path, name: &str, text: &str, program: &str) -> io::Result<()> {
+pub(crate) fn copy(directory: &Path, name: &str, text: &str, program: &str) -> io::Result<()> {
     let dependencies = blocks(text).find(|(kind, _)| *kind == "toml");
     let (_, dependencies) = dependencies.ok_or_else(|| missing(name, "its dependencies"))?;
     let dependencies = from_this_checkout(dependencies);
@@ -184,7 +186,7 @@ fn from_this_checkout(dependencies: &str) -> String {
 }
 
 /// The documentation at the top of a source file.
-fn head(source: &str) -> String {
+pub(crate) fn head(source: &str) -> String {
     let lines = source.lines().map_while(|line| line.strip_prefix("//!"));
     lines.flat_map(|line| [line.strip_prefix(' ').unwrap_or(line), "\n"]).collect()
 }
@@ -201,10 +203,36 @@ fn program(text: &str, name: &str) -> io::Result<String> {
 }
 
 /// The code blocks in `text`: the words after the opening quotes, and the code.
-fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    text.split("\n```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'))
+pub(crate) fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    numbered_blocks(text).into_iter().map(|(_, kind, code)| (kind, code))
+}
+
+/// Like [`blocks`], after the number of the line with the opening quotes.
+pub(crate) fn numbered_blocks(text: &str) -> Vec<(usize, &str, &str)> {
+    let mut blocks = Vec::new();
+    let mut line = 1;
+    for (index, piece) in text.split("\n```").enumerate() {
+        let is_code = index % 2 == 1;
+        if is_code && let Some((kind, code)) = piece.split_once('\n') {
+            blocks.push((line, kind, code));
+        }
+        line += piece.split('\n').count();
+    }
+    blocks
 }
 
 fn missing(name: &str, what: &str) -> io::Error {
     io::Error::other(format!("{name} has no code block with {what}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_has_the_number_of_its_opening_line() {
+        let page = "# Title\n\n```sh\nls\npwd\n```\n\nText\n```rust,no_run\nfn main() {}\n```\n";
+        let expected = [(3, "sh", "ls\npwd"), (9, "rust,no_run", "fn main() {}")];
+        assert_eq!(numbered_blocks(page), expected);
+    }
 }

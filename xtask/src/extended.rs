@@ -6,7 +6,7 @@ use crate::cargo::{has_nextest, succeeds};
 use crate::parts::{self, Part, all_pass};
 use crate::releases::PREVIOUS;
 use crate::skips::Allowed;
-use crate::{api, external, python, searches};
+use crate::{external, python, released_programs, searches};
 
 pub(crate) const PARTS: &[Part] = &[
     Part {
@@ -21,9 +21,9 @@ pub(crate) const PARTS: &[Part] = &[
         run: || PREVIOUS.without_stores().test_upgrade("not test(a_state_above_1_gib)"),
     },
     Part {
-        name: "api",
-        about: "Compares the public API with that of the previous release",
-        run: api::compare,
+        name: "programs",
+        about: "Checks that the programs in the previous release's manual and examples still build",
+        run: released_programs::check,
     },
     Part {
         name: "slow",

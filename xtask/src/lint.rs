@@ -1,5 +1,7 @@
 //! `cargo xtask lint`: the checks that run no test.
 
+use std::process::Command;
+
 use xtask::root;
 
 use crate::cargo::{cargo, command, is_installed, rules, succeeds, target};
@@ -20,7 +22,7 @@ pub(crate) fn format() -> bool {
 }
 
 pub(crate) fn tidy() -> bool {
-    succeeds(&mut rules("tidy"))
+    succeeds(&mut rules())
 }
 
 pub(crate) fn clippy() -> bool {
@@ -38,19 +40,27 @@ fn clippy_of(packages: &[&str]) -> bool {
 }
 
 fn ruff() -> bool {
-    python_tool("ruff", &["check", "--no-cache", "."])
+    skip_without("ruff")
+        || succeeds(command("ruff").args(["check", "--no-cache", "."]).current_dir(root()))
 }
 
 fn mypy() -> bool {
-    let cache = format!("--cache-dir={}", target().join("python/mypy").display());
-    let package = "crates/quorate-python/python/quorate";
-    python_tool("mypy", &["--strict", &cache, package, "examples/python", "xtask/bench/python"])
+    skip_without("mypy") || succeeds(mypy_command().args(["examples/python", "xtask/bench/python"]))
 }
 
-fn python_tool(name: &str, arguments: &[&str]) -> bool {
-    if !is_installed(name) {
-        skip(name, &format!("it is not installed: `pip install {name}`"));
-        return true;
+/// A call of mypy for the Python package. Its cache serves only calls with the same options.
+pub(crate) fn mypy_command() -> Command {
+    let cache = format!("--cache-dir={}", target().join("python/mypy").display());
+    let mut mypy = command("mypy");
+    mypy.args(["--strict", &cache, "crates/quorate-python/python/quorate"]).current_dir(root());
+    mypy
+}
+
+/// Reports a skip and returns `true` if the Python `tool` is not installed.
+fn skip_without(tool: &str) -> bool {
+    let is_missing = !is_installed(tool);
+    if is_missing {
+        skip(tool, &format!("it is not installed: `pip install {tool}`"));
     }
-    succeeds(command(name).args(arguments).current_dir(root()))
+    is_missing
 }

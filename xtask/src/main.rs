@@ -1,7 +1,6 @@
 //! Automation of the project: `cargo xtask --help`.
 
 mod aliases;
-mod api;
 mod bench;
 mod cargo;
 mod demo;
@@ -17,6 +16,7 @@ mod platforms;
 mod publish;
 mod python;
 mod release_check;
+mod released_programs;
 mod releases;
 mod searches;
 mod simulator;
@@ -80,7 +80,7 @@ fn dispatch(task: &str, options: &[String]) -> ExitCode {
         }
         "outside" | "tidy" if !options.is_empty() => print_help(options, HELP),
         "outside" => ExitCode::from(u8::from(!outside::run())),
-        "tidy" => exit_code(&mut rules("tidy")),
+        "tidy" => exit_code(&mut rules()),
         "bench" => bench::run(options),
         "test" => aliases::test(options),
         "check" => aliases::check(options),
