@@ -163,7 +163,7 @@ impl<S> Lock<S> {
         let _ = lease.wait_for(|lease| lease.is_ending || lease.until == Instant::ZERO).await;
     }
 
-    pub(crate) fn status(&self) -> &GuardStatus {
+    pub(crate) fn status(&self) -> &Arc<GuardStatus> {
         &self.holding.0
     }
 
@@ -197,10 +197,10 @@ pub fn lend<S, W>(
     (result, is_dropped.then_some(stand_in))
 }
 
-/// The scope that consists of `lock` alone.
+/// The scope for one piece of work, which consists of `lock` alone.
 pub fn scope_of<S: LockService>(lock: &Lock<S>) -> Scope {
     let fence = lock.service.fence(&lock.name, lock.ticket);
-    let scoped = fence.map(|fence| ScopedLock { fence, status: Arc::clone(&lock.holding.0) });
+    let scoped = fence.map(|fence| ScopedLock { fence, status: lock.status().for_work().into() });
     scoped.into_iter().collect()
 }
 
@@ -219,8 +219,9 @@ impl<S: LockService> Lock<S> {
         W: Future<Output = T>,
     {
         let lock = Arc::new(self);
-        let unfinished = Unfinished::new(lock.status());
-        let scope = Scope::with_current(Scope::clone).unwrap_or_default().nest(&scope_of(&lock));
+        let own = scope_of(&lock);
+        let unfinished = Unfinished::new(lock.status(), &own);
+        let scope = Scope::current().nest(&own);
         let done = tokio::select! {
             biased;
             () = lock.lost(), if !mutant!("work-outlives-lock") => None,

@@ -57,7 +57,6 @@
 //!   repeats no recorded step.
 //! - **Z6** A request to run a job now is neither lost nor doubled by a crash.
 //! - **Z7** An attempt that did not succeed gives up the lock, so no later attempt has its token.
-//! - **Z8** A service that can fence does so for every write in the scope of its lock. Only a clean release ends that.
 //!
 //! # Out of scope
 //!

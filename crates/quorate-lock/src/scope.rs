@@ -27,6 +27,12 @@ pub struct ScopedLock {
 }
 
 impl Scope {
+    /// The scope of the calling code.
+    #[must_use]
+    pub fn current() -> Self {
+        Self::with_current(Self::clone).unwrap_or_default()
+    }
+
     /// Calls `read` with the scope of the calling code, if it has one.
     pub fn with_current<T>(read: impl FnOnce(&Self) -> T) -> Option<T> {
         CURRENT.try_with(read).ok()
@@ -58,23 +64,25 @@ impl FromIterator<ScopedLock> for Scope {
     }
 }
 
-/// Work under a lock that has not finished. Dropping it [interrupts](GuardStatus::interrupt) the lock.
-pub(crate) struct Unfinished<'a>(Option<&'a GuardStatus>);
+/// Work under a lock that has not finished. Dropping it [interrupts](GuardStatus::interrupt) that work.
+pub(crate) struct Unfinished(Vec<Arc<GuardStatus>>);
 
-impl<'a> Unfinished<'a> {
-    pub(crate) const fn new(status: &'a GuardStatus) -> Self {
-        Self(Some(status))
+impl Unfinished {
+    /// The `scope` of the work consists of `lock` alone.
+    pub(crate) fn new(lock: &Arc<GuardStatus>, scope: &Scope) -> Self {
+        let of_work = scope.locks().iter().map(|scoped| &scoped.status);
+        Self(of_work.chain([lock]).cloned().collect())
     }
 
     /// The work has run to its end.
     pub(crate) fn finish(mut self) {
-        self.0 = None;
+        self.0.clear();
     }
 }
 
-impl Drop for Unfinished<'_> {
+impl Drop for Unfinished {
     fn drop(&mut self) {
-        if let Some(status) = self.0 {
+        for status in &self.0 {
             status.interrupt();
         }
     }

@@ -35,8 +35,9 @@ pub async fn run_attempt<S: LockService>(
     work: impl Future<Output = Result<(), String>>,
     is_stopping: impl FnOnce() -> bool,
 ) -> Ending {
-    let unfinished = Unfinished::new(lock.status());
-    let work = pin!(scope_of(lock).enter(catch_panic(work)));
+    let scope = scope_of(lock);
+    let unfinished = Unfinished::new(lock.status(), &scope);
+    let work = pin!(scope.enter(catch_panic(work)));
     let result = share_budget(work).await.map_err(|message| format!("panicked: {message}"));
     let was_told_to_end = lock.is_ending() || is_stopping();
     // Work that makes way for a successor may return `Ok` while its tasks still act as the holder.

@@ -134,7 +134,7 @@ impl<L: Link> State<L> {
 }
 
 /// Whether `op` changes the keys or the state machine of the program, as opposed to sessions, locks and reserved keys.
-fn writes_user_data(op: &Op) -> bool {
+pub(super) fn writes_user_data(op: &Op) -> bool {
     (op.changes_a_key() || matches!(op, Op::StateMachine(_))) && op.check_reserved().is_ok()
 }
 

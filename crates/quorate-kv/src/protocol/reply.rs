@@ -306,8 +306,8 @@ pub enum Rejection {
     LockTime,
     /// The lock of the caller is not held any more, and never will be under this ticket.
     #[error(
-        "the lock was lost, so nothing was written: acquire it again, or use `unfenced()` for a write that doesn't \
-         depend on it"
+        "the lock was lost or its work was interrupted, so nothing was written: acquire it again, or use `unfenced()` \
+         for a write that doesn't depend on it, as in a shared background task"
     )]
     LockLost,
     /// A transaction may only set, delete, and compare and swap, each key once.

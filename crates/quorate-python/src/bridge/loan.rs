@@ -9,7 +9,7 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use quorate_health::{Finding, HealthStatus};
 use quorate_lock::Lock;
-use quorate_lock::internal::{Scope, scope_of};
+use quorate_lock::internal::Scope;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
@@ -201,7 +201,8 @@ impl Borrower {
         }
     }
 
-    /// Sends `begin`, perhaps `ending`, and finally `lost`, which follows even if this future is dropped.
+    /// Sends `begin`, perhaps `ending`, and finally `lost`, which follows even if this future is dropped. It must run in
+    /// the scope of `guard`.
     pub(crate) async fn lend(
         self,
         guard: impl Deref<Target = Lock<quorate::State>> + Send + Sync + 'static,
@@ -214,7 +215,7 @@ impl Borrower {
         let is_ending = watch::Sender::new(false);
         let (terms, done) = self.open(Box::new(is_held), is_ending.clone()).await;
         let fenced = Some(State::fenced(guard.state().within(timeout)));
-        let loan = Loan { terms, token: guard.token().0, run, fenced, scope: scope_of(&guard) };
+        let loan = Loan { terms, token: guard.token().0, run, fenced, scope: Scope::current() };
         self.caller.send("begin", Value::Loan(loan));
         let _lost = Lost { borrower: &self, is_ending: &is_ending };
         // Declared last, so that the loan is void before Python hears of it.

@@ -1,4 +1,4 @@
-//! Z8: the scope of a job, of the primary or of a lock's block fences the writes of every handle.
+//! The scope of a job, of the primary or of a lock's block fences the writes of every handle.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,7 +60,7 @@ async fn check_fence(state: &State, lock: &Lock) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn z8_a_block_fences_the_outer_handle_until_it_is_left() {
+async fn a_block_fences_the_outer_handle_until_it_is_left() {
     let state = memory();
     let block = state.exclusively("a", async |lock| check_fence(&state, &lock).await);
     block.await.unwrap();
@@ -68,7 +68,7 @@ async fn z8_a_block_fences_the_outer_handle_until_it_is_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn z8_a_job_and_the_primary_fence_the_outer_handle() {
+async fn a_job_and_the_primary_fence_the_outer_handle() {
     for is_primary in [false, true] {
         let state = memory();
         let (done, mut has_checked) = mpsc::channel(1);
@@ -228,6 +228,38 @@ async fn only_a_job_that_ends_between_its_runs_sets_their_calls_free() {
         job.await.unwrap();
         assert_eq!(left_behind.recv().await.unwrap().await, expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_run_keeps_only_its_own_calls_fenced() {
+    let state = memory().within(HOUR);
+    let (leave_behind, mut left_behind) = mpsc::channel(2);
+    let job = state.job("j").every(2 * SECOND).until(sleep(SECOND * 5 / 2)).try_run(async |_| {
+        let state = state.clone();
+        let mut write = async move { kind(state.set("k", "v").await) }.boxed();
+        assert!((&mut write).now_or_never().is_none());
+        leave_behind.try_send(write).expect("there are two runs");
+        if leave_behind.capacity() == 0 { Err("the second run fails".into()) } else { Ok(()) }
+    });
+    job.await.unwrap();
+    assert_eq!(left_behind.recv().await.unwrap().await, Ok(()));
+    assert_eq!(left_behind.recv().await.unwrap().await, Err(ErrorKind::LockLost));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_under_too_many_locks_is_refused_with_advice() {
+    let state = memory();
+    let mut numbers = state.collection::<u32>("n/");
+    let mut locks = Vec::new();
+    for number in 0..129 {
+        numbers.set("a", &number).await.unwrap();
+        let lock = state.lock(number.to_string(), HOUR).await.unwrap();
+        numbers = numbers.under(&lock);
+        locks.push(lock);
+    }
+    let error = numbers.set("a", &0).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Rejected);
+    assert!(error.to_string().contains("129 locks fence this write"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

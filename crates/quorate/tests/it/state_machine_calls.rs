@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use quorate::offline::{OfflineError, Recovery, lock, restore, restore_with};
+use quorate::parts::{LockService as _, MemoryLocks};
 use quorate::{
     Applied, ApplyError, Command, ConfigBuilder, Failure, KeyChange, Node, NodeError, NodeId, Op,
     Rejection, Reply, SessionId, StartError, StateMachine, StateMachineHandle, Watched, WriteError,
@@ -105,9 +106,30 @@ async fn a_command_in_the_block_of_a_lock_is_fenced_by_it() {
         );
         let lost = Err(ApplyError::Failed(Failure::Rejected(Rejection::LockLost)));
         assert_eq!(stock.apply(Order::Sell { amount: 3 }).await, lost);
+        let fenced = stock.under(&lock);
+        let spawned = tokio::spawn(async move { fenced.apply(Order::Sell { amount: 3 }).await });
+        assert_eq!(spawned.await.expect("no panic"), lost);
         assert_eq!(stock.unfenced().apply(Order::Sell { amount: 1 }).await, Ok(Some(6)));
     });
     block.await.expect("the holder has not noticed the loss");
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_by_a_primary_with_its_role_in_another_store_fences_off_its_predecessor() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = config::<Stock>(directory.path(), "a", None).enable_failover().build().unwrap();
+    let builder = Node::builder(config).failover_over(MemoryLocks::new());
+    let node = builder.state_machine("stock", Stock { left: 10 }).start().await.unwrap();
+    let state = node.state().within(PATIENCE);
+    let primary = node.failover().primary().await.unwrap();
+    let work = primary.run(async |role| {
+        let has_proxy = async || state.holder(role.name()).await.unwrap().is_some();
+        assert!(!has_proxy().await);
+        assert_eq!(left(&node).await, 10);
+        assert!(has_proxy().await);
+    });
+    work.await.expect("nothing ends the role");
     node.shutdown().await;
 }
 

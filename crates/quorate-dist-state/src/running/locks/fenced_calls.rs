@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, FencingToken, Instant};
 use quorate_kv::{
     Command, Failure, Found, NotDone, Op, Query, Ran, ReadLevel, Rejection, Reply, Revision,
-    UnknownOutcome,
+    TXN_MAX, UnknownOutcome,
 };
 use tracing::Span;
 
@@ -15,6 +15,7 @@ use super::fencing::{Fence, FencingLock};
 use crate::running::State;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::Loan;
+use crate::running::writes::writes_user_data;
 
 impl<L: Link> State<L> {
     /// Writes under `fence`. A session recognises a resend by its conditions, so all resends have the same ones. If the
@@ -45,6 +46,13 @@ impl<L: Link> State<L> {
         mut command: Command,
         mut wait: Duration,
     ) -> Result<Ran, L::WriteError> {
+        let locks = self.all_locks().len();
+        if locks > TXN_MAX && writes_user_data(&command.op) {
+            let why = format!(
+                "{locks} locks fence this write, and the limit is {TXN_MAX}: acquire each lock in the task that needs it"
+            );
+            return Err(NotDone::Failed(Failure::Unsupported(why)).into());
+        }
         let outlives_lock =
             matches!(command.op, Op::Lock(_) | Op::KeepAlive { .. } | Op::CloseSession { .. });
         let mut is_wrapped = false;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use quorate_core::internal::GuardStatus;
 use quorate_core::{Fenced, FencingToken};
 use quorate_kv::internal::DEFAULT_CALL;
+use quorate_lock::Lock;
 use quorate_lock::internal::Scope;
 
 use super::bytes;
@@ -158,7 +159,7 @@ impl<L: Link> State<L> {
     }
 
     /// The same handle, fenced by the locks of `other` too.
-    pub(in crate::running) fn with_fence_of(&self, other: &Self) -> Self {
+    pub(in crate::running) fn with_fence_of(&self, other: &State<impl Link>) -> Self {
         let mut locks = self.fencing_locks().map(FencingLock::inherited).collect();
         add(&mut locks, other.fencing_locks().cloned());
         Self { under: fence_of(locks), ..self.clone() }
@@ -177,6 +178,11 @@ impl<L: Link> State<L> {
 /// The handle for all steps of a call that begins now.
 pub fn in_current_scope<L: Link>(state: &State<L>) -> State<L> {
     state.in_scope()
+}
+
+/// As [`Collection::under`](crate::running::Collection::under), for a lock over any link to the same state.
+pub fn under_lock<L: Link>(state: &State<L>, lock: &Lock<State<impl Link>>) -> State<L> {
+    state.with_fence_of(&lock.state())
 }
 
 /// The handle for one call of another language, which keeps track of its `scope` itself.

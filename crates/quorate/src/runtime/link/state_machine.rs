@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_dist_state::internal::{
-    fence_off_predecessors, in_current_scope, open_command_session, over_own_link,
+    fence_off_predecessors, in_current_scope, open_command_session, over_own_link, under_lock,
 };
 use quorate_dist_state::running::{State, unexpected};
 use quorate_dist_state::{Command, Failure, Op, Rejection, Reply, StateMachineOp, UnknownOutcome};
@@ -18,6 +18,7 @@ use quorate_machine::internal::keep_decoded;
 use quorate_raft::internal::{encode_and_read_back, finalization, with_enough_stack};
 use quorate_raft::{StateMachine, decode};
 
+use super::Lock;
 use super::embedded::Embedded;
 use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;
@@ -84,6 +85,13 @@ impl<S> StateMachineHandle<S> {
     #[must_use]
     pub fn within(self, wait: Duration) -> Self {
         Self { state: self.state.within(wait), of: PhantomData }
+    }
+
+    /// The same handle, but its commands fail once `lock` is no longer held. Use it with a bare guard, and in the tasks
+    /// that work under the lock spawns.
+    #[must_use]
+    pub fn under(&self, lock: &Lock) -> Self {
+        Self { state: under_lock(&self.state, lock), of: PhantomData }
     }
 
     /// The same handle, for commands that don't depend on any lock, even if work under a lock applies them.
