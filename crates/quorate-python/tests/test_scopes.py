@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import contextvars
 import threading
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
@@ -18,6 +19,10 @@ FOREVER = 3600
 @dataclass
 class Count:
     value: int = 0
+
+
+class Interrupt(BaseException):
+    """Like a cancellation, and unlike an ordinary exception, it interrupts the work."""
 
 
 def take_away(lock):
@@ -121,42 +126,61 @@ class Blocks(BackendCase):
             state.set("k", "v")
 
     @blocking
-    def test_an_exception_is_no_clean_release_of_a_blocking_block(self, state):
-        with state.lock("l"):
-            after_release = contextvars.copy_context()
-        with contextlib.suppress(KeyError), state.lock("l"):
-            after_error = contextvars.copy_context()
-            raise KeyError
-        after_release.run(state.set, "k", "v")
-        self.assertRaises(quorate.LockLost, after_error.run, state.set, "k", "v")
+    def test_only_an_interruption_of_a_blocking_block_is_no_clean_release(self, state):
+        contexts = []
+        for error in (KeyError, GeneratorExit, Interrupt):
+            with contextlib.suppress(error), state.lock("l"):
+                contexts.append(contextvars.copy_context())
+                raise error
+        contexts[0].run(state.set, "k", "v")
+        contexts[1].run(state.set, "k", "v")
+        self.assertRaises(quorate.LockLost, contexts[2].run, state.set, "k", "v")
 
     @on_each_backend
     async def test_only_a_clean_release_sets_a_background_task_free(self, state):
         async with state.lock("l"):
             released = Background(lambda: state.set("k", "v"))
+        with contextlib.suppress(KeyError):
+            async with state.lock("l"):
+                after_error = Background(lambda: state.set("k", "v"))
+                raise KeyError
         with contextlib.suppress(TimeoutError):
-            async with state.lock("l"), asyncio.timeout(0):
+            async with asyncio.timeout(None) as timeout, state.lock("l"):
                 interrupted = Background(lambda: state.set("k", "v"))
+                timeout.reschedule(0)
                 await asyncio.Event().wait()
         self.assertEqual(await released.write(), "written")
+        self.assertEqual(await after_error.write(), "written")
         self.assertEqual(await interrupted.write(), "refused")
         await state.set("k", "v")
+
+    async def test_closing_a_generator_releases_its_lock_cleanly(self):
+        node = await self.node()
+
+        async def rows():
+            async with node.lock("l"):
+                yield
+
+        async with contextlib.aclosing(rows()) as generator:
+            await anext(generator)
+            left_behind = Background(lambda: node.set("k", "v"))
+        self.assertEqual(await left_behind.write(), "written")
 
     async def test_a_block_that_another_task_leaves_no_longer_fences_its_holder(self):
         node = await self.node()
         block = node.lock("l")
         await block.__aenter__()
-        await asyncio.create_task(block.__aexit__(KeyError, KeyError(), None))
+        await asyncio.create_task(block.__aexit__(Interrupt, Interrupt(), None))
         await node.set("k", "v")
 
     async def test_a_lock_fences_neither_another_state_nor_multi_master_data(self):
         node = await self.node(options={"replication.mode": "multi_master"})
         other = await self.enterAsyncContext(quorate.connect("memory://"))
-        with contextlib.suppress(KeyError):
+        with contextlib.suppress(Interrupt):
             async with node.lock("l"):
                 await other.set("k", "v")
                 left_behind = Background(lambda: node.merged.add("visits", 1))
-                raise KeyError
+                raise Interrupt
         self.assertEqual(await left_behind.write(), "written")
 
     async def test_a_process_cannot_write_the_key_that_it_has_registered(self):
@@ -166,6 +190,16 @@ class Blocks(BackendCase):
                 await client.json.update("web/a", lambda _: {"load": 1})
             await node.json.set("web/a", {"load": 2})
         await client.json.set("web/a", {"load": 3})
+
+    async def test_a_request_over_http_may_write_a_key_that_its_node_has_registered(self):
+        api = address()
+        node = await self.node(api=api)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        headers = {"Content-Type": "application/octet-stream"}
+        request = urllib.request.Request(f"http://{api}/v1/kv/web", b"new", headers, method="PUT")
+        async with node.register("web", "old"):
+            await asyncio.to_thread(lambda: opener.open(request, timeout=DEADLINE).close())
+            self.assertEqual(await node.get("web"), b"new")
 
     async def test_memory_refuses_the_writes_of_a_lock_after_its_shutdown(self):
         async with quorate.connect("memory://") as state, state.lock("l") as lock:
@@ -183,22 +217,28 @@ class Runs(BackendCase):
         await soon(asyncio.wait([offer]))
         return result
 
-    async def test_the_task_of_an_interrupted_job_or_primary_stays_fenced(self):
+    async def leave_task_behind(self, node, offer):
+        has_begun = asyncio.Future()
+
+        async def work(run):
+            await node.set("k", "held")
+            has_begun.set_result(Background(lambda: node.set("k", "late")))
+            await run.ends()
+
+        return await self.run_once(offer(work), has_begun)
+
+    async def test_the_task_of_a_job_that_was_told_to_end_stays_fenced(self):
         node = await self.node()
-        for offer in (lambda work: node.job("j", work), node.as_primary):
-            has_begun = asyncio.Future()
+        left_behind = await self.leave_task_behind(node, lambda work: node.job("j", work))
+        self.assertEqual(await left_behind.write(), "refused")
 
-            async def work(run, has_begun=has_begun):
-                await node.set("k", "held")
-                has_begun.set_result(Background(lambda: node.set("k", "late")))
-                await run.ends()
-
-            left_behind = await self.run_once(offer(work), has_begun)
-            # The release may still be on its way.
-            async with asyncio.timeout(DEADLINE):
-                while offer == node.as_primary and (await node.failover.status()).primary_node:
-                    await asyncio.sleep(0.01)
-            self.assertEqual(await left_behind.write(), "refused")
+    async def test_the_task_of_a_former_primary_stays_fenced(self):
+        node = await self.node()
+        left_behind = await self.leave_task_behind(node, node.as_primary)
+        async with asyncio.timeout(DEADLINE):
+            while await asyncio.to_thread(node._open_node().holds_role().wait):
+                await asyncio.sleep(0.01)
+        self.assertEqual(await left_behind.write(), "refused")
 
     @blocking
     def test_a_blocking_job_fences_the_outer_handle(self, state):
@@ -231,10 +271,10 @@ class Runs(BackendCase):
             return await self.run_once(node.job("j", lambda _: write(by_job)), by_job)
 
         has_ended = asyncio.Event()
-        with contextlib.suppress(KeyError):
+        with contextlib.suppress(Interrupt):
             async with node.lock("l"):
                 starter = asyncio.create_task(start())
-                raise KeyError
+                raise Interrupt
         has_ended.set()
         self.assertEqual([await soon(starter), await soon(by_check)], ["written", "written"])
 
@@ -287,24 +327,38 @@ class Executors(Case):
             has_run.set_result(run)
 
         offer = asyncio.create_task(node.job("j", work, every=FOREVER).run())
+        with self.assertLogs("quorate", "WARNING") as log:
+            await until(lambda: any("keeps its lock until" in line for line in log.output))
         await self.assert_held_until_the_thread_ends(await soon(has_run))
         offer.cancel()
         await soon(asyncio.wait([offer]))
 
+    async def in_background(self):
+        await asyncio.to_thread(self.export)
+
     async def test_a_block_is_held_until_the_thread_that_it_has_given_up_on_ends(self):
         node = await self.node()
-        async with node.lock("l") as lock:
-            call = asyncio.create_task(asyncio.to_thread(self.export))
-            await until(self.has_begun.is_set)
-            call.cancel()
-        await self.assert_held_until_the_thread_ends(lock)
+        for way in ("cancels", "stops waiting", "raises"):
+            self.has_begun.clear()
+            self.may_end.clear()
+            with contextlib.suppress(KeyError):
+                async with node.lock("l") as lock:
+                    is_direct = way == "stops waiting"
+                    call = asyncio.to_thread(self.export) if is_direct else self.in_background()
+                    task = asyncio.create_task(call)
+                    await until(self.has_begun.is_set)
+                    if way == "cancels":
+                        task.cancel()
+                    elif way == "raises":
+                        raise KeyError
+            await self.assert_held_until_the_thread_ends(lock)
 
     async def test_a_call_that_never_starts_or_that_a_background_task_awaits_keeps_no_block(self):
         node = await self.node()
         loop = asyncio.get_running_loop()
         loop.set_default_executor(ThreadPoolExecutor(1))
         async with node.lock("l") as lock:
-            background = asyncio.create_task(asyncio.to_thread(self.export))
+            background = asyncio.create_task(self.in_background())
             await until(self.has_begun.is_set)
             loop.run_in_executor(None, self.fail).cancel()
         await until(lambda: not lock.is_held)
@@ -313,10 +367,10 @@ class Executors(Case):
     async def test_a_call_in_the_default_executor_is_in_the_scope(self):
         node = await self.node()
         loop = asyncio.get_running_loop()
-        with contextlib.suppress(KeyError):
+        with contextlib.suppress(Interrupt):
             async with node.lock("l"):
                 context = await loop.run_in_executor(None, contextvars.copy_context)
-                raise KeyError
+                raise Interrupt
         write = asyncio.create_task(outcome(node.set("k", "v")), context=context)
         self.assertEqual(await write, "refused")
 
@@ -335,7 +389,11 @@ class Managers(Case):
 
     async def test_the_lock_pattern_works_again_after_a_loss(self):
         state = self.state
-        ways = [lambda call: call, asyncio.create_task, lambda call: asyncio.wait_for(call, DEADLINE)]
+        ways = [
+            lambda call: call,
+            asyncio.create_task,
+            lambda call: asyncio.wait_for(call, DEADLINE),
+        ]
         for run in ways:
             lock_id = await run(state.acquire_lock("l"))
             try:
@@ -371,9 +429,9 @@ class Managers(Case):
         await self.state.set_state("k", 1)
 
     async def test_only_a_clean_release_sets_a_background_task_free(self):
-        for error, expected in [(None, "written"), (KeyError(), "refused")]:
+        for error, expected in [(None, "written"), (KeyError, "written"), (Interrupt, "refused")]:
             lock_id = await self.state.acquire_lock("l")
-            with contextlib.suppress(KeyError):
+            with contextlib.suppress(KeyError, Interrupt):
                 try:
                     left_behind = Background(lambda: self.state.set_state("k", 1))
                     if error:
@@ -381,6 +439,31 @@ class Managers(Case):
                 finally:
                     await self.state.release_lock("l", lock_id)
             self.assertEqual(await left_behind.write(), expected)
+
+    async def test_the_cancellation_of_a_task_that_was_handed_a_lock_fences_no_other(self):
+        async def process(lock_id):
+            try:
+                await asyncio.Event().wait()
+            finally:
+                await self.state.release_lock("l", lock_id)
+
+        worker = asyncio.create_task(process(await self.state.acquire_lock("l")))
+        sibling = Background(lambda: self.state.set_state("k", 1))
+        await asyncio.sleep(0)
+        worker.cancel()
+        await soon(asyncio.wait([worker]))
+        self.assertEqual(await sibling.write(), "written")
+
+    async def test_a_lock_is_held_until_its_thread_ends(self):
+        may_end = threading.Event()
+        self.addCleanup(may_end.set)
+        lock_id = await self.state.acquire_lock("l")
+        call = asyncio.get_running_loop().run_in_executor(None, may_end.wait, DEADLINE)
+        self.assertTrue(await self.state.release_lock("l", lock_id))
+        self.assertIsNone(await self.state.acquire_lock("l", timeout_seconds=0))
+        may_end.set()
+        await call
+        self.assertTrue(await self.state.acquire_lock("l", timeout_seconds=DEADLINE))
 
     async def test_the_scope_does_not_grow_with_each_attempt_to_lock(self):
         holder = asyncio.create_task(self.state.acquire_lock("l"))

@@ -201,6 +201,7 @@ hold("first")
 kept, names = [], []
 """
 ALL_ARE_FREE = """
+cluster.set("no fence", "is left")
 for name in names:
     hold(name)
 print(len(kept))

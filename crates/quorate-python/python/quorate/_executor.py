@@ -22,6 +22,13 @@ class ExecutorCall:
     #: Done once the function has returned, or can no longer start.
     ended: Future[None]
 
+    def is_in_background_of(self, holder: asyncio.Task[Any] | None) -> bool:
+        """Whether a task with work of its own, which `holder` has started, awaits the call."""
+        if self.task is None or self.task is holder or self.result.cancelled():
+            return False
+        # `gather` and `wait` put each call into a task.
+        return getattr(self.task.get_coro(), "cr_code", None) is not asyncio.to_thread.__code__
+
 
 def follow(loop: asyncio.AbstractEventLoop, report: Callable[[ExecutorCall], None]) -> None:
     """Reports each call that begins in the scope of a lock, from now on.

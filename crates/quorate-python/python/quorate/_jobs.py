@@ -186,7 +186,7 @@ class _Attempt:
 
     def _start_task(self, begin: Callable[[], Awaitable[object]]) -> None:
         async def work() -> None:
-            self.run._enter()
+            self.run._enter(asyncio.current_task())
             self._check_result(await begin())
 
         self.task = task = asyncio.create_task(_error_of(work), name=f"quorate {self.run.name}")

@@ -15,11 +15,12 @@ from . import _bridge, _executor, _native, _scope, _threads
 from ._arguments import function as check_function
 from ._arguments import refuse_generator
 from ._cached import cached_property
-from ._cancellation import Cancellation
+from ._cancellation import CLEANUP, Cancellation
 from ._errors import Failed, LockLost
 from ._executor import ExecutorCall
 from ._held import HeldLock, HeldRun, loss_of, released, used_request
 from ._keys import Keys
+from ._log import logger
 from ._runs import is_clean_exit
 
 P = ParamSpec("P")
@@ -49,7 +50,7 @@ class Lock(HeldLock):
         self._unused: Future[None] = Future()
         self._counting = threading.Lock()
         self._error: str | None = None
-        self._is_interrupted = False
+        self._has_raised = False
         # Whether the lock was still held when its last user left.
         self._was_held: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
 
@@ -106,9 +107,9 @@ class Lock(HeldLock):
     def _call_blocking(self, function: Callable[[], T]) -> T:
         return function()
 
-    def _enter(self) -> None:
-        """The body begins in the calling task."""
-        self._holder = asyncio.current_task()
+    def _enter(self, holder: asyncio.Task[Any] | None) -> None:
+        """The body begins."""
+        self._holder = holder
         _executor.follow(asyncio.get_running_loop(), _note_executor_call)
 
     def _note(self, call: ExecutorCall) -> None:
@@ -116,20 +117,30 @@ class Lock(HeldLock):
         call.ended.add_done_callback(lambda _: self._executor_calls.discard(call))
 
     def _may_outlast(self, call: ExecutorCall) -> bool:
-        """Whether `call` belongs to a background task, which a clean release sets free."""
-        is_awaited_elsewhere = call.task is not self._holder and not call.result.cancelled()
-        return is_awaited_elsewhere and not self._is_interrupted
+        """A background task may wait in a thread forever."""
+        return call.is_in_background_of(self._holder) and not self._has_raised
 
-    def _interrupt(self) -> None:
-        """The body has not run to its end, so the tasks that it has left behind stay fenced."""
-        self._is_interrupted = True
-        self._loan.interrupt()
+    def _note_exception(self, error: BaseException) -> None:
+        """The body has raised. After a cancellation, the tasks that it has started stay fenced."""
+        self._has_raised = True
+        if not isinstance(error, Exception | GeneratorExit):
+            self._loan.interrupt()
+
+    def _warn_if_running(self, call: ExecutorCall) -> None:
+        if not call.ended.done() and self.is_held:
+            logger.warning(
+                "the work of %r has ended, but keeps its lock until a call of asyncio.to_thread or "
+                "run_in_executor returns. If a shared task has made it, start that task elsewhere: %r",
+                self.name,
+                call.task,
+            )
 
     def _close(self, error: str | None = None) -> None:
         """The body has ended."""
         for call in self._executor_calls.copy():
             if not self._may_outlast(call):
                 self._keep(call.ended)
+                call.result.get_loop().call_later(CLEANUP, self._warn_if_running, call)
         self._holder = None
         self._error = error
         self._loan.end()
@@ -206,7 +217,7 @@ class LockRequest:
 
     async def __aenter__(self) -> Lock:
         lock = await self.acquire()
-        lock._enter()
+        lock._enter(asyncio.current_task())
         self._fence.lock = lock
         _scope.enter(self._fence)
         if body := asyncio.current_task():
@@ -222,7 +233,7 @@ class LockRequest:
         self._cancellation = None
         assert self._lock
         if error is not None:
-            self._lock._interrupt()
+            self._lock._note_exception(error)
         _scope.leave(self._fence, self._lock._holder)
         lost = await self.release()
         if is_ours:

@@ -22,9 +22,7 @@ class _Request(_scope.Fence):
     def __init__(self) -> None:
         super().__init__()
         #: The task that has asked for the lock.
-        self.task = asyncio.current_task() if is_in_event_loop() else None
-        #: The exception that the task was handling. Any other one at the release has ended its work.
-        self.handled = sys.exception()
+        self.task = _calling_task()
 
 
 @dataclass(eq=False)
@@ -92,6 +90,7 @@ class ManagedLocks:
         finally:
             if owner and lock is None:
                 owner.locks.discard(name)
+        lock._enter(task)
         request.lock = lock
         held = self._held[name, lock.token] = _Held(lock, ttl, request, owner)
         if task:
@@ -117,15 +116,16 @@ class ManagedLocks:
         """
         held = self._held.get((name, token))
         if held:
-            if sys.exception() not in (None, held.request.handled):
-                held.lock._interrupt()
+            # If the lock was handed to another task, the holder's other tasks are not its work.
+            if (error := sys.exception()) and _calling_task() is held.request.task:
+                held.lock._note_exception(error)
             _scope.leave(held.request, held.request.task)
         return self._release(name, token)
 
     async def release_all(self) -> None:
         """The holders don't know of it, so they stay fenced."""
         for held in self._held.values():
-            held.lock._interrupt()
+            held.lock._loan.interrupt()
         await asyncio.gather(*(self._release(name, token) for name, token in self._held))
 
     async def _release(self, name: str, token: int) -> bool:
@@ -137,7 +137,14 @@ class ManagedLocks:
             task.remove_done_callback(held.task_ended)
         was_held = lock.is_held
         lock._close()
-        await _bridge.run(lock._loan.released())
-        if held.owner:
-            held.owner.locks.discard(name)
+        released = _bridge.begin(lock._loan.released())
+        if owner := held.owner:
+            released.add_done_callback(lambda _: owner.locks.discard(name))
+        # Waiting for a thread could deadlock: the code after this call may be what ends it.
+        if not lock._keepers:
+            await asyncio.shield(released)
         return was_held
+
+
+def _calling_task() -> asyncio.Task[Any] | None:
+    return asyncio.current_task() if is_in_event_loop() else None

@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use pyo3::exceptions::PyException;
+use pyo3::exceptions::{PyException, PyGeneratorExit};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 use tokio::task::AbortHandle;
@@ -192,7 +192,7 @@ impl LockBlock {
         fence.leave(py)?;
         // A forked child must not release the lock of its parent.
         let Ok(was_held) = loan.get().is_held() else { return Ok(()) };
-        if error.is_some() {
+        if error.as_ref().is_some_and(is_interruption) {
             loan.get().interrupt();
         }
         loan.get().finish(None)?;
@@ -217,4 +217,9 @@ impl LockBlock {
     fn take(&self) -> Option<Holding> {
         lock(&self.0).take()
     }
+}
+
+/// As in `Lock._note_exception`.
+fn is_interruption(error: &Bound<'_, PyAny>) -> bool {
+    !error.is_instance_of::<PyException>() && !error.is_instance_of::<PyGeneratorExit>()
 }

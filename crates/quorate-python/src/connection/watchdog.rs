@@ -94,8 +94,9 @@ fn exit(code: i32) -> ! {
     std::process::exit(code)
 }
 
-/// How long a stuck process lives after the time to finish. It covers an orderly shutdown.
-const GRACE: Duration = Duration::from_secs(10);
+/// How long a stuck process lives after the time to finish. It covers an orderly shutdown. A node stops renewing a job's
+/// lock after 3 s of it, so the default lock can't expire before 9.6 s.
+const GRACE: Duration = Duration::from_secs(9);
 
 /// How often the watchdog checks for a signal.
 const POLL: Duration = Duration::from_millis(250);
