@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_core::choose_mutant;
-use quorate_sim::{Fault, Latency, Plan, PlannedFault, SeatSet, Target};
+use quorate_sim::{Fault, Latency, Plan, PlannedFault, Seat, SeatSet, Target};
 use quorate_sim_deployment::{MUTANTS, product, run};
 
 /// `cargo xtask extended` runs the first 50 seeds, which have every step.
@@ -39,7 +39,7 @@ fn a_failing_plan_replays_identically_from_its_file() {
 const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("program-outlives-role", 1, 2, &["primary"]),
     ("work-outlives-lock", 1, 73, &[]),
-    ("scope-does-not-fence", 1, 0, &["invoices"]),
+    ("scope-does-not-fence", 1, 72, &["invoices"]),
     ("job-not-recorded", 2, 1, &["jobs"]),
     ("streamed-replay-skips-commands", 2, 11, &["small-snapshots"]),
     ("transaction-reruns-unknown-commit", 2, 152, &["transfers"]),
@@ -104,6 +104,37 @@ fn plan_with(seed: u64, at: u64, fault: Fault) -> Plan<()> {
 }
 
 const SECOND: u64 = 1_000_000_000;
+
+/// Pauses each of the first three pods twice, for longer than the leases of the job and the primary.
+fn plan_with_pauses(seed: u64, with: &[&str]) -> Plan<()> {
+    let pause = |number: u8| PlannedFault {
+        at: (4 + 6 * u64::from(number)) * SECOND,
+        fault: Fault::Pause { target: Target::Seat(Seat(number % 3)), lasting: 4 * SECOND },
+    };
+    let faults = (0..6).map(pause).collect();
+    Plan { faults, calm_at: 40 * SECOND, rare: false, ..product::plan(seed, with) }
+}
+
+#[test]
+fn i1_only_its_scope_keeps_paused_work_from_losing_an_update() {
+    let with = ["invoices", "outside-role", "fixed"];
+    let mut losers = BTreeSet::new();
+    for seed in (15..).step_by(product::step_count()).take(4 * SEEDS_MAX) {
+        let plan = plan_with_pauses(seed, &with);
+        choose_mutant(None);
+        let survey = product::survey(&plan);
+        assert_eq!(survey.violations, [], "seed {seed}:\n{}", survey.run);
+
+        choose_mutant(Some("scope-does-not-fence"));
+        let violation = product::search(&plan).run.violation.unwrap_or_default();
+        println!("seed {seed}: {violation}");
+        losers.extend(["the job", "the primary"].into_iter().filter(|it| violation.contains(it)));
+        if losers.len() == 2 {
+            return;
+        }
+    }
+    panic!("the seeded bug is found only for {losers:?}");
+}
 
 #[test]
 fn i2_a_slow_network_excuses_no_rollout_that_loses_the_cluster() {

@@ -8,6 +8,7 @@ use quorate::{Error, Failover, Lock, Runner};
 use quorate_dist_state::internal::with_locks_in;
 use tokio::time::sleep;
 
+use super::queued_link::Queued;
 use super::{Service, rng};
 use crate::product::options::OUTSIDE_ROLE;
 use crate::product::world::invoices::{NO_LOST_UPDATE, Series};
@@ -55,15 +56,16 @@ async fn issue(service: &Service, series: Series) -> Result<(), Error> {
         let detail = format_args!("the {} reads {last} after {floor}", series.issuer);
         world.violate(Invariant::OneWriter, NO_LOST_UPDATE, detail);
     }
-    numbers.set(series.issuer, &(last + 1)).await?;
+    let queued = service.state.clone().map_link(Queued).collection::<u64>("invoice/");
+    queued.set(series.issuer, &(last + 1)).await?;
     world.count(Action::IssueInvoice);
     let World { invoices, findings, .. } = &mut *world.lock();
     invoices.issued(series, last + 1, findings);
     Ok(())
 }
 
-/// During faults, a write is nearly always on its way.
+/// During faults, a write is often on its way. One that arrives during this pause shows at the next read.
 fn pause(service: &Service) -> Duration {
     let is_calm = service.world().lock().conditions.is_calm();
-    rng().duration(Duration::ZERO, if is_calm { seconds(2) } else { millis(20) })
+    rng().duration(Duration::ZERO, if is_calm { seconds(2) } else { millis(200) })
 }

@@ -7,6 +7,7 @@ mod console;
 mod invoices;
 mod jobs;
 mod node;
+mod queued_link;
 mod readers;
 mod requests;
 mod shards;
