@@ -41,7 +41,7 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("work-outlives-lock", 1, 73, &[]),
     ("scope-does-not-fence", 1, 72, &["invoices"]),
     ("job-not-recorded", 2, 1, &["jobs"]),
-    ("streamed-replay-skips-commands", 2, 11, &["small-snapshots"]),
+    ("streamed-replay-skips-commands", 2, 27, &["small-snapshots"]),
     ("transaction-reruns-unknown-commit", 2, 152, &["transfers"]),
     ("transaction-skips-read-check", 3, 0, &["transfers"]),
     ("mirror-splits-transaction", 3, 71, &["readers"]),

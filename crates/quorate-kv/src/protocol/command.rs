@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ClusterTime, FencingToken, LogId, Term, millis};
+use quorate_core::{ClusterTime, FencingToken, LogId, Term, millis, mutant};
 use serde::{Deserialize, Serialize};
 
 use super::item::Revision;
@@ -257,7 +257,8 @@ pub fn set_op(key: Bytes, value: Bytes, ttl: Option<Duration>) -> Op {
 /// before.
 #[must_use]
 pub fn swap_op(key: Bytes, expected: Expected, value: Bytes, ttl: Option<Duration>) -> Op {
-    let creates_key = matches!(expected, Expected::Absent | Expected::Revision(Revision::ZERO));
+    let creates_key = matches!(expected, Expected::Absent | Expected::Revision(Revision::ZERO))
+        || mutant!("update-restarts-ttl");
     match ttl.map(millis) {
         // The store rejects an invalid TTL, so that the mistake shows whether or not the key exists.
         Some(ttl_ms) if creates_key || check_key_ttl(ttl_ms).is_err() => {
