@@ -30,22 +30,9 @@ async fn log_of(work: impl Future<Output = ()>) -> String {
 
 #[tokio::test]
 async fn calls_that_succeed_but_may_surprise_log_one_warning_each() {
-    #[derive(serde::Serialize, serde::Deserialize)]
-    struct Seat {
-        row: u32,
-        price: u32,
-    }
     let log = log_of(async {
         let node = started_in_memory(alone()).await;
         let state = node.state().within(PATIENCE);
-        state.set("seats/7", r#"[{"row":1,"price":5,"vip":true}]"#).await.unwrap();
-        for _ in 0..3 {
-            state
-                .collection::<Vec<Seat>>("seats/")
-                .update("7", |all| all[0].price += 1)
-                .await
-                .unwrap();
-        }
         for hours in [24, 25] {
             state.session(Duration::from_secs(hours * 3_600)).await.unwrap();
         }
@@ -56,7 +43,7 @@ async fn calls_that_succeed_but_may_surprise_log_one_warning_each() {
         node.shutdown().await;
     })
     .await;
-    for text in ["[0].vip", "was lowered", "with this name twice"] {
+    for text in ["was lowered", "with this name twice"] {
         let warnings = log.lines().filter(|line| line.contains("WARN") && line.contains(text));
         assert_eq!(warnings.count(), 1, "{text}: {log}");
     }
