@@ -228,8 +228,10 @@ fn a_program_whose_check_fails_is_restarted_without_a_successor_unless_recoverie
 
 #[test]
 fn a_release_that_crashes_is_no_successor_until_a_fixed_one_is_deployed() {
-    let script = "rm -f works; rm broken && exit 9; touch works; exec sleep 600";
-    let mut nodes = Supervised::start(ClusterOptions::of(2).with_flags(HOME), script, CHECK);
+    // The check asks for the program's file lock, because the next primary could pass on a file that this one has left.
+    let script = "rm broken && exit 9; exec 8>works; flock 8; exec sleep 600";
+    let check = CHECK.replace("test -e DIR/works", "flock -nsE 0 DIR/works false");
+    let mut nodes = Supervised::start(ClusterOptions::of(2).with_flags(HOME), script, &check);
     let (old, _) = nodes.primary(&[0, 1]);
     let new = 1 - old;
     let api = nodes.cluster.api_address(old).to_owned();
