@@ -21,17 +21,6 @@ Usage: cargo xtask python [--wheel]
 
 const PACKAGE: &str = "crates/quorate-python";
 
-/// What the examples in the manual need. `.ci/run` installs them, too.
-const EXAMPLE_PACKAGES: &[&str] = &[
-    "aiogram",
-    "fastapi",
-    "gunicorn",
-    "pytest",
-    "pytest-asyncio",
-    "python-telegram-bot",
-    "uvicorn",
-];
-
 pub(crate) fn run(options: &[String]) -> ExitCode {
     let words: Vec<&str> = options.iter().map(String::as_str).collect();
     let good = match words[..] {
@@ -106,11 +95,13 @@ fn wheel(interpreter: &str) -> bool {
     // The directory is missing at the first call.
     let _ = fs::remove_dir_all(&folder);
     let python = folder.join("bin/python");
+    let requirements = root().join(PACKAGE).join("tests/requirements.txt");
+    let requirements = format!("--requirement={}", requirements.display());
     let module = |arguments: &[&str]| {
         succeeds(command(&python).arg("-m").args(arguments).current_dir(&folder))
     };
     succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))
-        && module(&[&["pip", "install", "--quiet", "mypy"], EXAMPLE_PACKAGES].concat())
+        && module(&["pip", "install", "--quiet", "mypy", &requirements])
         && dist::wheel(interpreter, &folder.join("wheels")).is_ok()
         && module(&["pip", "install", "--no-index", "--find-links=wheels", "quorate-ha"])
         && module(&["mypy.stubtest", "quorate._native"])
