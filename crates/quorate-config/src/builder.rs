@@ -261,11 +261,25 @@ impl ConfigBuilder {
     ///
     /// The first problem; its text names the fix.
     pub fn build(self) -> Result<Config, ConfigError> {
-        match self.error {
+        let built = match self.error {
             Some(error) => Err(error),
             None => Config::from_layers(self.layers),
-        }
+        };
+        built.map_err(shortened)
     }
+}
+
+/// Cuts the middle out of an error that quotes a large input. Its end names the option or the fix.
+fn shortened(error: ConfigError) -> ConfigError {
+    const CHARACTERS_MAX: usize = 4_000;
+    const KEPT: usize = 200;
+    let text = error.to_string();
+    let length = text.chars().count();
+    if length <= CHARACTERS_MAX {
+        return error;
+    }
+    let end: String = text.chars().skip(length - KEPT).collect();
+    ConfigError::Syntax(format!("{text:.KEPT$} … {end}"))
 }
 
 fn path(path: impl AsRef<Path>) -> Value {

@@ -9,4 +9,5 @@ pub use crate::derived::ephemeral::{
 pub use crate::derived::health_checks::{configured_checks, with_check_defaults};
 #[cfg(feature = "tokio")]
 pub use crate::derived::keyring::keyring_of_config;
+pub use crate::sources::file::FILE_BYTES_MAX;
 pub use crate::sources::lenient_parsing::parse_duration;

@@ -1,9 +1,12 @@
 //! The command line of `quorated`: each flag sets one configuration option.
 
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
+use quorate::internal::FILE_BYTES_MAX;
 use quorate::{Config, ConfigError, ConfigFlag, text_of_file};
 
 use crate::logging::LogForm;
@@ -53,7 +56,7 @@ impl Cli {
         if let Some(path) = &self.config {
             let invalid =
                 |why: &dyn std::fmt::Display| format!("--config {}: {why}", path.display());
-            let bytes = std::fs::read(path).map_err(|error| invalid(&error))?;
+            let bytes = read_start(path).map_err(|error| invalid(&error))?;
             builder = builder.file(&text_of_file(&bytes).map_err(|why| invalid(&why))?);
         }
         // No option has a name that is not UTF-8. A value that is not UTF-8 becomes invalid text,
@@ -68,6 +71,13 @@ impl Cli {
         let config: Result<Config, ConfigError> = builder.build();
         Ok(config?)
     }
+}
+
+/// Reads just enough of a file to tell whether it is too large.
+fn read_start(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// The flags that set options, as the library lists them, with their values.

@@ -12,9 +12,18 @@ use crate::error::ConfigError;
 use crate::option_table::KEYS;
 use crate::suggestions::{nearest, nearest_variable};
 
+/// The largest configuration file, in bytes. Parsing takes many times its size in memory.
+pub const FILE_BYTES_MAX: usize = 1 << 20;
+
+pub(super) const TOO_LARGE: &str =
+    "a configuration file may have at most 1 MiB: check that this is the right file";
+
 impl Layers {
     /// Adds the settings of a file.
     pub(crate) fn file(&mut self, text: &str) -> Result<(), ConfigError> {
+        if text.len() > FILE_BYTES_MAX {
+            return Err(ConfigError::Syntax(TOO_LARGE.to_owned()));
+        }
         let table: toml::Table = text.parse().map_err(|error| unreadable(text, &error))?;
         // Keys before the first section are the names of environment variables and flags.
         let mut variables = BTreeMap::new();
@@ -63,6 +72,33 @@ const QUOTES: &str = "write strings as \"text\", and booleans as true or false";
 #[cfg(test)]
 mod tests {
     use crate::config::Config;
+
+    #[test]
+    fn an_oversized_file_is_refused() {
+        let error = |bytes| Config::builder().file(&"#".repeat(bytes)).build().err();
+        assert_eq!(error(1 << 20), None);
+        assert!(error((1 << 20) + 1).unwrap().to_string().contains("at most 1 MiB"));
+    }
+
+    #[test]
+    fn an_error_shortens_a_long_text() {
+        let long = "x".repeat(100_000);
+        for template in [
+            "LONG",
+            "LONG = 1",
+            "[LONG]\na = 1",
+            "[cluster]\nLONG = 1",
+            "[cluster]\nport = 'LONG'",
+            "[cluster]\nstabilisation = 'LONG'",
+            "[cluster]\ntiming = 'LONG'",
+            "[node]\nid = 'LONG'",
+        ] {
+            let file = template.replace("LONG", &long);
+            let error =
+                Config::builder().enable_state().file(&file).build().unwrap_err().to_string();
+            assert!(error.len() < 1_000, "{template}: {error:.300}");
+        }
+    }
 
     #[test]
     fn a_syntax_error_does_not_quote_a_secret_in_any_case() {

@@ -6,13 +6,18 @@ use std::time::Duration;
 use humantime_serde::re::humantime;
 use quorate_core::bare;
 
+use super::file::{FILE_BYTES_MAX, TOO_LARGE};
+
 /// The text of a file, also in UTF-16 or with a byte-order mark.
 ///
 /// # Errors
 ///
-/// The file is in another encoding.
+/// The file is in another encoding, or larger than 1 MiB.
 pub fn text_of_file(bytes: &[u8]) -> Result<String, &'static str> {
     const WRONG: &str = "it is not UTF-8: save it with this encoding";
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(TOO_LARGE);
+    }
     let utf16 = |decode: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes[2..].as_chunks::<2>();
         if !rest.is_empty() {

@@ -2,7 +2,7 @@
 //! [`Layers`](layers::Layers). The values are still untyped here.
 
 mod environment;
-mod file;
+pub(crate) mod file;
 mod flags;
 pub(crate) mod host_names;
 pub(crate) mod layers;
