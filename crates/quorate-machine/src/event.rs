@@ -343,7 +343,8 @@ fn describe_set_back(witness: &NodeId, leaves: bool) -> Parts {
 fn describe_diverged(at: LogIndex, leaves: bool) -> Parts {
     let next = if leaves {
         "The node sets its data aside, restarts as a node that lost its disk, and joins \
-         again by itself"
+         again by itself. If another node was restored from an old copy, keep the `aside-*` files, \
+         which may hold the only copy of lost writes"
     } else {
         "The node serves no reads, and joins again as soon as the others have a quorum \
          without it. See docs/operations/recovery.md"

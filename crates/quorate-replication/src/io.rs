@@ -242,12 +242,11 @@ pub enum ProposeRefused {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Distrust {
-    /// The peer has another entry at an index that is committed here, and wanted to replace this
-    /// node's.
+    /// The peer leads without an entry that is committed here, or has reused the id of one. Both happen only after disks
+    /// have lost acknowledged writes. This node takes no further entries or snapshots until it restarts.
     #[error(
-        "its entry at {at} differs from the committed one here: one of the two disks lost acknowledged \
-         writes. Stop both nodes, find the data directory with the highest commit index (`quoratectl \
-         inspect`), and continue the cluster from it"
+        "its entry at {at} differs from the committed one here, so it has lost acknowledged writes. This node may \
+         hold their only copy: stop it, and keep its data directory"
     )]
     CommittedDiffers {
         /// The index.

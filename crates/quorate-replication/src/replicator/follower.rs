@@ -1,6 +1,7 @@
 //! The follower: appends a leader's entries and truncates conflicting ones.
 //!
-//! It refuses to truncate a committed entry, because it may hold the last copy.
+//! It refuses to truncate a committed entry, because it may hold the last copy. After such an attempt it
+//! refuses all entries and snapshots, which would destroy that copy in other ways.
 
 use quorate_core::{
     Entry, Lane, LogId, LogIndex, LogView, NodeId, Outbox, Payload, Record, RolledBackEntries,
@@ -33,6 +34,9 @@ impl Replicator {
             self.distrust(from, Distrust::OtherKind, out);
             return;
         }
+        if let Some(at) = self.contradicted_at.or_else(|| self.reused_id(prev, &entries)) {
+            return self.contradict(from, at, out);
+        }
         let base = self.log.base().index;
         // Entries below the base are committed, so the leader holds the same ones.
         let fits = prev.index < base
@@ -40,24 +44,16 @@ impl Replicator {
             || (mutant!("append-ignores-prev") && prev.index <= self.log.tip().index);
         if !fits {
             if prev.index <= self.log.commit() {
-                self.distrust(from, Distrust::CommittedDiffers { at: prev.index }, out);
-                return;
+                return self.contradict(from, prev.index, out);
             }
             let table = self.log.epoch_table();
             let message = Message::Diverged { term, attempt, prev: prev.index, table };
             self.answer(from, message, out);
             return;
         }
-        let back_in_time =
-            |entry: &Entry| self.log.time_at(prev.index).is_some_and(|before| entry.time < before);
-        if entries.first().is_some_and(back_in_time) {
-            self.distrust(from, Distrust::Malformed, out);
-            return;
-        }
         let last = entries.last().map_or(prev.index, |entry| entry.id.index);
         if let Err(at) = self.store_entries(term, entries, out) {
-            self.distrust(from, Distrust::CommittedDiffers { at }, out);
-            return;
+            return self.contradict(from, at, out);
         }
         // After `last` this log may hold entries that the leader does not have.
         let known = if mutant!("apply-uncommitted") { last } else { commit.min(last) };
@@ -65,6 +61,26 @@ impl Replicator {
             self.raise_commit(known, out);
         }
         self.acknowledge(from, (term, attempt), last, out);
+    }
+
+    /// The index of an entry here that has the same id as the leader's, but provably is another one.
+    ///
+    /// A majority that has forgotten a term elects a leader for it again, and that leader reuses its ids. Only the times
+    /// give this away: an entry has the same time in all logs, and the next entry is never earlier.
+    fn reused_id(&self, prev: LogId, entries: &[Entry]) -> Option<LogIndex> {
+        let own_time = |id: LogId| self.log.time_at(id.index).filter(|_| self.log.holds(id));
+        let first = entries.first()?;
+        if own_time(prev).is_some_and(|time| first.time < time) {
+            return Some(prev.index);
+        }
+        let differs = |entry: &&Entry| own_time(entry.id).is_some_and(|time| entry.time != time);
+        entries.iter().find(differs).map(|entry| entry.id.index)
+    }
+
+    /// Freezes the log, because the log of `leader` differs at `at`.
+    pub(crate) fn contradict(&mut self, leader: &NodeId, at: LogIndex, out: &mut Outbox<Output>) {
+        self.contradicted_at = Some(at);
+        self.distrust(leader, Distrust::CommittedDiffers { at }, out);
     }
 
     /// Appends the missing entries and truncates conflicting ones.

@@ -80,6 +80,9 @@ impl Replicator {
             return;
         }
         out.push(Output::LeaderHeard { leader: from.clone(), term });
+        if let Some(at) = self.contradicted_at {
+            return self.contradict(from, at, out);
+        }
         let is_withheld = head.state_bytes == SnapshotHead::WITHHELD;
         if is_withheld != self.log.is_witness() {
             self.distrust(from, Distrust::OtherKind, out);

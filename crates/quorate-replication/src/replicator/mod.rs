@@ -76,6 +76,8 @@ pub struct Replicator {
     pub(crate) lost_connections: BTreeMap<NodeId, Instant>,
     /// The commit index in the last append of a leader; `None` before the first one.
     pub(crate) leader_commit: Option<LogIndex>,
+    /// Where a leader's log has contradicted the committed entries here. This log is frozen from then on.
+    pub(crate) contradicted_at: Option<LogIndex>,
 }
 
 impl Replicator {
@@ -108,6 +110,7 @@ impl Replicator {
             own_state,
             lost_connections: BTreeMap::new(),
             leader_commit: None,
+            contradicted_at: None,
         }
     }
 
@@ -244,6 +247,7 @@ impl Replicator {
             lost_connections,
             // Only reported to operators.
             leader_commit: _,
+            contradicted_at,
         } = self;
         let left = |at: &Option<Instant>| at.map(|at| at.since(now));
         (me, incoming, marked, snapshot_asked, left(flush_at), left(mark_at)).hash(hasher);
@@ -260,6 +264,7 @@ impl Replicator {
                 (id, now.since(*since)).hash(hasher);
             }
         }
+        contradicted_at.hash(hasher);
         log.fingerprint(hasher);
         leading.is_some().hash(hasher);
         if let Some(leading) = leading {

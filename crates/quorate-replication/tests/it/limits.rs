@@ -140,19 +140,13 @@ fn malformed_entries_change_nothing() {
         assert_eq!(b.receive("a", message), "distrusts a: malformed entries\n");
     }
     assert_eq!(b.terms(), [0]);
-    // The time goes back within the entries, or from the entry before them.
+    // The time goes back within the entries.
     b.receive("a", append(1, (0, 1), 1, &[1]));
-    for times in [[3, 2], [1, 3]] {
-        let mut entries = crate::support::harness::entries(3, &[1, 1]);
-        for (entry, time) in entries.iter_mut().zip(times) {
-            entry.time = ClusterTime(time);
-        }
-        let prev = LogId::new(1, 2);
-        let commit = LogIndex(1);
-        let message = Message::Append { term: Term(1), prev, commit, attempt: 0, entries };
-        let text = b.receive("a", message);
-        assert!(text.ends_with("distrusts a: malformed entries\n"), "{times:?}: {text}");
-    }
+    let mut entries = crate::support::harness::entries(3, &[1, 1]);
+    entries[1].time = ClusterTime(2);
+    let prev = LogId::new(1, 2);
+    let message = Message::Append { term: Term(1), prev, commit: LogIndex(1), attempt: 0, entries };
+    assert_eq!(b.receive("a", message), "distrusts a: malformed entries\n");
     assert_eq!(b.terms(), [0, 1]);
 }
 

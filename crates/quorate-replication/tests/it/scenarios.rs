@@ -449,22 +449,49 @@ fn a_follower_accepts_chunks_in_order_and_replaces_its_log() {
     assert!(b.replicator.log().configuration().kind(&id("c")).is_none());
 }
 
-#[test]
-fn committed_entries_are_never_replaced() {
+/// A follower whose entries 2 and 3, of term 1, are committed.
+fn committed_follower() -> Harness {
     let mut b = Harness::bootstrapped("b", &["a", "b", "c"], Config::default());
     b.receive("a", append(1, (0, 1), 3, &[1, 1]));
+    b
+}
+
+#[test]
+fn committed_entries_are_never_replaced() {
+    let mut b = committed_follower();
     let mut text = b.receive("c", append(2, (0, 1), 1, &[2]));
-    text += &b.receive("c", append(2, (2, 3), 1, &[2]));
+    text += &committed_follower().receive("c", append(2, (2, 3), 1, &[2]));
     check(
         &text,
         &expect![[r#"
         leader c heard
-        distrusts c: its entry at 2 differs from the committed one here: one of the two disks lost acknowledged writes. Stop both nodes, find the data directory with the highest commit index (`quoratectl inspect`), and continue the cluster from it
+        distrusts c: its entry at 2 differs from the committed one here, so it has lost acknowledged writes. This node may hold their only copy: stop it, and keep its data directory
         leader c heard
-        distrusts c: its entry at 3 differs from the committed one here: one of the two disks lost acknowledged writes. Stop both nodes, find the data directory with the highest commit index (`quoratectl inspect`), and continue the cluster from it
+        distrusts c: its entry at 3 differs from the committed one here, so it has lost acknowledged writes. This node may hold their only copy: stop it, and keep its data directory
     "#]],
     );
     assert_eq!(b.terms(), [0, 1, 1]);
+}
+
+#[test]
+fn a_leader_that_reuses_a_term_replaces_nothing_by_entries_or_by_a_snapshot() {
+    // An entry after the follower's last one with an earlier time, and another entry in place of that one.
+    for (prev, time) in [(3, 2), (2, 9)] {
+        let mut b = committed_follower();
+        let mut entries = entries(prev + 1, &[1]);
+        entries[0].time = ClusterTime(time);
+        let prev = LogId::new(1, prev);
+        let reused =
+            Message::Append { term: Term(1), prev, commit: LogIndex(3), attempt: 0, entries };
+        for message in [reused, append(1, (1, 3), 4, &[1]), chunk(0, b"the state", 9)] {
+            let text = b.receive("c", message);
+            assert!(
+                text.starts_with("leader c heard\ndistrusts c: its entry at 3 differs"),
+                "{text}"
+            );
+            assert_eq!(b.terms(), [0, 1, 1]);
+        }
+    }
 }
 
 #[test]
