@@ -20,7 +20,7 @@ pub use crate::cluster::voter_changes::outlasts_autopilot;
 pub use crate::ephemeral::operator_advice::remedy_tag;
 pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
 pub use crate::limit_usage::multi_master_usage;
-pub use crate::limit_usage::{limit_problem, limit_usages};
+pub use crate::limit_usage::{is_limit_reached, is_memory_limit, limit_problem, limit_usages};
 pub use crate::memory_limit::MemoryLimit;
 pub use crate::node::startup::start_with_format;
 pub use crate::node::view::{

@@ -48,19 +48,40 @@ pub fn limit_usages(store: &Store) -> [LimitUsage; 3] {
 #[must_use]
 pub fn limit_problem(usage: &LimitUsage) -> Option<(String, String)> {
     let LimitUsage { used, max, texts: [what, refused, fix], .. } = usage;
-    let title = match (used * 100).checked_div(*max)? {
+    let title = match percent(usage) {
         ..80 => return None,
-        80..99 => format!("The {what} is close to its limit"),
+        80..REACHED_PERCENT => format!("The {what} is close to its limit"),
         _ => format!("The {what} has reached its limit"),
     };
     Some((title, format!("{fix}: the {what} is {used}, and {refused} are refused at {max}.")))
 }
 
+/// Whether so little room is left that requests are refused.
+#[must_use]
+pub fn is_limit_reached(usage: &LimitUsage) -> bool {
+    percent(usage) >= REACHED_PERCENT
+}
+
+/// Whether this is the row for the memory, which refuses writes only at the leader.
+#[must_use]
+pub fn is_memory_limit(usage: &LimitUsage) -> bool {
+    usage.name == MEMORY
+}
+
+fn percent(usage: &LimitUsage) -> u64 {
+    (usage.used * 100).checked_div(usage.max).unwrap_or(0)
+}
+
+/// A write is refused if it doesn't fit, so the usage stays a little below the limit.
+const REACHED_PERCENT: u64 = 99;
+
+const MEMORY: &str = "memory_bytes";
+
 /// The row for the memory of this node.
 pub(crate) const fn memory_row(used: u64, max: u64) -> LimitUsage {
     let texts =
         ["memory that this node needs", "writes", "Delete keys, or give the nodes more memory"];
-    LimitUsage { name: "memory_bytes", used, max, texts }
+    LimitUsage { name: MEMORY, used, max, texts }
 }
 
 /// The row for the size of the multi-master data.

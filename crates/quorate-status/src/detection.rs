@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::{MemberKind, NodeId, mutant};
-use quorate_machine::internal::{left_to_copy, limit_problem};
+use quorate_machine::internal::left_to_copy;
 use quorate_machine::{NodeState, Remedy};
 
 use crate::advice::certificates::renewals;
 use crate::advice::ephemeral::{mixed_voters, remedy};
+use crate::advice::limits;
 use crate::advice::zones::{critical_zone, without_zone};
 use crate::availability::{Availability, Need};
 use crate::problem::Problem;
@@ -25,6 +26,7 @@ pub(crate) fn detect(view: &View<'_>, availability: &Availability<'_>) -> Proble
     } else {
         detector.surroundings();
         detector.cluster(availability);
+        detector.excuse_holders_of_lost_writes();
     }
     detector.found
 }
@@ -55,6 +57,15 @@ impl Detector<'_> {
         self.on(problem, view.members().ids().filter(|id| view.reports(id, problem)));
     }
 
+    /// Such a node refuses the leader's entries, but an operator who is told that it is behind would wipe it.
+    fn excuse_holders_of_lost_writes(&mut self) {
+        let Some(holders) = self.found.get(&Problem::WritesLost).cloned() else { return };
+        for problem in [Problem::Behind, Problem::MayBeBehind, Problem::RemovedNodeRunning] {
+            let nodes = self.found.remove(&problem).unwrap_or_default();
+            self.on(problem, nodes.difference(&holders));
+        }
+    }
+
     /// The problems that a node can have with or without a cluster.
     fn surroundings(&mut self) {
         let view = self.view;
@@ -69,6 +80,7 @@ impl Detector<'_> {
         self.on(Problem::GossipUnreadable, &status.without_gossip(facts.now));
         let known = || status.neighbours.keys();
         self.on(Problem::DiskHangs, known().filter(|id| view.reports(id, Problem::DiskHangs)));
+        self.on(Problem::WritesLost, known().filter(|id| view.reports(id, Problem::WritesLost)));
         // This may be why the node has stopped.
         let full = known().filter(|id| view.last_reported(id, Problem::DiskAlmostFull));
         self.on(Problem::DiskAlmostFull, full);
@@ -170,6 +182,8 @@ impl Detector<'_> {
             match problem {
                 // A node with failover knows these sooner and better.
                 Problem::NoPrimary | Problem::FailoverImpaired | Problem::NoSecondary => {}
+                // These are found with the surroundings, and with the data.
+                Problem::WritesLost | Problem::LimitReached => {}
                 // This node's own tags may be out of date.
                 Problem::MemberWithoutLeader
                 | Problem::ServiceUnready
@@ -202,7 +216,10 @@ impl Detector<'_> {
         };
         self.on(Problem::MultiMasterBehind, view.data_members().filter(is_copying));
         self.on(Problem::NotMultiMaster, view.data_members().filter(|id| view.has_other_mode(id)));
-        if view.facts.limits.iter().any(|limit| limit_problem(limit).is_some()) {
+        if !limits::reached(view).is_empty() {
+            self.in_cluster(Problem::LimitReached);
+        }
+        if !limits::near(view).is_empty() {
             self.in_cluster(Problem::LimitNear);
         }
         if view.status.has_single_copy {

@@ -17,6 +17,8 @@ use crate::summary::Level;
 pub enum Problem {
     /// This node has stopped.
     NodeStopped,
+    /// A node holds acknowledged writes that the leader lacks, perhaps their only copy: keep its data directory.
+    WritesLost,
     /// This node was removed from the cluster.
     Removed,
     /// This node has not joined a cluster yet.
@@ -37,6 +39,8 @@ pub enum Problem {
     StrongWritesFail,
     /// Too few masters are reachable for the default level of multi-master writes.
     MultiMasterWritesFail,
+    /// The data has reached a limit, so writes that add to it are refused.
+    LimitReached,
     /// No ephemeral node has data: run `quoratectl init`.
     NeedsInit,
     /// Ephemeral nodes have lost their quorum: run `quoratectl recover --live` on the named node.
@@ -188,7 +192,9 @@ impl Problem {
 
     /// The problems whose rule has a tag.
     pub(crate) const GOSSIPED: &[Self] = &[
+        Self::WritesLost,
         Self::NoPrimary,
+        Self::LimitReached,
         Self::DiskHangs,
         Self::StateMachineStuck,
         Self::StateMachineSlow,
@@ -216,6 +222,8 @@ impl Problem {
             | Self::StrongWritesFail
             | Self::MultiMasterWritesFail => BAD,
             Self::NodeStopped => BAD.unready(NotReady::Stopping),
+            Self::WritesLost => BAD.unreliable().tag("writes_lost", "true", AT_ONCE),
+            Self::LimitReached => BAD.tag("memory_limit", "reached", AT_ONCE),
             Self::NoLeader => BAD.unready(NotReady::NoLeader),
             Self::NoPrimary => BAD.tag(FAILOVER, "no_primary", LASTING),
             Self::DiskHangs => WARNING.unreliable().tag(DATA_DIR, "hangs", Duration::from_secs(5)),

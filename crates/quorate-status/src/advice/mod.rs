@@ -4,6 +4,7 @@ pub(crate) mod certificates;
 pub(crate) mod ephemeral;
 mod failover;
 pub(crate) mod jobs;
+pub(crate) mod limits;
 mod members;
 mod no_leader;
 pub(crate) mod size;
@@ -12,7 +13,6 @@ pub(crate) mod zones;
 use std::collections::BTreeSet;
 
 use quorate_core::NodeId;
-use quorate_machine::internal::limit_problem;
 
 use crate::problem::Problem;
 use crate::text::join;
@@ -35,8 +35,8 @@ impl Advice {
     }
 
     /// The first of these titles, and all steps.
-    fn of_all(cases: impl Iterator<Item = (String, String)>) -> Self {
-        let (titles, steps): (Vec<_>, _) = cases.unzip();
+    fn of_all(cases: impl IntoIterator<Item = (String, String)>) -> Self {
+        let (titles, steps): (Vec<_>, _) = cases.into_iter().unzip();
         Self { title: titles.into_iter().next(), steps }
     }
 }
@@ -57,6 +57,10 @@ impl Problem {
         };
         match self {
             Self::NodeStopped => Advice { title: Some(format!("{me} has stopped")), steps: Vec::new() },
+            Self::WritesLost => Advice::new(format!("{first} holds acknowledged writes that the cluster has lost"), each(&|id| format!(
+                "Stop {id} and keep its data directory, which may hold the only copy of those writes. Then follow \
+                 \"A node holds lost writes\" in docs/operations/recovery.md."
+            ))),
             Self::Removed => members::removed(view),
             Self::NoCluster => Advice::new(format!("{me} has not joined a cluster yet"), no_leader::without_cluster(view)),
             Self::DisksBlockWrites => {
@@ -128,7 +132,8 @@ impl Problem {
             Self::Repairing => Advice::new(format!("{me} is waiting for a copy of the data"), [WAIT]),
             Self::Joining => Advice::new(format!("{me} is still joining the cluster"), [WAIT]),
             Self::Stopping => Advice::new(format!("{first} is stopping"), ["Keep the other nodes running meanwhile."]),
-            Self::LimitNear => Advice::of_all(facts.limits.iter().filter_map(limit_problem)),
+            Self::LimitReached => Advice::of_all(limits::reached(view)),
+            Self::LimitNear => Advice::of_all(limits::near(view)),
             Self::MemoryAlmostFull => Advice::new(
                 format!("The state is close to the memory limit of {}", join(nodes, "and")),
                 [format!("Delete keys, or give {} more memory.", join(nodes, "and"))],

@@ -206,3 +206,38 @@ fn a_zone_that_holds_the_quorum_is_a_warning_once_there_are_three() {
     let texts = ["Only some nodes have a zone", "=> Restart d and e with `cluster.zone`"];
     check(&zoned(five(), ["a", "b", "c"]), Warning, "ZoneMissing d", &texts);
 }
+
+#[test]
+fn the_holder_of_lost_writes_is_never_called_behind() {
+    let elsewhere = three().tagged("b", "writes_lost=true").tagged("b", "lacks=entries");
+    check(
+        &elsewhere,
+        Bad,
+        "WritesLost b",
+        &["b holds acknowledged", "=> Stop b and keep its data"],
+    );
+    let symptoms = vec![(Problem::WritesLost, String::new())];
+    let here = Facts { symptoms, unready: Some(Problem::Behind), ..three().led_by("b") };
+    check(&here, Bad, "WritesLost a", &["=> Stop a and keep its data"]);
+    for facts in [elsewhere, here] {
+        assert_eq!(summarize(&facts).problems.len(), 1, "{}", prose(&facts));
+    }
+}
+
+#[test]
+fn a_limit_that_refuses_writes_is_an_outage() {
+    let using = |used| Facts {
+        limits: vec![quorate_machine::internal::multi_master_usage(used, 100)],
+        ..three()
+    };
+    check(&using(98), Warning, "LimitNear", &["close to its limit"]);
+    check(&using(99), Bad, "LimitReached", &["has reached its limit", "=> Delete"]);
+    let full = || three().tagged("b", "memory=full").tagged("b", "memory_limit=reached");
+    check(&full(), Warning, "MemoryAlmostFull b", &[]);
+    check(
+        &full().led_by("b"),
+        Bad,
+        "LimitReached",
+        &["memory limit of the leader, b", "=> Delete"],
+    );
+}

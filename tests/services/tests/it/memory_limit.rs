@@ -41,7 +41,10 @@ fn a_full_memory_refuses_only_growth_and_every_node_warns() {
         if me.index() == 0 {
             let count = fill(&node).await?;
             assert!((4..32).contains(&count), "{count} values");
-            assert!(has_problem(&node, Problem::LimitNear).await);
+            assert!(
+                has_problem(&node, Problem::LimitNear).await
+                    || has_problem(&node, Problem::LimitReached).await
+            );
             let state = node.state().within(FOREVER);
             state.lock("job", Duration::from_secs(5)).await?.release().await?;
             at(45_000).await;

@@ -114,6 +114,8 @@ impl SelfChecks {
             (Problem::ApiTlsUnusable, inner.network.has_unusable_api_tls()),
             (Problem::DiskHangs, self.is_disk_still(inner)),
             (Problem::DiskAlmostFull, self.is_almost_full().await),
+            (Problem::WritesLost, inner.symptoms.has_problem(Problem::WritesLost)),
+            (Problem::LimitReached, inner.symptoms.is_memory_limit_reached()),
             (Problem::MemoryAlmostFull, inner.symptoms.is_memory_limit_near()),
             (Problem::StopCommandFailed, inner.symptoms.has_incident(Problem::StopCommandFailed)),
             (Problem::MemberWithoutLeader, is_member && status.leader.is_none()),

@@ -12,6 +12,7 @@ use quorate_election::BootstrapStatus;
 use quorate_machine::internal::{is_applying_on_time, other_state_cap, state_machine_conflict};
 use quorate_machine::{Effect, EventDescription, NodeEvent, NodeMachine, NodeStatus, PeerMessage};
 use quorate_membership::{self as membership, Channel};
+use quorate_replication::Distrust;
 use quorate_status::Problem;
 use quorate_storage::{Journal, WriteError};
 use quorate_tokio::internal::run_on_journal;
@@ -125,6 +126,10 @@ impl Performer {
                 "the data of `{peer}` differs from the leader's: check that both run the same program"
             );
             self.inner.symptoms.incident(Problem::Diverged, &text, Duration::from_secs(30));
+        }
+        if matches!(event, NodeEvent::Distrusted { why: Distrust::CommittedDiffers { .. }, .. }) {
+            // The advice is the same at every node, so there is no step of this node's own.
+            self.inner.symptoms.set_problem(Problem::WritesLost, Some(String::new()));
         }
         if matches!(event, NodeEvent::Founded { .. }) {
             self.has_created_cluster = true;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use quorate_core::internal::FailingJob;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::internal::{
-    apply_needs_restart, expiry_lag, limit_problem, limit_usages, memory_usage,
+    apply_needs_restart, expiry_lag, is_limit_reached, limit_problem, limit_usages, memory_usage,
 };
 use quorate_machine::{LimitUsage, NodeMachine};
 use quorate_status::Problem;
@@ -164,6 +164,10 @@ impl Symptoms {
         self.memory.lock().is_some_and(|usage| limit_problem(&usage).is_some())
     }
 
+    pub(crate) fn is_memory_limit_reached(&self) -> bool {
+        self.memory.lock().is_some_and(|usage| is_limit_reached(&usage))
+    }
+
     /// Records a turn of the node's loop.
     pub(crate) fn turned(&self, now: Instant, machine: &NodeMachine) {
         *self.limits.lock() = Some(limit_usages(machine.store()));
@@ -192,6 +196,10 @@ impl Symptoms {
             Some(step) => self.lasting.lock().insert(problem, step).is_none(),
             None => self.lasting.lock().remove(&problem).is_some(),
         }
+    }
+
+    pub(crate) fn has_problem(&self, problem: Problem) -> bool {
+        self.lasting.lock().contains_key(&problem)
     }
 
     pub(crate) fn has_failover_store(&self) -> bool {
