@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 
 use crate::http::meta::Meta;
 use crate::http::responder::Responder;
+use crate::memory_budget::MemoryBudget;
 use crate::metrics::Metrics;
 use crate::metrics::event_buffer::Events;
 use crate::metrics::load_history::History;
@@ -24,10 +25,9 @@ pub(crate) struct Shared {
     pub(crate) history: Arc<History>,
     /// The address of this API, as `host:port` with an optional path. Empty if it is unknown.
     pub(crate) address: String,
-    /// The free memory for request bodies, in KiB.
-    pub(crate) bodies: Arc<Semaphore>,
-    /// Admits one uploaded backup at a time.
-    pub(crate) uploads: Semaphore,
+    pub(crate) memory: MemoryBudget,
+    /// Admits one backup at a time, in either direction, because each can take as much memory as the state.
+    pub(crate) backups: Arc<Semaphore>,
     /// Admits the requests that can occupy a connection for long: streams, and waits for locks.
     pub(crate) waits: Arc<Semaphore>,
 }
@@ -53,8 +53,8 @@ impl Responder for App {
         Meta::of(self)
     }
 
-    fn bodies(&self) -> &Semaphore {
-        &self.bodies
+    fn memory(&self) -> &MemoryBudget {
+        &self.memory
     }
 }
 
@@ -68,9 +68,9 @@ impl App {
         tokio::spawn(events.clone().keep(node.events()));
         let history = Arc::new(History::default());
         tokio::spawn(history.clone().record(node.clone()));
-        let bodies = Arc::new(Semaphore::new(request_bytes_max(node.config()) >> 10));
-        let uploads = Semaphore::new(1);
+        let memory = MemoryBudget::new(request_bytes_max(node.config()));
+        let backups = Arc::new(Semaphore::new(1));
         let waits = Arc::new(Semaphore::new(waits_max));
-        Self(Arc::new(Shared { node, metrics, events, history, address, bodies, uploads, waits }))
+        Self(Arc::new(Shared { node, metrics, events, history, address, memory, backups, waits }))
     }
 }

@@ -56,6 +56,7 @@ mod documentation {
 
 mod app;
 mod http;
+mod memory_budget;
 mod metrics;
 mod request_limits;
 mod routes;

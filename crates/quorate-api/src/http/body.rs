@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
-use axum::http::{HeaderValue, header};
+use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
-use quorate::Failure;
 use serde::de::DeserializeOwned;
-use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
+use super::params::deadline;
 use super::problem::Problem;
 use super::responder::Responder;
+use crate::memory_budget::{Reserved, SMALL_BODY, memory_wait};
 use crate::request_limits::{BODY_MAX, DEADLINE_MAX};
 
 /// The body of a request that takes none.
@@ -25,26 +25,31 @@ use crate::request_limits::{BODY_MAX, DEADLINE_MAX};
 #[serde(deny_unknown_fields)]
 pub(crate) struct NoFields {}
 
-/// Receives the whole body before the handler runs. Returns the permit for its memory.
+/// Receives the whole body before the handler runs. Also returns the memory that it has reserved.
 ///
 /// If a server answers before it has read the body, the connection closes, and a client that is
 /// still sending may never see the response. Bodies are small, so reading them first costs little.
 pub(crate) async fn read<B>(
     app: &dyn Responder,
     request: hyper::Request<B>,
-) -> Result<(Request, Option<SemaphorePermit<'_>>), Response>
+) -> Result<(Request, Reserved), Response>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    let (parts, body) = request.into_parts();
+    let (parts, mut body) = request.into_parts();
     if body.is_end_stream() {
-        return Ok((Request::from_parts(parts, Body::empty()), None));
+        return Ok((Request::from_parts(parts, Body::empty()), Reserved::default()));
     }
-    match timeout(BODY_WAIT, collect_body(app, body, app.bodies().try_acquire().ok())).await {
-        Ok(Ok((bytes, permit))) => {
-            Ok((Request::from_parts(parts, Body::from(bytes)), Some(permit)))
+    let receiving = async {
+        let collected = collect(app, &parts.headers, &mut body).await;
+        if collected.is_err() {
+            skip_rest(app, &mut body).await;
         }
+        collected
+    };
+    match timeout(BODY_WAIT, receiving).await {
+        Ok(Ok((bytes, reserved))) => Ok((Request::from_parts(parts, Body::from(bytes)), reserved)),
         Ok(Err(problem)) => Err(problem.into_response()),
         Err(_) => {
             let close = (header::CONNECTION, HeaderValue::from_static("close"));
@@ -53,42 +58,40 @@ where
     }
 }
 
-/// Reads the whole body, and extends `permit` to its size. If the body is too large or no memory is free, up to
-/// [`READ_MAX`] bytes are read and dropped.
-async fn collect_body<'a, B>(
-    app: &'a dyn Responder,
-    mut body: B,
-    mut permit: Option<SemaphorePermit<'a>>,
-) -> Result<(Bytes, SemaphorePermit<'a>), Problem>
+/// Reads the whole body. Beyond the size of a small one, it first waits for memory, and TCP holds the sender back.
+async fn collect<B>(
+    app: &dyn Responder,
+    headers: &HeaderMap,
+    body: &mut B,
+) -> Result<(Bytes, Reserved), Problem>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
+    let too_large =
+        || Problem::too_large(app, format!("a request body may have at most {BODY_MAX} bytes"));
+    let announced = body.size_hint().upper().map(|size| size.try_into().unwrap_or(usize::MAX));
+    let size_max = announced.unwrap_or(BODY_MAX);
+    if size_max > BODY_MAX {
+        return Err(too_large());
+    }
     let mut bytes = BytesMut::new();
-    let mut size = 0;
-    while let Some(data) = next_data(app, &mut body).await? {
-        size += data.len();
-        if size > READ_MAX {
-            break;
+    let mut reserved = Reserved::default();
+    while let Some(data) = next_data(app, body).await? {
+        let size = bytes.len() + data.len();
+        if size > size_max {
+            return Err(too_large());
         }
-        permit = match permit {
-            Some(permit) if size <= BODY_MAX => reserve(app, permit, size),
-            _ => None,
-        };
-        if permit.is_some() {
-            bytes.extend_from_slice(&data);
-        } else {
-            bytes = BytesMut::new();
+        if bytes.len() <= SMALL_BODY && size > SMALL_BODY {
+            let wait = memory_wait(deadline(app, headers)?);
+            let waited = timeout(wait, app.memory().for_request(size_max)).await;
+            reserved = waited.map_err(|_| Problem::no_memory(app))?;
+            bytes.reserve(announced.unwrap_or(size) - bytes.len());
         }
+        bytes.extend_from_slice(&data);
     }
-    if size > BODY_MAX {
-        return Err(Problem::too_large(
-            app,
-            format!("a request body may have at most {BODY_MAX} bytes"),
-        ));
-    }
-    let permit = permit.ok_or_else(|| Problem::of_failure(app, &Failure::Overloaded))?;
-    Ok((bytes.freeze(), permit))
+    reserved.shrink_to(bytes.len());
+    Ok((bytes.freeze(), reserved))
 }
 
 /// The next piece of `body`; `None` at its end. Trailers are ignored.
@@ -107,25 +110,27 @@ where
 }
 
 /// Receives and drops the body of a refused request, so that its sender sees the response.
-pub(crate) async fn discard<B>(app: &dyn Responder, body: B)
+pub(crate) async fn discard<B>(app: &dyn Responder, mut body: B)
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
     // A slow client loses its connection.
-    let _ = timeout(BODY_WAIT, collect_body(app, body, None)).await;
+    let _ = timeout(BODY_WAIT, skip_rest(app, &mut body)).await;
 }
 
-/// Extends the permit to `size` bytes, if that much memory is free.
-fn reserve<'a>(
-    app: &'a dyn Responder,
-    mut permit: SemaphorePermit<'a>,
-    size: usize,
-) -> Option<SemaphorePermit<'a>> {
-    let missing = size.div_ceil(1 << 10).saturating_sub(permit.num_permits());
-    let more = app.bodies().try_acquire_many(u32::try_from(missing).ok()?).ok()?;
-    permit.merge(more);
-    Some(permit)
+/// Reads and drops up to [`READ_MAX`] bytes.
+async fn skip_rest<B>(app: &dyn Responder, body: &mut B)
+where
+    B: HttpBody<Data = Bytes> + Unpin,
+    B::Error: Display,
+{
+    let mut size = 0;
+    while size <= READ_MAX
+        && let Ok(Some(data)) = next_data(app, body).await
+    {
+        size += data.len();
+    }
 }
 
 /// Parses the body as a JSON object. An empty body is an empty object.

@@ -35,6 +35,30 @@ pub(crate) fn text_of(bytes: &[u8]) -> (String, Encoding) {
     }
 }
 
+/// The most bytes that the JSON object for a key and its value can take.
+pub(crate) fn item_size(key: &[u8], value: &[u8]) -> usize {
+    // The names of the fields, and the revisions.
+    const FIXED: usize = 192;
+    FIXED + text_size(key).max(base64_size(key)) + text_size(value)
+}
+
+/// The most bytes that [`text_of`] these bytes can take in a JSON string.
+fn text_size(bytes: &[u8]) -> usize {
+    if std::str::from_utf8(bytes).is_err() {
+        return base64_size(bytes);
+    }
+    let escape = |byte: &u8| match byte {
+        b'"' | b'\\' => 1,
+        ..b' ' => "\\u0000".len() - 1,
+        _ => 0,
+    };
+    bytes.len() + bytes.iter().map(escape).sum::<usize>()
+}
+
+const fn base64_size(bytes: &[u8]) -> usize {
+    bytes.len().div_ceil(3) * 4
+}
+
 /// The encoding of keys in paths and responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -75,5 +99,19 @@ pub(crate) fn key_text(key: &[u8], encoding: KeyEncoding) -> (String, KeyEncodin
     match (std::str::from_utf8(key), encoding) {
         (Ok(text), KeyEncoding::Utf8) => (text.to_owned(), encoding),
         _ => (URL_SAFE_NO_PAD.encode(key), KeyEncoding::Base64url),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{text_of, text_size};
+
+    #[test]
+    fn the_estimate_covers_escapes_and_base64() {
+        for bytes in [&b"plain"[..], b"\0\x1f", b"\"\\", "ä€".as_bytes(), b"\xff", b"\xff\0\0\0"]
+        {
+            let quoted = serde_json::to_string(&text_of(bytes).0).unwrap();
+            assert_eq!(text_size(bytes), quoted.len() - 2, "{quoted}");
+        }
     }
 }

@@ -1,10 +1,12 @@
 //! The `meta` object of every JSON response: the responding node, its leader, term, revision and applied index.
 
 use axum::Json;
+use axum::body::HttpBody as _;
 use axum::response::{IntoResponse, Response};
 use quorate::{LogId, NodeId};
 use serde::{Serialize, Serializer};
 
+use super::problem::Problem;
 use super::responder::Responder;
 use crate::app::App;
 
@@ -71,6 +73,13 @@ pub(crate) fn ok<T: Serialize>(app: &dyn Responder, body: T) -> Response {
 /// Like [`ok`], for a body that reflects all changes up to `revision`.
 pub(crate) fn ok_at<T: Serialize>(app: &App, revision: u64, body: T) -> Response {
     Json(WithMeta { body, meta: Meta::of(app).at(revision) }).into_response()
+}
+
+/// Reserves memory for a `response` of unforeseen size, or refuses it. Its request must have changed nothing.
+pub(crate) fn if_room(app: &dyn Responder, response: Response) -> Result<Response, Problem> {
+    let bytes = response.body().size_hint().lower().try_into().unwrap_or(usize::MAX);
+    let reserved = app.memory().try_for_response(bytes).ok_or_else(|| Problem::no_memory(app))?;
+    Ok(reserved.until_sent(response))
 }
 
 /// The address of the API of `id`, if that node has announced it.

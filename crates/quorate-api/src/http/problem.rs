@@ -73,6 +73,17 @@ fn names(ids: &[NodeId]) -> Option<Vec<String>> {
     Some(ids.iter().map(ToString::to_string).collect())
 }
 
+/// Shortens a text that quotes a large input.
+fn start_of(detail: String) -> String {
+    match detail.char_indices().nth(DETAIL_MAX) {
+        Some((end, _)) => format!("{}…", &detail[..end]),
+        None => detail,
+    }
+}
+
+/// The longest `detail`, in characters.
+const DETAIL_MAX: usize = 1_000;
+
 impl Problem {
     pub(crate) fn new(
         app: &dyn Responder,
@@ -90,6 +101,16 @@ impl Problem {
         Self::with_meta(Meta::default(), what, RequestOutcome::Failed, detail).retry_after(1_000)
     }
 
+    /// The request has no `meta`, because it never reached a route.
+    pub(crate) fn head_too_large(bytes_max: usize, headers_max: usize) -> Self {
+        let detail = format!(
+            "the path, the query and the headers of a request may have at most {bytes_max} bytes, and there may be \
+             at most {headers_max} headers: send values in the body"
+        );
+        let what = (431, "too_large", "too large");
+        Self::with_meta(Meta::default(), what, RequestOutcome::Failed, detail)
+    }
+
     fn with_meta(
         meta: Meta,
         (status, code, title): (u16, &'static str, &'static str),
@@ -100,7 +121,7 @@ impl Problem {
             kind: format!("urn:quorate:{code}"),
             title,
             status,
-            detail: detail.into(),
+            detail: start_of(detail.into()),
             code,
             outcome,
             guard: None,
@@ -282,8 +303,25 @@ impl Problem {
 
     pub(crate) fn too_many_waits(app: &dyn Responder) -> Self {
         let detail = "watches, event streams and waits for locks may use at most three quarters of this node's \
-                      connections: close some, use another node, or raise the open-file limit";
+                      connections: close some, use another node, or raise its memory or its open-file limit";
         Self::failed(app, (429, "overloaded", "overloaded"), detail.to_owned()).retry_after(1_000)
+    }
+
+    /// Other requests have taken the memory for bodies. Nothing was changed.
+    pub(crate) fn no_memory(app: &dyn Responder) -> Self {
+        let detail = "other large requests and responses take all the memory that this node has for them: try again, \
+                      or give it more memory";
+        Self::failed(app, (429, "overloaded", "overloaded"), detail.to_owned()).retry_after(100)
+    }
+
+    pub(crate) fn other_backup(app: &dyn Responder) -> Self {
+        let detail =
+            "this node is transferring another backup: try again later, or use another node";
+        Self::failed(app, (429, "overloaded", "overloaded"), detail.to_owned()).retry_after(1_000)
+    }
+
+    pub(crate) fn to_json(&self) -> Vec<u8> {
+        serde_json::to_vec(&self.0).unwrap_or_default()
     }
 
     fn retry_after(mut self, millis: u64) -> Self {
@@ -508,10 +546,10 @@ impl Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
+        let body = self.to_json();
         let details = self.0;
         let status =
             StatusCode::from_u16(details.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let body = serde_json::to_vec(&details).unwrap_or_default();
         let kind = [(header::CONTENT_TYPE, "application/problem+json")];
         let mut response = (status, kind, body).into_response();
         if let Some(millis) = details.retry_after_ms {

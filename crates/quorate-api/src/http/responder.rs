@@ -1,9 +1,9 @@
 //! [`Responder`]: what the checks and error responses need to know about their server.
 
 use quorate::{ApiConfig, Secret};
-use tokio::sync::Semaphore;
 
 use super::meta::Meta;
+use crate::memory_budget::MemoryBudget;
 
 /// The API of a node, or that of the jobs in another store.
 pub(crate) trait Responder: Send + Sync {
@@ -15,6 +15,5 @@ pub(crate) trait Responder: Send + Sync {
     /// The `meta` of a response.
     fn meta(&self) -> Meta;
 
-    /// The free memory for request bodies, in KiB.
-    fn bodies(&self) -> &Semaphore;
+    fn memory(&self) -> &MemoryBudget;
 }

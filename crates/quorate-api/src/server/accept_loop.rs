@@ -3,25 +3,26 @@
 use std::convert::Infallible;
 use std::future::Future;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use quorate_tls::ServerTls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::connection_limit::{Activity, Connections, Slot};
 use super::idle_tracking::{Responding, TrackedBody, TrackedStream};
+use super::oversized_head::{self, HEAD_MAX};
 use super::write_timeout::WriteTimeout;
 
 /// What a server does with each request.
@@ -41,7 +42,8 @@ pub(crate) async fn serve(
     stop: impl Future<Output = ()>,
 ) {
     let mut connections = Connections::new(connections_max);
-    let graceful = GracefulShutdown::new();
+    // Each connection has a receiver until it ends.
+    let draining = watch::Sender::new(());
     let mut stop = pin!(stop);
     loop {
         let accepted = tokio::select! {
@@ -73,11 +75,12 @@ pub(crate) async fn serve(
             slot,
             api.clone(),
             tls.clone(),
-            graceful.watcher(),
+            draining.subscribe(),
         ));
     }
     drop((listener, bound));
-    graceful.shutdown().await;
+    draining.send_replace(());
+    draining.closed().await;
 }
 
 /// Serves one connection until it ends or has to make room for another one.
@@ -87,13 +90,13 @@ async fn serve_connection(
     slot: Slot,
     api: impl Answer,
     tls: Option<ServerTls>,
-    watcher: Watcher,
+    draining: watch::Receiver<()>,
 ) {
     let activity = slot.activity();
     let served = async {
-        let Some(tls) = tls else { return serve_http(stream, api, activity, watcher).await };
+        let Some(tls) = tls else { return serve_http(stream, api, activity, draining).await };
         match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
-            Ok(Ok(stream)) => serve_http(stream, api, activity, watcher).await,
+            Ok(Ok(stream)) => serve_http(stream, api, activity, draining).await,
             Ok(Err(error)) => tracing::debug!(%from, %error, "an API connection without TLS"),
             Err(_) => {}
         }
@@ -106,25 +109,47 @@ async fn serve_connection(
     }
 }
 
-/// Answers the requests of one connection.
-async fn serve_http<S>(stream: S, api: impl Answer, activity: &Arc<Activity>, watcher: Watcher)
-where
+/// Answers the requests of one connection. Once `draining` changes, it completes only the open one.
+async fn serve_http<S>(
+    stream: S,
+    api: impl Answer,
+    activity: &Arc<Activity>,
+    mut draining: watch::Receiver<()>,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(BUFFER_MAX);
+    http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(HEAD_MAX);
     let service = service_fn(|request| {
         activity.requested();
         let api = api.clone();
         let activity = Arc::clone(activity);
         async {
-            let response = api.answer(request).await;
+            let mut response = api.answer(request).await;
+            if activity.gives_way() {
+                response
+                    .headers_mut()
+                    .insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
             Ok::<_, Infallible>(response.map(|body| TrackedBody::new(body, Responding(activity))))
         }
     });
     let stream = TrackedStream::new(stream, Arc::clone(activity));
+    let mut connection = http.serve_connection(TokioIo::new(stream), service);
     // Errors are the client's fault: it closed the connection or sent invalid HTTP.
-    let _ = watcher.watch(http.serve_connection(TokioIo::new(stream), service)).await;
+    let is_draining = tokio::select! {
+        biased;
+        _ = &mut connection => false,
+        _ = draining.changed() => true,
+    };
+    if is_draining {
+        Pin::new(&mut connection).graceful_shutdown();
+        let _ = (&mut connection).await;
+    }
+    let stream = connection.into_parts().io.into_inner();
+    if let Some(stream) = stream.with_oversized_head() {
+        let _ = oversized_head::explain(stream).await;
+    }
 }
 
 /// How long the TLS handshake may take.
@@ -134,9 +159,6 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// close idle connections after 90 s, and load balancers after 600 s. The longer limit here lets them
 /// close first.
 const IDLE_MAX: Duration = Duration::from_secs(620);
-
-/// The buffer of a connection, which counts towards no other limit. The head of a request must fit into it.
-const BUFFER_MAX: usize = 64 << 10;
 
 /// How long a client may take to read 256 KiB of a response. The limit also applies to a terminal
 /// pager that waits for its user.

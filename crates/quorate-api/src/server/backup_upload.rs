@@ -3,15 +3,15 @@
 
 use std::fmt::Display;
 use std::io::{self, Read};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::Method;
 use bytes::{Buf as _, Bytes};
-use quorate::Failure;
 use quorate::offline::Backup;
-use tokio::sync::{SemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -28,7 +28,7 @@ pub(crate) fn is_backup<B>(request: &hyper::Request<B>) -> bool {
 pub(crate) async fn read<B>(
     app: &App,
     request: hyper::Request<B>,
-) -> Result<(Request, SemaphorePermit<'_>), Problem>
+) -> Result<(Request, OwnedSemaphorePermit), Problem>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
@@ -36,7 +36,7 @@ where
     let permit = match refuse_backup(app) {
         Some(refusal) => Err(refusal),
         None => {
-            app.uploads.try_acquire().map_err(|_| Problem::of_failure(app, &Failure::Overloaded))
+            Arc::clone(&app.backups).try_acquire_owned().map_err(|_| Problem::other_backup(app))
         }
     };
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
@@ -99,7 +99,7 @@ impl Read for Arriving {
 }
 
 /// How many pieces of the body may wait for the decoder.
-const PIECES_MAX: usize = 8;
+const PIECES_MAX: usize = 64;
 
 /// A backup may exceed the cap by this many bytes, because the program's state machine doesn't count towards the cap.
 const BEYOND_CAP_MAX: u64 = 1 << 30;

@@ -1,11 +1,15 @@
 //! Limits the number of API connections. At the limit, the one that has been idle longest makes room for a new one, so
-//! that pools of keep-alive connections cannot lock out a liveness probe.
+//! that pools of keep-alive connections cannot lock out a liveness probe. If none is idle, a busy one closes after its
+//! response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate::Config;
+use quorate::internal::connection_bytes_max;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
@@ -21,13 +25,19 @@ const WARN_EVERY: Duration = Duration::from_secs(60);
 
 type OpenConnections = Mutex<BTreeMap<u64, Arc<Activity>>>;
 
-/// The number of connections that the API accepts: at most half of the files that this process may open. The
-/// rest is for the journal and the peers, because a node stops when its journal cannot open the next segment.
-pub(super) fn connections_max() -> usize {
-    let files = open_files_max();
-    let connections = files.map_or(CONNECTIONS_MAX, |files| (files / 2).min(CONNECTIONS_MAX));
-    usize::try_from(connections).unwrap_or(usize::MAX)
+/// The number of connections that the API accepts: as many as fit into their share of the memory, and at most half of the
+/// files that this process may open. The rest is for the journal and the peers, because a node stops when its journal
+/// cannot open the next segment.
+pub(super) fn connections_max(config: &Config) -> usize {
+    let has_tls = config.api.tls_cert.is_some();
+    let each = if has_tls { 2 * CONNECTION_BYTES } else { CONNECTION_BYTES };
+    let by_memory = connection_bytes_max(config) / each;
+    let by_files = open_files_max().map_or(u64::MAX, |files| files / 2);
+    CONNECTIONS_MAX.min(by_memory).min(by_files) as usize
 }
+
+/// The memory of a connection without TLS: hyper's buffers, its task and a small body.
+const CONNECTION_BYTES: u64 = 32 << 10;
 
 /// The maximum number of connections, even if the system allows more open files.
 const CONNECTIONS_MAX: u64 = 16_384;
@@ -37,6 +47,8 @@ pub(super) struct Connections {
     limit: usize,
     room: Arc<Semaphore>,
     open: Arc<OpenConnections>,
+    /// Whether a new connection waits for a busy one to close.
+    needs_room: Arc<AtomicBool>,
     next_id: u64,
     warned_at: Option<Instant>,
 }
@@ -44,13 +56,20 @@ pub(super) struct Connections {
 impl Connections {
     pub(super) fn new(limit: usize) -> Self {
         let room = Arc::new(Semaphore::new(limit));
-        Self { limit, room, open: Arc::default(), next_id: 0, warned_at: None }
+        Self {
+            limit,
+            room,
+            open: Arc::default(),
+            needs_room: Arc::default(),
+            next_id: 0,
+            warned_at: None,
+        }
     }
 
     /// Makes room for another connection. Waits while all others are in use.
     pub(super) async fn admit(&mut self) -> Slot {
         let permit = self.make_room().await;
-        let activity = Arc::new(Activity::new());
+        let activity = Arc::new(Activity::new(Arc::clone(&self.needs_room)));
         self.next_id += 1;
         self.open.lock().insert(self.next_id, Arc::clone(&activity));
         Slot { id: self.next_id, activity, open: Arc::clone(&self.open), _permit: permit }
@@ -62,24 +81,28 @@ impl Connections {
         }
         self.warn();
         loop {
-            self.close_longest_idle();
+            self.needs_room.store(!self.close_longest_idle(), Ordering::Relaxed);
             // The semaphore is never closed.
             if let Ok(Ok(permit)) =
                 timeout(LOOK_EVERY, Arc::clone(&self.room).acquire_owned()).await
             {
+                self.needs_room.store(false, Ordering::Relaxed);
                 return permit;
             }
         }
     }
 
-    fn close_longest_idle(&self) {
+    /// Returns whether there was one.
+    fn close_longest_idle(&self) -> bool {
         let open = self.open.lock();
         let idle = open.values().filter_map(|activity| Some((activity.idle_since()?, activity)));
         if let Some((since, activity)) = idle.min_by_key(|(since, _)| *since)
             && since.elapsed() >= IDLE_MIN
         {
             activity.close_if_idle();
+            return true;
         }
+        false
     }
 
     fn warn(&mut self) {
@@ -87,8 +110,8 @@ impl Connections {
             self.warned_at = Some(Instant::now());
             tracing::warn!(
                 limit = self.limit,
-                "the API has reached its limit of connections, so it closes idle ones, and new ones wait if none is \
-                 idle: use smaller connection pools, or check the open-file limit"
+                "the API has reached its limit of connections, so it closes some for new ones: use smaller connection \
+                 pools, or raise the node's memory or its open-file limit"
             );
         }
     }
@@ -118,6 +141,7 @@ impl Drop for Slot {
 pub(super) struct Activity {
     phase: Mutex<Phase>,
     closing: Notify,
+    needs_room: Arc<AtomicBool>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -132,8 +156,19 @@ enum Phase {
 }
 
 impl Activity {
-    fn new() -> Self {
-        Self { phase: Mutex::new(Phase::Idle(Instant::now())), closing: Notify::new() }
+    fn new(needs_room: Arc<AtomicBool>) -> Self {
+        Self { phase: Mutex::new(Phase::Idle(Instant::now())), closing: Notify::new(), needs_room }
+    }
+
+    /// Whether the response that is ready must be this connection's last one, to make room for a new connection.
+    pub(super) fn gives_way(&self) -> bool {
+        // Reading first keeps the cache line shared.
+        self.needs_room.load(Ordering::Relaxed) && self.needs_room.swap(false, Ordering::Relaxed)
+    }
+
+    /// Whether no response is in progress.
+    pub(super) fn is_idle(&self) -> bool {
+        self.idle_since().is_some()
     }
 
     /// A request has arrived. That saves a connection which was about to be closed.

@@ -12,12 +12,14 @@ use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
+use quorate::internal::request_bytes_max;
 use quorate::{ApiConfig, Config, LockService, Secret};
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::accept_loop::Answer;
+use super::connection_limit::connections_max;
 use super::error::StartError;
 use super::middleware::authenticate;
 use super::{DRAIN_MAX, bind, header_checks, run, unmet_demands};
@@ -25,8 +27,8 @@ use crate::http::body;
 use crate::http::meta::Meta;
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
+use crate::memory_budget::MemoryBudget;
 use crate::metrics::job_page::JobPage;
-use crate::request_limits::BODY_MAX;
 use crate::routes::access::{Access, AccessByPath, RouteTable};
 use crate::routes::monitoring::metrics::in_accepted_format;
 use crate::routes::state::jobs::JobHost;
@@ -59,12 +61,13 @@ pub async fn serve_jobs(
 ) -> Result<JobServer, StartError> {
     config.check().map_err(quorate::StartError::from)?;
     let (listener, address, tls) = bind(config).await?;
-    let api = JobApi::new(Arc::new(store), config.api.clone());
+    let api = JobApi::new(Arc::new(store), config);
+    let limit = connections_max(config);
     let (closing, closed) = watch::channel(false);
     let stays_open = closing.clone();
     let serving = tokio::spawn(async move {
         let (bound, _) = oneshot::channel();
-        run(listener, bound, api, tls, closed).await;
+        run(listener, bound, api, tls, limit, closed).await;
         drop(stays_open);
     });
     tracing::info!(%address, "serving the job routes and metrics");
@@ -104,14 +107,14 @@ struct JobApp {
     store: Arc<dyn LockService>,
     config: ApiConfig,
     metrics: JobPage,
-    bodies: Semaphore,
+    memory: MemoryBudget,
 }
 
 impl JobApi {
-    fn new(store: Arc<dyn LockService>, config: ApiConfig) -> Self {
+    fn new(store: Arc<dyn LockService>, config: &Config) -> Self {
         let metrics = JobPage::start(Arc::clone(&store));
-        let app =
-            Arc::new(JobApp { store, config, metrics, bodies: Semaphore::new(BODY_MAX >> 10) });
+        let memory = MemoryBudget::new(request_bytes_max(config));
+        let app = Arc::new(JobApp { store, config: config.api.clone(), metrics, memory });
         let RouteTable { router, access } =
             job_routes().route("/metrics", Access::Operator, get(scrape));
         let routes = router
@@ -124,7 +127,7 @@ impl JobApi {
     async fn check_and_route(&self, request: Request<Incoming>) -> Result<Response, Response> {
         let app = &self.app;
         let request = authenticate(app, &self.access, request).await?;
-        let (request, _permit) = body::read(app, request).await?;
+        let (request, _reserved) = body::read(app, request).await?;
         if let Some(refused) = header_checks::refuse(app, &request) {
             return Err(refused);
         }
@@ -155,8 +158,8 @@ impl Responder for Arc<JobApp> {
         Meta::default()
     }
 
-    fn bodies(&self) -> &Semaphore {
-        &self.bodies
+    fn memory(&self) -> &MemoryBudget {
+        &self.memory
     }
 }
 

@@ -12,7 +12,6 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
-use tokio::sync::SemaphorePermit;
 
 use super::idle_tracking::TrackedBody;
 use super::{auth, backup_upload, header_checks, unmet_demands};
@@ -21,6 +20,7 @@ use crate::http::body;
 use crate::http::meta::Meta;
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
+use crate::memory_budget::Reserved;
 use crate::routes::access::AccessByPath;
 use crate::routes::routes;
 
@@ -57,10 +57,10 @@ impl Api {
         let target = request.uri().path_and_query().cloned();
         let scheme = scheme(app, request.headers());
         let mut response = match check(app, &self.access, request).await {
-            // The permit covers the body, or the decoded backup, until the request is answered.
-            Ok((request, _permit)) => {
+            Ok((request, reserved)) => {
                 let Ok(response) = self.routes.call(request).await;
-                response
+                // The response to a swap repeats the value of its request.
+                reserved.until_sent(response)
             }
             Err(refused) => refused,
         };
@@ -92,22 +92,22 @@ fn admit_stream(app: &App, mut response: Response) -> Response {
     response.map(|body| Body::new(TrackedBody::new(body, permit)))
 }
 
-/// Authenticates a request, reads its body and checks its headers. Returns the request with the permit for the
-/// memory of its body, or the response that rejects it.
-async fn check<'a, B>(
-    app: &'a App,
+/// Authenticates a request, reads its body and checks its headers. Returns the request with the memory of its
+/// body, or the response that rejects it.
+async fn check<B>(
+    app: &App,
     access: &AccessByPath,
     request: hyper::Request<B>,
-) -> Result<(Request, Option<SemaphorePermit<'a>>), Response>
+) -> Result<(Request, Reserved), Response>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
     let request = authenticate(app, access, request).await?;
-    let (mut request, permit) = if backup_upload::is_backup(&request) {
+    let (mut request, reserved) = if backup_upload::is_backup(&request) {
         let uploaded = backup_upload::read(app, request).await;
         let (request, permit) = uploaded.map_err(Problem::into_response)?;
-        (request, Some(permit))
+        (request, permit.into())
     } else {
         body::read(app, request).await?
     };
@@ -117,7 +117,7 @@ where
         return Err(refused);
     }
     unmet_demands::refuse(app, &request).map_err(Problem::into_response)?;
-    Ok((request, permit))
+    Ok((request, reserved))
 }
 
 /// Passes on a request that has the token that it needs.

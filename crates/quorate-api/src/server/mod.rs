@@ -13,6 +13,7 @@ mod header_checks;
 mod idle_tracking;
 pub(crate) mod job_server;
 pub(crate) mod middleware;
+mod oversized_head;
 mod platform;
 mod unmet_demands;
 mod write_timeout;
@@ -85,17 +86,23 @@ impl Server {
     /// Panics if called outside a tokio runtime with time and I/O enabled.
     pub async fn bind(config: &Config) -> Result<Self, StartError> {
         let (listener, address, tls) = bind(config).await?;
-        Ok(Self::serve(listener, address, tls))
+        Ok(Self::serve(listener, address, tls, connections_max(config)))
     }
 
     /// Not async, or the caller's crate would compile the whole HTTP server again.
-    fn serve(listener: TcpListener, address: SocketAddr, tls: Option<ServerTls>) -> Self {
+    fn serve(
+        listener: TcpListener,
+        address: SocketAddr,
+        tls: Option<ServerTls>,
+        connections_max: usize,
+    ) -> Self {
         let (started, api) = watch::channel(None);
         let progress = LoadProgress::default();
         let is_started = Started { api, progress: progress.clone() };
         let (closing, closed) = watch::channel(false);
         let (bound, unbound) = oneshot::channel();
-        let serving = tokio::spawn(run(listener, bound, is_started, tls.clone(), closed));
+        let serving =
+            tokio::spawn(run(listener, bound, is_started, tls.clone(), connections_max, closed));
         Self { address, tls, drain_max: DRAIN_MAX, started, progress, closing, unbound, serving }
     }
 
@@ -139,7 +146,7 @@ impl Server {
         let advertised = node.config().api.advertise.clone();
         let address = advertised.unwrap_or_else(|| self.address.to_string());
         // The other connections are left for probes and short requests.
-        let waits_max = connections_max() / 4 * 3;
+        let waits_max = connections_max(node.config()) / 4 * 3;
         let api = Api::new(App::new(node.clone(), address, waits_max));
         self.started.send_replace(Some(api));
         let port = hold_port(&node);
@@ -192,13 +199,14 @@ async fn run(
     bound: oneshot::Sender<()>,
     api: impl accept_loop::Answer,
     tls: Option<ServerTls>,
+    connections_max: usize,
     mut closed: watch::Receiver<bool>,
 ) {
     let stop = async move {
         // An error means that the node did not start.
         let _ = closed.wait_for(|closed| *closed).await;
     };
-    let server = accept_loop::serve((listener, bound), api, tls.clone(), connections_max(), stop);
+    let server = accept_loop::serve((listener, bound), api, tls.clone(), connections_max, stop);
     match tls {
         None => server.await,
         Some(tls) => tokio::select! {

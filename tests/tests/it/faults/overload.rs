@@ -125,6 +125,27 @@ fn idle_api_connections_make_room_and_busy_ones_stay() {
 }
 
 #[test]
+fn a_busy_api_connection_makes_room_after_its_response() {
+    let (cluster, _directory) = with_small_limits();
+    let connect = || RawHttp::connect(cluster.api_address(0)).expect("the node listens");
+    let head = b"PUT /v1/kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 13\r\n\r\n";
+    // The node serves 64 connections, and each of these always has an open request.
+    let mut busy: Vec<_> = (0..64).map(|_| connect()).collect();
+    for wire in &mut busy {
+        wire.send(head).expect("sent");
+    }
+    let mut probe = connect();
+    probe.ask("GET", "/livez", "", b"").expect("sent");
+    let last_response = wait_until(PATIENCE, || {
+        busy[0].send(&[br#"{"value":"v"}"#, &head[..]].concat()).expect("sent");
+        let reply = busy[0].receive().expect("a response");
+        (reply.header("connection") == Some("close")).then_some(reply.status)
+    });
+    assert_eq!(last_response, Some(200));
+    assert_eq!(probe.receive().expect("a response").status, 200);
+}
+
+#[test]
 fn quiet_watches_leave_connections_for_probes_and_writes() {
     let (cluster, _directory) = with_small_limits();
     let connect = || RawHttp::connect(cluster.api_address(0)).expect("the node listens");
@@ -207,27 +228,24 @@ fn a_thousand_connections_are_served_at_once() {
 
 #[test]
 fn unfinished_bodies_cannot_exceed_their_memory_limit() {
-    let cluster = single_node();
+    let cluster = one_node_with(ClusterOptions::default().with_flags(&["--max-memory", "64MiB"]));
     let connect = || RawHttp::connect(cluster.api_address(0)).expect("the node listens");
     let mut wire = connect();
-    let mut status = || {
-        let reply = wire.call("PUT", "/v1/kv/k", "", br#"{"value":"v"}"#).expect("an answer");
-        reply.status
+    let mut status = |bytes| {
+        let body = json!({ "value": "v".repeat(bytes) }).to_string();
+        let reply = wire.call("PUT", "/v1/kv/k", "quorate-deadline-ms: 2000\r\n", body.as_bytes());
+        reply.expect("an answer").status
     };
-    assert_eq!(status(), 200);
     let head = format!("PUT /v1/kv/k HTTP/1.1\r\nhost: q\r\ncontent-length: {}\r\n\r\n", 4 << 20);
-    let unfinished = [head.as_bytes(), &vec![b'x'; (4 << 20) - 1]].concat();
-    let mut storm = Vec::new();
-    // A request that found no free memory releases its share, so more than 33 may be necessary.
-    let full = wait_until(PATIENCE, || {
-        let mut wire = connect();
-        wire.send(&unfinished).expect("sent");
-        storm.push(wire);
-        (storm.len() >= 33 && status() == 429).then_some(())
-    });
-    full.expect("the memory limit is reached");
-    drop(storm);
-    wait_until(PATIENCE, || (status() == 200).then_some(())).expect("the memory is free again");
+    let unfinished = [head.as_bytes(), &[b'x'; 10_000]].concat();
+    // The node has 4 MiB for request bodies.
+    let mut upload = connect();
+    upload.send(&unfinished).expect("sent");
+    wait_until(PATIENCE, || (status(10_000) == 429).then_some(())).expect("the memory is taken");
+    let is_written = |status| (status == 200).then_some(());
+    wait_until(PATIENCE, || is_written(status(1_000))).expect("a small write needs none of it");
+    drop(upload);
+    wait_until(PATIENCE, || is_written(status(10_000))).expect("the memory is free again");
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::app::App;
 use crate::http::body;
 use crate::http::encoding::{Encoding, KeyEncoding, key_text, text_of};
 use crate::http::forwarding::refuse_forwarding;
-use crate::http::meta::{LogIdBody, ok};
+use crate::http::meta::{LogIdBody, if_room, ok};
 use crate::http::params::{self, deadline};
 use crate::http::problem::Problem;
 
@@ -187,7 +187,7 @@ pub(crate) async fn read(
     let batch = batch.map_err(|failure| Problem::of_failure(&app, &failure))?;
     let batch = batch.ok_or_else(|| Problem::no_rolled_back_writes(&app, id))?;
     let writes = batch.writes.into_iter().flat_map(WriteBody::of).collect();
-    Ok(ok(&app, RolledBackBody { id: name(id), writes }))
+    if_room(&app, ok(&app, RolledBackBody { id: name(id), writes }))
 }
 
 /// `POST /v1/replication/rejected/{id}/resubmit`

@@ -1,25 +1,37 @@
 //! `/v1/backup`: a consistent snapshot of the shared state, as a file.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::header;
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures_util::stream;
 use quorate::BackupError;
 use quorate::internal::backup_file;
 use serde::Serialize;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use crate::app::App;
 use crate::http::body::{self, NoFields};
 use crate::http::meta::ok;
+use crate::http::params::deadline;
 use crate::http::problem::Problem;
+use crate::memory_budget::memory_wait;
 use crate::metrics::event_buffer::wall_clock_ms;
 
-pub(crate) async fn download(State(app): State<App>) -> Result<Response, Problem> {
+pub(crate) async fn download(
+    State(app): State<App>,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    let wait = memory_wait(deadline(&app, &headers)?);
+    let Ok(Ok(turn)) = timeout(wait, Arc::clone(&app.backups).acquire_owned()).await else {
+        return Err(Problem::other_backup(&app));
+    };
     let backup = app.node.state().backup().await.map_err(|error| match error {
         BackupError::Read(error) => Problem::from_read_error(&app, &error),
         error => Problem::internal(&app, error.to_string()).with_status(503),
@@ -31,10 +43,10 @@ pub(crate) async fn download(State(app): State<App>) -> Result<Response, Problem
         (header::CONTENT_DISPOSITION, "attachment; filename=\"quorate.backup\"".to_owned()),
         (header::CONTENT_LENGTH, file.size().to_string()),
     ];
-    let pieces = stream::unfold(Pieces(Some(Box::new(file))), |mut pieces| async {
+    let pieces = stream::unfold(Pieces(Some((Box::new(file), turn))), |mut pieces| async {
         // A fast reader must not keep other requests from running.
         tokio::task::yield_now().await;
-        let piece = pieces.0.as_mut()?.next()?;
+        let piece = pieces.next()?;
         Some((Ok::<_, Infallible>(piece), pieces))
     });
     Ok((headers, Body::from_stream(pieces)).into_response())
@@ -53,8 +65,16 @@ struct Completed {
     completed_ms: u64,
 }
 
-/// The rest of a backup. It is dropped on another thread, because that frees all values which were overwritten meanwhile.
-struct Pieces(Option<Box<dyn Iterator<Item = Bytes> + Send>>);
+/// The rest of a backup, and its turn. It is dropped on another thread, because that frees all values which were
+/// overwritten meanwhile.
+struct Pieces(Option<(Box<dyn Iterator<Item = Bytes> + Send>, OwnedSemaphorePermit)>);
+
+impl Pieces {
+    fn next(&mut self) -> Option<Bytes> {
+        let (file, _turn) = self.0.as_mut()?;
+        file.next()
+    }
+}
 
 impl Drop for Pieces {
     fn drop(&mut self) {

@@ -1,30 +1,87 @@
 //! Executes a read or a write of the shared state, with the deadline, session and forwarding rule from the request's
 //! headers.
 
+use std::time::Duration;
+
 use axum::http::HeaderMap;
 use quorate::{
     Command, ConsistencyLevel, Failure, Found, Op, Query, Ran, ReadLevel, Revision, WriteError,
 };
 use quorate_dist_state::internal::as_relay;
+use tokio::time::{Instant, timeout_at};
 
 use crate::app::App;
 use crate::http::forwarding::refuse_forwarding;
 use crate::http::params::{deadline, tag};
 use crate::http::problem::{Problem, RequestOutcome};
+use crate::memory_budget::{Reserved, memory_wait};
 
-/// Runs a query, and returns its result with the revision that it was read at.
+/// Runs a query whose response is small, and returns its result with the revision that it was read at.
 pub(super) async fn read_at(
     app: &App,
     headers: &HeaderMap,
     query: Query,
     level: ReadLevel,
 ) -> Result<(Found, Revision), Problem> {
-    if matches!(level, ReadLevel::Linearizable | ReadLevel::Lease | ReadLevel::Dirty) {
+    if needs_leader(level) {
         refuse_forwarding(app, headers)?;
     }
-    let state = app.node.state().within(deadline(app, headers)?);
+    read_within(app, query, level, deadline(app, headers)?).await
+}
+
+/// Like [`read_at`], but also reserves the memory for a response of `size_of` the result, in bytes.
+///
+/// If there is none, it drops the result, waits for the memory and reads again. A request that waits thus holds no data.
+pub(super) async fn read_large(
+    app: &App,
+    headers: &HeaderMap,
+    query: Query,
+    level: ReadLevel,
+    size_of: impl Fn(&Found) -> usize,
+) -> Result<(Found, Revision, Reserved), Problem> {
+    if needs_leader(level) {
+        refuse_forwarding(app, headers)?;
+    }
+    let deadline = deadline(app, headers)?;
+    let began = Instant::now();
+    let waits_end = began + memory_wait(deadline);
+    let no_memory = |_| Problem::no_memory(app);
+    let mut turn = None;
+    // A local read needs no turn. It returns at once, and must work while the others wait for a leader.
+    if needs_leader(level) && !matches!(query, Query::Get { .. }) {
+        turn = timeout_at(waits_end, app.memory.turn_for_page()).await.map_err(no_memory)?;
+    }
+    let mut reserved = Reserved::default();
+    loop {
+        let time_left = deadline.saturating_sub(began.elapsed());
+        let (found, revision) = read_within(app, query.clone(), level, time_left).await?;
+        drop(turn.take());
+        let size = size_of(&found);
+        if app.memory.is_enough(&reserved, size) {
+            return Ok((found, revision, reserved));
+        }
+        drop(reserved);
+        if let Some(reserved) = app.memory.try_for_response(size) {
+            return Ok((found, revision, reserved));
+        }
+        drop(found);
+        reserved = timeout_at(waits_end, app.memory.for_response(size)).await.map_err(no_memory)?;
+    }
+}
+
+async fn read_within(
+    app: &App,
+    query: Query,
+    level: ReadLevel,
+    deadline: Duration,
+) -> Result<(Found, Revision), Problem> {
+    let state = app.node.state().within(deadline);
     gather_requests().await;
     state.read_at(query, level).await.map_err(|error| Problem::from_read_error(app, &error))
+}
+
+const fn needs_leader(level: ReadLevel) -> bool {
+    matches!(level, ReadLevel::Linearizable | ReadLevel::Lease | ReadLevel::Dirty)
 }
 
 /// Runs a write. Without `level`, the configured consistency level applies.

@@ -17,7 +17,7 @@ use super::locks::held;
 use crate::app::App;
 use crate::http::body::{self, NoFields};
 use crate::http::forwarding::refuse_forwarding;
-use crate::http::meta::ok;
+use crate::http::meta::{if_room, ok};
 use crate::http::params::{deadline, path};
 use crate::http::problem::{Problem, RequestOutcome};
 use crate::http::responder::Responder;
@@ -82,10 +82,8 @@ pub(crate) async fn list<H: JobHost>(
         }
         Ok(all.into_values().collect())
     };
-    Ok(ok(
-        &app,
-        JobsBody { jobs: within_deadline(&app, &headers, RequestOutcome::Failed, all).await? },
-    ))
+    let jobs = within_deadline(&app, &headers, RequestOutcome::Failed, all).await?;
+    if_room(&app, ok(&app, JobsBody { jobs }))
 }
 
 /// The names of all jobs whose lock is held.
@@ -94,7 +92,7 @@ async fn locked_job_names(app: &App, headers: &HeaderMap) -> Result<Vec<String>,
     let mut after = None;
     loop {
         let prefix = Bytes::from_static(JOB_PREFIX.as_bytes());
-        let (locks, more) = held(app, headers, prefix, after).await?;
+        let (locks, more, _) = held(app, headers, prefix, after).await?;
         for lock in &locks {
             if let Ok(lock_name) = str::from_utf8(&lock.name)
                 && let Some(name) = lock_name.strip_prefix(JOB_PREFIX)

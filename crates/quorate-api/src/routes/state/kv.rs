@@ -14,13 +14,15 @@ use quorate_dist_state::internal::swap_op;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::execute::{read_at, write, wrong_reply};
+use super::execute::{read_large, write, wrong_reply};
 use super::response_bodies::{CopiesBody, ItemBody};
 use super::ttl::{one_ttl, set_op};
 use crate::app::App;
 use crate::http::body;
-use crate::http::encoding::{Encoding, KeyEncoding, bytes_of, key_of, key_text, one_key};
-use crate::http::meta::{ok, ok_at};
+use crate::http::encoding::{
+    Encoding, KeyEncoding, bytes_of, item_size, key_of, key_text, one_key,
+};
+use crate::http::meta::{if_room, ok, ok_at};
 use crate::http::params;
 use crate::http::problem::Problem;
 
@@ -197,9 +199,15 @@ pub(crate) async fn read(
     }
     let key = one_key(&app, params::path(&app, key)?, key_encoding)?;
     let level = consistency.level(&app, Freshness { max_age_ms, max_entries, session })?;
-    let (found, revision) = read_at(&app, &headers, Query::Get { key: key.clone() }, level).await?;
-    let Found::Item(item) = found else { return Err(wrong_reply(&app).without_effect()) };
     let is_raw = prefers_raw(&headers);
+    let size_of = |found: &Found| match found {
+        Found::Item(Some(item)) if is_raw => item.value.len(),
+        Found::Item(Some(item)) => item_size(&key, &item.value),
+        _ => 0,
+    };
+    let query = Query::Get { key: key.clone() };
+    let (found, revision, reserved) = read_large(&app, &headers, query, level, size_of).await?;
+    let Found::Item(item) = found else { return Err(wrong_reply(&app).without_effect()) };
     let mut response = match item {
         Some(item) if is_raw => raw_item(item),
         Some(item) => ok_at(&app, revision.0, ItemBody::of(&key, &item, key_encoding)),
@@ -211,7 +219,7 @@ pub(crate) async fn read(
     };
     // A raw body has no `meta`, and the response to HEAD has no body.
     response.headers_mut().insert("quorate-revision", HeaderValue::from(revision.0));
-    Ok(response)
+    Ok(reserved.until_sent(response))
 }
 
 /// Whether a media type is [`RAW`]. The comparison ignores case and parameters.
@@ -259,14 +267,19 @@ pub(crate) async fn range(
     let after = after.map(|after| key_of(&app, after, key_encoding)).transpose()?;
     let limit = limit.unwrap_or(PAGE_MAX).min(PAGE_MAX);
     let query = Query::Range { prefix, after, limit };
-    let (found, revision) = read_at(&app, &headers, query, level).await?;
+    let (found, revision, reserved) = read_large(&app, &headers, query, level, page_size).await?;
     let Found::Page { items, more } = found else {
         return Err(wrong_reply(&app).without_effect());
     };
     let items = items.iter().map(|(key, item)| ItemBody::of(key, item, key_encoding)).collect();
     let mut response = ok_at(&app, revision.0, PageBody { items, more });
     response.headers_mut().insert("quorate-revision", HeaderValue::from(revision.0));
-    Ok(response)
+    Ok(reserved.until_sent(response))
+}
+
+fn page_size(found: &Found) -> usize {
+    let Found::Page { items, .. } = found else { return 0 };
+    items.iter().map(|(key, item)| item_size(key, &item.value)).sum()
 }
 
 /// `PUT /v1/kv/{key}`
@@ -401,7 +414,8 @@ pub(crate) async fn compare_and_swap(
     match ran.reply {
         Reply::Swapped { swapped, current, revision } => {
             let current = current.map(|item| ItemBody::of(&key, &item, key_encoding));
-            Ok(ok_at(&app, revision.0, SwappedBody { swapped, current, copies }))
+            let response = ok_at(&app, revision.0, SwappedBody { swapped, current, copies });
+            if swapped { Ok(response) } else { if_room(&app, response) }
         }
         _ => Err(wrong_reply(&app)),
     }

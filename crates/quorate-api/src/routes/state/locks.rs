@@ -13,14 +13,16 @@ use quorate::{
 use quorate_core::millis;
 use serde::{Deserialize, Serialize};
 
-use super::execute::{read_at, write, write_command, wrong_reply};
+use super::execute::{read_large, write, write_command, wrong_reply};
 use crate::app::App;
 use crate::http::body;
+use crate::http::encoding::item_size;
 use crate::http::encoding::text_of;
 use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
 use crate::http::params;
 use crate::http::problem::Problem;
+use crate::memory_budget::Reserved;
 use crate::request_limits::DEADLINE_MAX;
 
 #[derive(Debug, Deserialize)]
@@ -180,8 +182,10 @@ pub(crate) async fn list(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let ListParams { prefix, after } = params::query(&app, &uri)?;
-    let (locks, more) = held(&app, &headers, prefix.into(), after.map(Bytes::from)).await?;
-    Ok(ok(&app, LocksBody { locks: locks.iter().map(LockBody::from).collect(), more }))
+    let (locks, more, reserved) =
+        held(&app, &headers, prefix.into(), after.map(Bytes::from)).await?;
+    let locks = locks.iter().map(LockBody::from).collect();
+    Ok(reserved.until_sent(ok(&app, LocksBody { locks, more })))
 }
 
 /// `GET /v1/locks/{name}`
@@ -191,23 +195,28 @@ pub(crate) async fn read(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let name = params::path(&app, name)?;
-    let (locks, _) = held(&app, &headers, name.clone().into(), None).await?;
+    let (locks, _, _) = held(&app, &headers, name.clone().into(), None).await?;
     match locks.first().filter(|lock| lock.name == name.as_bytes()) {
         Some(lock) => Ok(ok(&app, LockBody::from(lock))),
         None => Err(Problem::not_found(&app, format!("the lock `{name}` is free"))),
     }
 }
 
-/// One page of the held locks whose names begin with `prefix`, and whether more follow.
+/// One page of the held locks whose names begin with `prefix`, whether more follow, and the memory to send them.
 pub(super) async fn held(
     app: &App,
     headers: &HeaderMap,
     prefix: Bytes,
     after: Option<Bytes>,
-) -> Result<(Vec<LockInfo>, bool), Problem> {
+) -> Result<(Vec<LockInfo>, bool, Reserved), Problem> {
     let query = Query::Locks { prefix, after };
-    match read_at(app, headers, query, ReadLevel::Linearizable).await? {
-        (Found::Locks { locks, more }, _) => Ok((locks, more)),
+    match read_large(app, headers, query, ReadLevel::Linearizable, page_size).await? {
+        (Found::Locks { locks, more }, _, reserved) => Ok((locks, more, reserved)),
         _ => Err(wrong_reply(app).without_effect()),
     }
+}
+
+fn page_size(found: &Found) -> usize {
+    let Found::Locks { locks, .. } = found else { return 0 };
+    locks.iter().map(|lock| item_size(&lock.name, &lock.owner)).sum()
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::app::App;
 use crate::http::body;
 use crate::http::encoding::{Encoding, KeyEncoding, bytes_of, key_of, text_of};
-use crate::http::meta::ok;
+use crate::http::meta::{if_room, ok};
 use crate::http::params::{self, deadline};
 use crate::http::problem::Problem;
 
@@ -141,7 +141,7 @@ pub(crate) async fn status(State(app): State<App>) -> Result<Response, Problem> 
 pub(crate) async fn register(State(app): State<App>, name: Name) -> Result<Response, Problem> {
     let name = params::path(&app, name)?;
     match data(&app)?.get(&name) {
-        Some(bytes) => Ok(ok(&app, value(&bytes))),
+        Some(bytes) => if_room(&app, ok(&app, value(&bytes))),
         None => Err(Problem::not_found(&app, format!("there is no register `{name}`"))),
     }
 }
@@ -200,7 +200,7 @@ pub(crate) async fn set(State(app): State<App>, name: Name, uri: Uri) -> Result<
         elements.push(value(element));
     }
     let more = found.len() > elements.len();
-    Ok(ok(&app, ElementsBody { elements, more }))
+    if_room(&app, ok(&app, ElementsBody { elements, more }))
 }
 
 /// `POST /v1/merged/set/{name}`

@@ -2,23 +2,28 @@
 
 use std::convert::Infallible;
 use std::future::ready;
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, Uri};
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::http::{HeaderMap, Uri, header};
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{once, unfold};
 use quorate::parts::{Link as _, Query, ReadLevel};
-use quorate::{Failure, KeyChange, Node, Seen, Watched};
+use quorate::{Failure, KeyChange, Node, Seen, Watch, Watched};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 
 use crate::app::App;
-use crate::http::encoding::{KeyEncoding, key_of, key_text, text_of};
+use crate::http::encoding::{KeyEncoding, item_size, key_of, key_text, text_of};
 use crate::http::params::query;
 use crate::http::problem::Problem;
+use crate::memory_budget::{SMALL_BODY, guarded};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -50,37 +55,72 @@ pub(crate) async fn stream(
             revision.into()
         }
         Some(after) => after.parse().map_err(|_| {
-            let detail = format!("after: `{after}` is neither a revision nor the id of an event");
+            let detail =
+                format!("after: `{after:.100}` is neither a revision nor the id of an event");
             Problem::bad_request(&app, detail)
         })?,
     };
     let watch = state.link().watch(prefix, seen);
     // The first event tells the client that the watch has begun, and where it can resume.
-    let first = Event::default()
-        .id(watch.seen().to_string())
-        .data(json!({ "type": "watching" }).to_string());
+    let first = event(watch.seen(), &json!({ "type": "watching" }));
     // This node cannot report further changes once it stops or is partitioned. The stream ends then, so that the
     // client connects to another node.
     let node = app.node.clone();
-    let ends = Box::pin(async move {
+    let ends = async move {
         tokio::select! {
             biased;
             () = node.stopping() => {}
             () = partitioned(&node) => {}
         }
+    };
+    let later = unfold(Events::new(app, watch, key_encoding), |mut events| async {
+        Some((events.next().await?, events))
     });
-    let later = unfold((watch, ends), move |(mut watch, mut ends)| async move {
+    let stream = once(ready(first)).chain(later.take_until(ends)).map(Ok::<_, Infallible>);
+    Ok(([(header::CONTENT_TYPE, "text/event-stream")], Body::from_stream(stream)).into_response())
+}
+
+/// The changes of a watch as server-sent events. axum's own encoder can't tell when an event has been sent.
+struct Events {
+    app: App,
+    watch: Watch,
+    keys: KeyEncoding,
+    /// The room for unsent events, in bytes. It holds several small ones or a single large one.
+    unsent: Arc<Semaphore>,
+    keep_alive: Interval,
+}
+
+impl Events {
+    fn new(app: App, watch: Watch, keys: KeyEncoding) -> Self {
+        let mut keep_alive = interval_at(Instant::now() + KEEP_ALIVE_EVERY, KEEP_ALIVE_EVERY);
+        keep_alive.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self { app, watch, keys, unsent: Arc::new(Semaphore::new(SMALL_BODY)), keep_alive }
+    }
+
+    /// The next event, once there is memory for it. `None` ends the stream, and the client resumes after its last event.
+    async fn next(&mut self) -> Option<Bytes> {
         let watched = tokio::select! {
             biased;
-            () = &mut ends => return None,
-            watched = watch.next() => watched?,
+            watched = self.watch.next() => watched?,
+            _ = self.keep_alive.tick() => return Some(Bytes::from_static(b":\n\n")),
         };
-        let event = Event::default().id(watch.seen().to_string());
-        let event = event.data(describe(&watched, key_encoding).to_string());
-        Some((Ok::<_, Infallible>(event), (watch, ends)))
-    });
-    let stream = once(ready(Ok(first))).chain(later);
-    Ok(Sse::new(stream).keep_alive(KeepAlive::default()).into_response())
+        let size = match &watched {
+            Watched::Changed(change) => {
+                item_size(&change.key, change.value.as_deref().unwrap_or_default())
+            }
+            _ => 0,
+        };
+        let room = Arc::clone(&self.unsent).acquire_many_owned(size.min(SMALL_BODY) as u32);
+        let room = room.await.ok()?;
+        let reserved = timeout(MEMORY_WAIT, self.app.memory.for_response(size)).await.ok()?;
+        let event = event(self.watch.seen(), &describe(&watched, self.keys));
+        Some(guarded(event, (room, reserved)))
+    }
+}
+
+/// Compact JSON has no line breaks, so it fits into one `data` field.
+fn event(id: Seen, data: &Value) -> Bytes {
+    format!("id: {id}\ndata: {data}\n\n").into()
 }
 
 /// Returns when the node has known no leader for longer than an election takes.
@@ -116,3 +156,9 @@ fn describe(watched: &Watched, keys: KeyEncoding) -> Value {
 
 /// A node that has known no leader for this many seconds is considered partitioned.
 const PARTITIONED_AFTER_S: u32 = 5;
+
+/// Proxies close a connection that is silent for long.
+const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
+
+/// Shorter than the write timeout, so that a crowd of clients that don't read can't take turns at blocking the memory.
+const MEMORY_WAIT: Duration = Duration::from_secs(20);
