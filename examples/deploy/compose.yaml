@@ -7,6 +7,8 @@ x-node: &node
   stop_grace_period: 45s
   healthcheck: { test: [CMD, quoratectl, probe], interval: 5s, start_period: 5m }
   environment:
+    # Each cluster in a network needs a name of its own. These containers have their network to themselves.
+    QUORATE__CLUSTER__NAME: quorate
     CLUSTER_DATA_DIR: /data/quorate
     CLUSTER_SEED_NODES: n1,n2,n3
     CLUSTER_ADDRESS: 0.0.0.0

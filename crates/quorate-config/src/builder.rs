@@ -10,6 +10,7 @@ use toml::Value;
 
 use crate::config::Config;
 use crate::error::ConfigError;
+use crate::missing_options::ProgramDefaults;
 use crate::sections::election::Timing;
 use crate::sections::ha::Preset;
 use crate::sections::replication::ReplicationMode;
@@ -23,6 +24,7 @@ use crate::sources::layers::{Layers, Origin};
 #[must_use]
 pub struct ConfigBuilder {
     layers: Layers,
+    program_defaults: ProgramDefaults,
     error: Option<ConfigError>,
 }
 
@@ -107,7 +109,8 @@ impl ConfigBuilder {
         self.with("cluster.enabled", Value::Boolean(true))
     }
 
-    /// The name of the cluster; nodes with another name are refused. Default `quorate`.
+    /// The name of the cluster; nodes with another name are refused. Default `quorate`. Beyond loopback, a new
+    /// node needs it unless it has gossip keys.
     pub fn cluster_name(self, name: impl Into<String>) -> Self {
         self.with("cluster.name", Value::String(name.into()))
     }
@@ -195,7 +198,8 @@ impl ConfigBuilder {
     }
 
     /// How many nodes create the cluster together. With 1 and no seeds, a node with an empty data
-    /// directory creates a new cluster at once, even if its old cluster still exists.
+    /// directory creates a new cluster at once, even if its old cluster still exists. Beyond loopback,
+    /// it does that only if you set 1 here.
     pub fn min_nodes(self, nodes: u32) -> Self {
         self.with("cluster.min_nodes", Value::Integer(nodes.into()))
     }
@@ -263,7 +267,7 @@ impl ConfigBuilder {
     pub fn build(self) -> Result<Config, ConfigError> {
         let built = match self.error {
             Some(error) => Err(error),
-            None => Config::from_layers(self.layers),
+            None => Config::from_layers(self.layers, self.program_defaults),
         };
         built.map_err(shortened)
     }
@@ -280,6 +284,11 @@ fn shortened(error: ConfigError) -> ConfigError {
     }
     let end: String = text.chars().skip(length - KEPT).collect();
     ConfigError::Syntax(format!("{text:.KEPT$} … {end}"))
+}
+
+/// Adds the defaults of a program that starts nodes for its own users.
+pub fn with_program_defaults(builder: ConfigBuilder, defaults: ProgramDefaults) -> ConfigBuilder {
+    ConfigBuilder { program_defaults: defaults, ..builder }
 }
 
 fn path(path: impl AsRef<Path>) -> Value {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::derived::ephemeral::temporary_data_dir;
 use crate::error::ConfigError;
+use crate::missing_options::ProgramDefaults;
 use crate::option_table::KEYS;
 use crate::secret::SHOWN;
 use crate::sections::api::ApiConfig;
@@ -68,6 +69,7 @@ pub struct Config {
     /// The HTTP API; used by `quorated` and by the crate `quorate-api`.
     pub api: ApiConfig,
     pub(crate) layers: Layers,
+    pub(crate) program_defaults: ProgramDefaults,
 }
 
 /// The sections of a configuration file.
@@ -91,7 +93,10 @@ struct Sections {
 }
 
 impl Config {
-    pub(crate) fn from_layers(mut layers: Layers) -> Result<Self, ConfigError> {
+    pub(crate) fn from_layers(
+        mut layers: Layers,
+        program_defaults: ProgramDefaults,
+    ) -> Result<Self, ConfigError> {
         layers.add_implied()?;
         let cluster_port = ClusterConfig::default().port;
         let api_port = ApiConfig::default().port;
@@ -127,11 +132,15 @@ impl Config {
             storage: sections.storage,
             api: sections.api,
             layers,
+            program_defaults,
         };
         config.api.advertise =
             config.api.advertise.as_deref().map(|url| without_brackets(&without_scheme(url)));
         config.cluster.advertise = config.cluster.advertise.as_deref().map(without_brackets);
-        config.node.data_dir = config.node.data_dir.take().or_else(|| temporary_data_dir(&config));
+        if config.node.data_dir.is_none() {
+            let of_program = config.program_defaults.data_dir.clone();
+            config.node.data_dir = of_program.or_else(|| temporary_data_dir(&config));
+        }
         config.check()?;
         Ok(config)
     }

@@ -109,24 +109,11 @@ pub enum ConfigError {
     /// Without keys, unencrypted gossip is always accepted.
     #[error("cluster.plain needs a keyring: set cluster.keyring_file, or remove cluster.plain")]
     PlainWithoutKeyring,
-    /// The cluster port would be reachable from outside without protection.
-    #[error(
-        "cluster.address {address} is reachable from outside, which needs encrypted gossip \
-         (cluster.keyring_file) and TLS (cluster.tls_ca, .tls_cert, .tls_key): set them, or set \
-         cluster.insecure to accept an open port in a network that you trust"
-    )]
-    InsecureCluster {
-        /// The address.
-        address: String,
-    },
-    /// Peers could not call back to this address.
-    #[error(
-        "peers cannot connect to cluster.address {address}: set cluster.advertise to the host:port at \
-         which they reach this node"
-    )]
-    NoAdvertise {
-        /// The address.
-        address: String,
+    /// A node beyond loopback lacks options: to protect its ports, to be reachable, or to know its cluster.
+    #[error("{}", numbered(missing))]
+    Incomplete {
+        /// Everything that is missing, each with its fix.
+        missing: Vec<String>,
     },
     /// Peers that connect to this address reach themselves.
     #[error(
@@ -148,25 +135,6 @@ pub enum ConfigError {
         seed: SocketAddr,
         /// This node's address.
         address: IpAddr,
-    },
-    /// The API would be reachable from outside without protection.
-    #[error(
-        "api.address {address} is reachable from outside, which needs TLS (api.tls_cert, \
-         api.tls_key) and api.token: set them, bind to 127.0.0.1, or set api.insecure to accept an open port in a \
-         network that you trust"
-    )]
-    InsecureApi {
-        /// The address.
-        address: String,
-    },
-    /// Clients could not connect to this address.
-    #[error(
-        "clients cannot connect to api.address {address}: set api.advertise to the host:port at which they \
-         reach the API of this node"
-    )]
-    NoApiAdvertise {
-        /// The address.
-        address: String,
     },
     /// An option needs the cluster, which is explicitly disabled.
     #[error("state.enabled needs cluster.enabled, which is explicitly false: remove one of them")]
@@ -298,6 +266,16 @@ impl From<quorate_replication::ConfigError> for ConfigError {
     fn from(error: quorate_replication::ConfigError) -> Self {
         Self::Replication(error)
     }
+}
+
+/// Joins problems into one line, because a log line ends at a line break.
+fn numbered(problems: &[String]) -> String {
+    if let [only] = problems {
+        return only.clone();
+    }
+    let items: Vec<String> =
+        problems.iter().zip(1..).map(|(it, n)| format!("({n}) {it}")).collect();
+    format!("{} settings are missing: {}", items.len(), items.join("; "))
 }
 
 /// The text of a wrapped error, with option names in place of its `fields`.

@@ -32,6 +32,7 @@ mod derived;
 mod error;
 pub mod internal;
 mod listing;
+mod missing_options;
 mod option_table;
 mod secret;
 mod sections;

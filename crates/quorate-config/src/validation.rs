@@ -36,8 +36,8 @@ impl Config {
         self.check_cluster_secrets()?;
         self.check_api_tokens()?;
         self.check_tls()?;
-        self.check_cluster_port()?;
-        self.check_api_port()
+        self.check_ports()?;
+        self.check_published_address()
     }
 
     fn check_failover_stop(&self) -> Result<(), ConfigError> {
@@ -120,23 +120,8 @@ impl Config {
                 return Err(ConfigError::ClientToken { bytes });
             }
         }
-        if self.cluster.plain != PlainGossip::Refused
-            && self.cluster.keyring.is_empty()
-            && self.cluster.keyring_file.is_none()
-        {
+        if self.cluster.plain != PlainGossip::Refused && !self.cluster.has_keyring() {
             return Err(ConfigError::PlainWithoutKeyring);
-        }
-        Ok(())
-    }
-
-    fn check_api_port(&self) -> Result<(), ConfigError> {
-        let ApiConfig { address, insecure, .. } = self.api;
-        let is_protected = self.api.tls_cert.is_some() && self.api.token.is_some();
-        if !address.is_loopback() && !insecure && !is_protected {
-            return Err(ConfigError::InsecureApi { address: address.to_string() });
-        }
-        if address.is_unspecified() && self.api.advertise.is_none() {
-            return Err(ConfigError::NoApiAdvertise { address: address.to_string() });
         }
         Ok(())
     }
@@ -221,13 +206,9 @@ impl Config {
         }
     }
 
-    fn check_cluster_port(&self) -> Result<(), ConfigError> {
+    /// Checks that the seeds can connect back to this node.
+    fn check_published_address(&self) -> Result<(), ConfigError> {
         let address = self.cluster.address;
-        let has_keyring = !self.cluster.keyring.is_empty() || self.cluster.keyring_file.is_some();
-        let is_protected = self.cluster.tls_ca.is_some() && has_keyring;
-        if !address.is_loopback() && !self.cluster.insecure && !is_protected {
-            return Err(ConfigError::InsecureCluster { address: address.to_string() });
-        }
         // Names are not resolved here, so only addresses are checked.
         let mut seeds =
             self.cluster.seeds.iter().filter_map(|seed| seed.parse::<SocketAddr>().ok());
@@ -239,9 +220,6 @@ impl Config {
             });
             let advertise = advertise.clone();
             return if is_wrong { Err(ConfigError::WrongAdvertise { advertise }) } else { Ok(()) };
-        }
-        if address.is_unspecified() {
-            return Err(ConfigError::NoAdvertise { address: address.to_string() });
         }
         if address.is_loopback()
             && let Some(seed) = elsewhere
@@ -309,7 +287,8 @@ mod tests {
         assert!(error.contains("set cluster.insecure"), "{error}");
         assert!(config.clone().insecure().build().is_ok());
         let config = config.bind("0.0.0.0:7946".parse().unwrap()).insecure();
-        assert!(matches!(config.clone().build(), Err(ConfigError::NoAdvertise { .. })));
+        let error = config.clone().build().unwrap_err().to_string();
+        assert!(error.contains("set cluster.advertise"), "{error}");
         assert!(config.advertise("10.0.0.1:7946").build().is_ok());
     }
 

@@ -1,7 +1,10 @@
 //! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
 #![doc(hidden)]
 
-pub use quorate_config::internal::{FILE_BYTES_MAX, api_options, parse_duration};
+pub use quorate_config::internal::{
+    FILE_BYTES_MAX, ProgramDefaults, accept_cluster_name, api_options, parse_duration,
+    with_program_defaults,
+};
 pub use quorate_failover::internal::role_holder;
 pub use quorate_offline::internal::{BackupFile, backup_file};
 pub use quorate_tokio::internal::DurationHistogram;
@@ -10,6 +13,7 @@ pub use crate::runtime::diagnosis::service_work::failing_jobs;
 pub use crate::runtime::diagnosis::unserved_api::set_api_served;
 pub use crate::runtime::driver::builder::{with_load_progress, with_supervised_command};
 pub use crate::runtime::driver::start::memory_limit::{connection_bytes_max, request_bytes_max};
+pub use crate::runtime::driver::start::new_node::check_data_dir;
 pub use crate::runtime::driver::start::reconfigure::reconfigure;
 pub use crate::runtime::handles::failover::{
     failover_stop_max, report_program_failure, report_stop_failure, set_primary_optional,

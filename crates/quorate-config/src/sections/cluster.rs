@@ -26,8 +26,8 @@ pub struct ClusterConfig {
     /// `host:port` under which peers reach this node; absent: the bound address.
     pub advertise: Option<String>,
     /// `host:port` of nodes through which this node finds the cluster. Without seeds, a node with
-    /// an empty data directory creates a cluster of its own. So also set them on the first node
-    /// once there are others.
+    /// an empty data directory creates a cluster of its own, but beyond loopback only with `min_nodes` = 1.
+    /// So also set them on the first node once there are others.
     pub seeds: Vec<String>,
     /// How many nodes create the cluster together; absent: 1 without seeds, 2 with one seed,
     /// otherwise 3.
@@ -116,6 +116,12 @@ impl Default for ClusterConfig {
             tls_key: None,
             insecure: false,
         }
+    }
+}
+
+impl ClusterConfig {
+    pub(crate) const fn has_keyring(&self) -> bool {
+        !self.keyring.is_empty() || self.keyring_file.is_some()
     }
 }
 

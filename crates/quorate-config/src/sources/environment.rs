@@ -160,9 +160,10 @@ fn is_on(text: &str) -> bool {
     !matches!(bare(text).to_ascii_lowercase().as_str(), "" | "false" | "0" | "no" | "off")
 }
 
-/// Whether a short name sets an option.
+/// Whether a variable is read as a setting.
 pub(super) fn is_variable(name: &str) -> bool {
-    KEYS.iter().any(|key| key.flat == Some(name))
+    name.starts_with("QUORATE__")
+        || KEYS.iter().any(|key| key.flat == Some(name))
         || ALIASES.iter().any(|(alias, _)| *alias == name)
         || SPECIAL.contains(&name)
 }
@@ -171,17 +172,16 @@ pub(super) fn is_variable(name: &str) -> bool {
 /// with the name `cluster`.
 fn is_ours(name: &str) -> bool {
     let prefixes = ["CLUSTER_", "HA_", "FAILOVER_", "REPLICATION_", "HEALTH_", "QUORATE_"];
-    // `QUORATE__` is read as the name of an option, and the others belong to the programs.
-    let is_known = name.starts_with("QUORATE__")
-        || [
-            "QUORATE_LOG",
-            "QUORATE_API",
-            "QUORATE_CA",
-            "QUORATE_TOKEN",
-            "QUORATE_LOCK_TOKEN",
-            "QUORATE_COMMAND_PID",
-        ]
-        .contains(&name);
+    // These belong to the programs.
+    let is_known = [
+        "QUORATE_LOG",
+        "QUORATE_API",
+        "QUORATE_CA",
+        "QUORATE_TOKEN",
+        "QUORATE_LOCK_TOKEN",
+        "QUORATE_COMMAND_PID",
+    ]
+    .contains(&name);
     !is_known
         && prefixes.iter().any(|prefix| name.starts_with(prefix))
         && !is_variable(name)

@@ -1,8 +1,8 @@
 """Runs a node beside the workers of gunicorn or Celery, until SIGTERM or Ctrl-C.
 
 The settings come from the environment: CLUSTER_NODE_ID, CLUSTER_ADDRESS, CLUSTER_PORT,
-CLUSTER_SEED_NODES, CLUSTER_DATA_DIR (default quorate-data/PORT), and QUORATE__SECTION__NAME for
-any other option.
+CLUSTER_SEED_NODES, CLUSTER_DATA_DIR (on loopback, quorate-data/PORT by default), and
+QUORATE__SECTION__NAME for any other option.
 """
 
 import argparse
@@ -15,7 +15,7 @@ from ._log import logger
 
 
 async def _run(api: str | None) -> None:
-    config = _settings.with_data_dir(_settings.from_environment())
+    config = _settings.WithDefaults(_settings.from_environment())
     async with Node(config=config, api=api, failover=False) as node:
         info, directory = node.info(), node.options["node.data_dir"]
         logger.info("%s listens on %s; its data is in %s", info.node_id, info.address, directory)

@@ -94,14 +94,17 @@ class ManagedNode:
         self.node._start_check(check)
         self._checks[check.name] = check
 
-    async def enable(self, default_id: str | None = None, **settings: object) -> None:
+    async def enable(
+        self, default_id: str | None = None, omits_seeds: bool = False, **settings: object
+    ) -> None:
         """Applies the settings that aren't None, and waits for a leader.
 
-        `default_id` names the node if this call starts it, and no setting does.
+        `default_id` names the node if this call starts it, and no setting does. With `omits_seeds`,
+        the program asks for a standalone cluster, unless the settings have a list of seeds.
         """
         given = {key: value for key, value in settings.items() if value is not None}
         # A change that was cancelled halfway could leave failover stopped.
-        await asyncio.shield(self._enable(given, default_id))
+        await asyncio.shield(self._enable(given, default_id, omits_seeds))
 
     async def as_primary(self, work: Work) -> None:
         """Offers `work` again whenever new settings have ended the offer."""
@@ -151,13 +154,16 @@ class ManagedNode:
             self._enabled = {}
             self._warned.clear()
 
-    async def _enable(self, settings: dict[str, Any], default_id: str | None) -> None:
+    async def _enable(
+        self, settings: dict[str, Any], default_id: str | None, omits_seeds: bool
+    ) -> None:
         async with self._changing.take():
             self._enter_loop()
             config = self.user_config()
             if default_id and self._running is None and "CLUSTER_NODE_ID" not in config:
                 settings["CLUSTER_NODE_ID"] = default_id
-            await self._apply(_build(config, self._enabled | settings))
+            is_standalone = omits_seeds and not _settings.names_seeds(config)
+            await self._apply(_build(config, self._enabled | settings, is_standalone))
             self._enabled |= settings
             if "FAILOVER_ENABLED" in self._enabled or "FAILOVER_ROLE" in config:
                 self._offer_role(delay=0)
@@ -293,9 +299,9 @@ def _awaits_release(node: Node, election: float) -> bool:
         return False  # The node is closed.
 
 
-def _build(given: dict[str, Any], enabled: dict[str, Any]) -> Node:
+def _build(given: dict[str, Any], enabled: dict[str, Any], is_standalone: bool) -> Node:
     """A node that has not started. It doesn't warn of settings that a later call will use."""
-    config = _settings.with_data_dir(_presets.without_implied(given) | enabled)
+    config = _settings.WithDefaults(_presets.without_implied(given) | enabled, is_standalone)
     # As an option, so that an argument of `enable` never counts as implied by the preset.
     preset = {"ha.preset": config.pop("HA_PRESET", None)}
     options = Node(config=config, options=preset, failover=False).options

@@ -204,7 +204,12 @@ class Node:
 @final
 class Config:
     def __new__(
-        cls, variables: Sequence[tuple[str, str]], flags: Sequence[tuple[str, str]], failover: bool
+        cls,
+        variables: Sequence[tuple[str, str]],
+        flags: Sequence[tuple[str, str]],
+        failover: bool,
+        data_dir: str | None,
+        is_standalone: bool,
     ) -> Self: ...
     def options(self) -> list[tuple[str, str]]: ...
     def changed_secrets(self, other: Config) -> list[str]: ...

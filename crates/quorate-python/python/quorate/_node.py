@@ -25,6 +25,11 @@ _PARAMETERS = {
     "cluster.seeds": "seeds",
     "cluster.zone": "zone",
     "api.address": "api",
+    # What a node beyond loopback may be told to set, and has no parameter for.
+    **{
+        name: f'options["{name}"]'
+        for name in ("cluster.name", "cluster.min_nodes", "cluster.insecure", "cluster.advertise")
+    },
 }
 _ONE_NODE = (
     ". A node runs in one process only: with several workers, run `python -m quorate` beside them"
@@ -35,9 +40,10 @@ _ONE_NODE = (
 class Node(Client):
     """A member of the cluster. It runs from `async with` until the end of that block.
 
-    `bind` is its cluster port, and `seeds` are those of all nodes; without seeds it forms a cluster
-    of its own. `zone` is its failure domain, and `api` serves the dashboard and metrics. `config`
-    takes short settings such as CLUSTER_PORT, and `options` takes any option by its full name.
+    `bind` is its cluster port, and `seeds` are those of all nodes; without seeds, a node on
+    loopback forms a cluster of its own. `zone` is its failure domain, and `api` serves the
+    dashboard and metrics. `config` takes short settings such as CLUSTER_PORT, and `options` takes
+    any option by its full name.
 
     `timeout` limits each read and write. If an event loop is blocked for `max_stall`, the node
     gives up that loop's locks, jobs and role. `failover=False` turns failover off unless the
@@ -67,10 +73,9 @@ class Node(Client):
         flags += _settings.pairs("", {**named, "seeds": _arguments.addresses("seeds", seeds)})
         flags += _settings.pairs("", {"zone": zone})
         # Errors name each option in the way that the caller uses.
-        short = {option: variable for variable, option in _native.variables() if option}
-        self._names = _PARAMETERS if config is None else short
+        self._names = _PARAMETERS if config is None else _settings.variable_names()
         try:
-            built = _native.Config(_settings.variables(config or {}), flags, failover)
+            built = _settings.build({} if config is None else config, flags, failover)
         except ConfigError as error:
             raise ConfigError(_settings.renamed(str(error), self._names)) from None
         #: The value of every option by its full name. Secrets are hidden.

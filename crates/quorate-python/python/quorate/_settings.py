@@ -2,6 +2,7 @@
 
 import contextlib
 import difflib
+import functools
 import os
 import re
 from collections.abc import Mapping
@@ -14,6 +15,22 @@ from ._errors import ConfigError
 _LONG = "QUORATE__"
 _TRUTH = dict.fromkeys(("true", "yes", "on", "1"), True)
 _TRUTH |= dict.fromkeys(("false", "no", "off", "0"), False)
+
+
+class WithDefaults(dict[str, Any]):
+    """The settings of the managers or of `python -m quorate`, with what those assume besides."""
+
+    def __init__(self, config: Mapping[str, Any], is_standalone: bool = False) -> None:
+        super().__init__(config)
+        #: Whether the program has asked for a cluster of this node alone.
+        self.is_standalone = is_standalone
+
+    @property
+    def data_dir(self) -> str | None:
+        """The default directory, which differs by port."""
+        if self.get("CLUSTER_EPHEMERAL"):
+            return None
+        return f"quorate-data/{self.get('CLUSTER_PORT', 7946)}"
 
 
 def pairs(name: str, settings: Mapping[str, object]) -> list[tuple[str, str]]:
@@ -33,6 +50,25 @@ def variables(config: Mapping[str, object]) -> list[tuple[str, str]]:
             raise ConfigError(f"unknown setting {key!r}: did you mean {nearest!r}?")
     needed = _presets.without_implied(config)
     return [(key, text) for key, text in found if key in needed]
+
+
+def build(
+    config: Mapping[str, object], flags: list[tuple[str, str]], failover: bool
+) -> _native.Config:
+    """Checks the settings together. `flags` override `config`."""
+    if isinstance(config, WithDefaults):
+        data_dir, is_standalone = config.data_dir, config.is_standalone
+    else:
+        data_dir, is_standalone = None, False
+    return _native.Config(variables(config), flags, failover, data_dir, is_standalone)
+
+
+@functools.cache
+def variable_names() -> dict[str, str]:
+    """The variable of each option: its short name if it has one."""
+    options = (name for name, _ in build({}, [], failover=False).options())
+    long = {name: _LONG + name.upper().replace(".", "__") for name in options}
+    return long | {option: variable for variable, option in _native.variables() if option}
 
 
 def renamed(message: str, names: Mapping[str, str]) -> str:
@@ -59,11 +95,10 @@ def from_environment() -> dict[str, Any]:
     return config
 
 
-def with_data_dir(config: Mapping[str, Any]) -> dict[str, Any]:
-    """Adds the default directory, which differs by port."""
-    if config.get("CLUSTER_EPHEMERAL"):
-        return dict(config)
-    return {"CLUSTER_DATA_DIR": f"quorate-data/{config.get('CLUSTER_PORT', 7946)}", **config}
+def names_seeds(config: Mapping[str, object]) -> bool:
+    """Whether `config` has a list of seeds, even an empty one."""
+    keys = ("CLUSTER_SEED_NODES", "CLUSTER_SEEDS", f"{_LONG}CLUSTER__SEEDS")
+    return any(config.get(key) is not None for key in keys)
 
 
 def _bare(text: str) -> str:

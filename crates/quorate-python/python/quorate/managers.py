@@ -73,8 +73,12 @@ class ClusterManager(_Manager):
     async def enable(
         self, address: str | None = None, port: int | None = None, seed_nodes: Any = None
     ) -> None:
+        """Without `seed_nodes`, here or in the settings, this node is a cluster of its own."""
         await _shared.enable(
-            CLUSTER_ADDRESS=address, CLUSTER_PORT=port, CLUSTER_SEED_NODES=seed_nodes or None
+            omits_seeds=seed_nodes is None,
+            CLUSTER_ADDRESS=address,
+            CLUSTER_PORT=port,
+            CLUSTER_SEED_NODES=seed_nodes or None,
         )
 
     async def get_cluster_info(self) -> dict[str, Any]:

@@ -1,8 +1,13 @@
 //! Builds the configuration of a node, and starts it.
 
+use std::path::PathBuf;
+
 use pyo3::prelude::*;
 use quorate::ConfigError;
-use quorate::internal::{api_options, claim_drain_grace, set_api_served};
+use quorate::internal::{
+    ProgramDefaults, api_options, check_data_dir, claim_drain_grace, set_api_served,
+    with_program_defaults,
+};
 
 use crate::bridge::call::Call;
 use crate::bridge::value::{Raise, Value};
@@ -17,9 +22,18 @@ pub(crate) struct Config(pub(crate) quorate::Config);
 #[pymethods]
 impl Config {
     /// `flags` override `variables`. With `failover`, failover is on unless they rule it out.
+    /// The last two arguments are the [`ProgramDefaults`].
     #[new]
-    fn new(variables: Pairs, flags: Pairs, failover: bool) -> Result<Self, Raise> {
-        let mut builder = quorate::Config::builder().enable_state().environment(variables);
+    fn new(
+        variables: Pairs,
+        flags: Pairs,
+        failover: bool,
+        data_dir: Option<PathBuf>,
+        is_standalone: bool,
+    ) -> Result<Self, Raise> {
+        let builder = quorate::Config::builder().enable_state().environment(variables);
+        let mut builder =
+            with_program_defaults(builder, ProgramDefaults { data_dir, is_standalone });
         for (name, text) in &flags {
             builder = builder.flag(name, text);
         }
@@ -38,6 +52,7 @@ impl Config {
             let text = "store.uses has no effect in Python: remove it, or run quorated and connect to that";
             return Err(Raise("ConfigError", text.to_owned()));
         }
+        check_data_dir(&config).map_err(|error| invalid(&error))?;
         Ok(Self(config))
     }
 

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate::internal::accept_cluster_name;
 use quorate::{
     ClusterId, Config, Configuration, Node, NodeBuilder, NodeId, StartError, StorageConfig,
 };
@@ -106,6 +107,8 @@ impl<S> Me<S> {
     fn place(&self, config: &mut Config, id: NodeId) {
         config.node.id = Some(id);
         config.node.data_dir = None;
+        // Each run has a network of its own.
+        accept_cluster_name(config);
         let cluster = &mut config.cluster;
         cluster.address = address(self.setting.seat);
         cluster.port = PORT;

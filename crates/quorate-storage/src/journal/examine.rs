@@ -36,6 +36,12 @@ impl Journal {
     }
 }
 
+/// Whether a file with this name is a part of a journal.
+#[must_use]
+pub fn is_journal_file(name: &str) -> bool {
+    Name::parse(name).is_some()
+}
+
 /// How many bytes of segments and snapshots opening the journal on `disk` has to read, at most.
 pub fn journal_bytes_on(disk: &mut dyn Disk) -> io::Result<u64> {
     let mut bytes = 0;

@@ -32,6 +32,7 @@ fn config(me: &Actor, name: &str, port: u16) -> ConfigBuilder {
         .node_id(format!("{name}{}", me.index()))
         .flag("bind", &address(me.index(), port))
         .insecure()
+        .cluster_name("quorate")
         .flag("storage.segment_bytes", "65536")
         .enable_state()
 }

@@ -25,6 +25,7 @@ async fn start(
         .node_id(format!("n{}", me.index()))
         .bind(format!("10.0.0.{}:{port}", me.index() + 1).parse()?)
         .insecure()
+        .cluster_name("quorate")
         .flag("storage.segment_bytes", "65536")
         .enable_state();
     let config = if min_nodes == 3 { config } else { config.min_nodes(min_nodes) };
@@ -98,6 +99,7 @@ fn a_witness_that_starts_first_does_not_take_the_right_to_bootstrap() {
                     .node_id("w")
                     .bind("10.0.0.3:7001".parse()?)
                     .insecure()
+                    .cluster_name("quorate")
                     .flag("store.uses", "peers")
                     .flag("cluster.witness", "true")
                     .flag("storage.segment_bytes", "65536")

@@ -292,7 +292,8 @@ fn a_missing_line_is_named() {
     for (name, is_valid, check) in [
         ("CLUSTER_INSECURE", false, &["--check-config"][..]),
         ("CLUSTER_ADDRESS", false, &["--check-config"]),
-        ("CLUSTER_SEED_NODES", true, &["--check-config"]),
+        ("QUORATE__CLUSTER__NAME", false, &["--check-config"]),
+        ("CLUSTER_SEED_NODES", false, &["--check-config"]),
         ("CLUSTER_DATA_DIR", false, &[]),
     ] {
         let (succeeded, error) = run(&without(name), check);

@@ -78,7 +78,7 @@ const FAULTS: [(&str, [Says; 3]); 9] = [
 impl Machines {
     fn start(&self, n: usize, directory: &Path) -> Daemon {
         let flags = format!(
-            "--node-id n{n} --bind 10.0.0.{n}:7946 --insecure-cluster --preset wan \
+            "--node-id n{n} --bind 10.0.0.{n}:7946 --insecure-cluster --cluster-name shop --preset wan \
              --seeds 10.0.0.1,10.0.0.2,10.0.0.3 --data-dir"
         );
         let mut arguments = self.on(n, &binary(), &flags);

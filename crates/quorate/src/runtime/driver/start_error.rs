@@ -22,7 +22,7 @@ pub enum StartError {
     /// Neither the shared state nor the cluster is enabled.
     #[error("nothing is enabled: set state.enabled or cluster.enabled")]
     NothingEnabled,
-    /// The configuration was changed after it was built, and is no longer consistent.
+    /// The configuration lacks something that this node needs, or was changed after it was built.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The published tags of this node are too long.

@@ -66,7 +66,7 @@ impl Site {
         let line = format!(
             "exec {} --config quorate.toml --node-id n{n} --data-dir n{n} --role {role} --bind {SUBNET}.{n}:7946 \
              --seeds {SUBNET}.1,{SUBNET}.2,{SUBNET}.3 --insecure-cluster --api-bind 0.0.0.0:8080 --insecure-api \
-             --api-advertise {SUBNET}.{n}:8080",
+             --api-advertise {SUBNET}.{n}:8080 --cluster-name shop",
             binary().display()
         );
         self.nodes[n - 1] = Some(self.spawn(n, &format!("n{n}.log"), &line));

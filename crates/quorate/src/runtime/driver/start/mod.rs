@@ -8,6 +8,7 @@ mod gossip_tags;
 mod identity;
 mod lease_timing_change;
 pub(crate) mod memory_limit;
+pub(crate) mod new_node;
 mod preflight;
 pub(crate) mod reconfigure;
 mod replay;

@@ -1,18 +1,20 @@
-//! The checks that a node passes before it touches its disk or the network.
+//! The checks that a node passes before it writes to its disk or uses the network.
 
 use quorate_config::{Config, ConfigError, ReplicationMode};
 use quorate_machine::internal::check_start;
 use quorate_tokio::Resolver;
 
 use super::gossip_tags::gossip_tags;
+use super::new_node;
 use crate::runtime::driver::builder::NodeBuilder;
 use crate::runtime::driver::start_error::StartError;
 
 impl NodeBuilder {
-    /// The checks of [`start`](Self::start) that need no file, port or other machine. `quorated --check-config` runs them.
-    /// Returns the error with which `start` would fail.
+    /// The checks of [`start`](Self::start) that need no port or other machine, and only list the data directory.
+    /// `quorated --check-config` runs them. Returns the error with which `start` would fail.
     pub fn check(&self) -> Result<(), StartError> {
         let Self { config, parts, .. } = self;
+        new_node::check(config, parts)?;
         parts.check(config)?;
         if !config.cluster_enabled() {
             return Err(StartError::NothingEnabled);
