@@ -14,12 +14,13 @@ pub(crate) fn named_in(text: &str) -> String {
         text.split(|c| !is_part_of_name(c)).map(|word| word.trim_end_matches('.')).collect();
     let options = defaults.options().filter(|option| words.contains(option.name));
     let names: BTreeSet<String> = options
-        .filter_map(|ConfigOption { flag, variable, value, .. }| {
+        .map(|ConfigOption { name, flag, variable, value, .. }| {
+            let long = || format!("QUORATE__{}", name.to_ascii_uppercase().replace('.', "__"));
+            let variable = variable.map_or_else(long, str::to_owned);
             let switch = if value == "false" { "=true" } else { "" };
-            match (flag, variable) {
-                (Some(flag), Some(variable)) => Some(format!("--{flag} ({variable}{switch})")),
-                (Some(flag), None) => Some(format!("--{flag}")),
-                (None, variable) => variable.map(|variable| format!("{variable}{switch}")),
+            match flag {
+                Some(flag) => format!("--{flag} ({variable}{switch})"),
+                None => format!("{variable}{switch}"),
             }
         })
         .collect();
@@ -36,8 +37,8 @@ mod tests {
     #[test]
     fn an_error_ends_with_the_names_of_its_options() {
         let text = "cluster.join needs cluster.seeds. Set cluster.insecure, or node.idea";
-        let names =
-            "--insecure-cluster (CLUSTER_INSECURE=true), --join, --seeds (CLUSTER_SEED_NODES)";
+        let names = "--insecure-cluster (CLUSTER_INSECURE=true), --join (QUORATE__CLUSTER__JOIN=true), \
+                     --seeds (CLUSTER_SEED_NODES)";
         assert_eq!(named_in(text), format!("{text}; flags and variables: {names}"));
         assert_eq!(named_in("the disk is full"), "the disk is full");
     }
