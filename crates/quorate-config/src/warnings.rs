@@ -24,13 +24,6 @@ impl Config {
                  set cluster.min_nodes to 1 for a cluster of this node alone",
             );
         }
-        let may_create_alone = cluster.min_nodes.is_none() && cluster.seeds.is_empty();
-        if self.ephemeral.enabled && self.finds_peers() && may_create_alone {
-            note(
-                "cluster.min_nodes is not set, so this node creates an empty cluster alone if its registry is new, \
-                 even during a rollout: set it to 3, or to 1 for a single replica",
-            );
-        }
         let is_elsewhere = |seed: &String| {
             let host = seed.rsplit_once(':').map_or(seed.as_str(), |(host, _)| host);
             let is_address = seed.parse::<std::net::SocketAddr>().is_ok();

@@ -53,10 +53,12 @@ pub fn ephemeral_replace_after(config: &Config) -> Option<Duration> {
 }
 
 /// How many empty ephemeral nodes must see each other before their peer discovery lets them create a cluster.
+/// `None` if they must create none, because only the user knows whether one node is a whole installation.
 #[must_use]
-pub fn ephemeral_min_nodes(config: &Config) -> u32 {
+pub fn ephemeral_min_nodes(config: &Config) -> Option<u32> {
     // A node with seeds may be the first one of a rollout that adds the discovery.
-    config.cluster.min_nodes.unwrap_or(if config.cluster.seeds.is_empty() { 1 } else { 3 })
+    let beside_seeds = (!config.cluster.seeds.is_empty()).then_some(3);
+    config.cluster.min_nodes.or(beside_seeds)
 }
 
 /// The data directory of an ephemeral node that has no other.

@@ -133,20 +133,6 @@ fn a_first_pod_that_dies_does_not_use_up_the_registry() {
 }
 
 #[test]
-fn a_single_replica_without_min_nodes_starts_with_a_warning() {
-    let notes = play((1, 10), &[], |me| async move {
-        let builder =
-            on_new_disk(config(&me, "pod", 7001).ephemeral().cluster_name(me.index().to_string()))?;
-        let node = builder.peers(registry()).start().await?;
-        assert!(node.config().notes().concat().contains("cluster.min_nodes is not set"));
-        write(&node, "new").await?;
-        note(&me, "written");
-        Ok(())
-    });
-    assert_eq!(notes.all("written").len(), 3, "{notes:?}");
-}
-
-#[test]
 fn a_rollout_from_seeds_to_a_registry_stalls() {
     let notes = play((1, 60), &[], |me| async move {
         let _old = install_with_seeds(&me, pod(&me, "old", 7001)).await?;

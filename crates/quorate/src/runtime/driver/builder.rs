@@ -194,7 +194,7 @@ impl<S> NodeBuilder<S> {
     ///
     /// Without seeds, only the node that the source [allows](PeerSource::may_create) bootstraps the cluster, together
     /// with `min_nodes` nodes (3 by default). With seeds, the seeds bootstrap it as usual. Ephemeral nodes create it once
-    /// `min_nodes` of them see each other, and no seed knows another cluster.
+    /// `min_nodes` of them see each other, and no seed knows another cluster. Without seeds, they need that option.
     pub fn peers(mut self, source: impl PeerSource + 'static) -> Self {
         self.parts.peers = Some(Part(Box::new(source)));
         if !self.config.store.uses.contains(&StoreUse::Peers) {

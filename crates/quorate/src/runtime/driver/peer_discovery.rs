@@ -340,9 +340,15 @@ impl<'a> Poller<'a> {
                  To join it, add its nodes to `cluster.seeds` for one rollout."
             )));
         }
+        let Some(needed) = ephemeral_min_nodes(&self.inner.config) else {
+            return Ok(Some(
+                "The registry names no cluster, and this node creates none because `cluster.min_nodes` is not set. \
+                 In a new installation, set it to 3, or to 1 for a single replica."
+                    .to_owned(),
+            ));
+        };
         let found = survey.empty_voters();
-        let needed = ephemeral_min_nodes(&self.inner.config) as usize;
-        Ok((found < needed).then(|| {
+        Ok((found < needed as usize).then(|| {
             format!(
                 "A new cluster needs {needed} nodes (`cluster.min_nodes`), and this node sees {found}. In a new \
                  installation, start the others. If a cluster is already running, add its nodes to \

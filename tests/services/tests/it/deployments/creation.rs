@@ -24,6 +24,25 @@ fn pods_with_seeds_create_no_cluster_without_init() {
 }
 
 #[test]
+fn a_pod_with_a_new_registry_creates_a_cluster_only_if_min_nodes_is_set() {
+    let notes = play((1, 20), &[], |me| async move {
+        let config = config(&me, "pod", 7001).ephemeral().cluster_name(me.index().to_string());
+        let config = if me.index() == 0 { config.min_nodes(1) } else { config };
+        let node = on_new_disk(config)?.peers(registry()).start().await?;
+        at(15_000).await;
+        if node.status().cluster.is_some() {
+            note(&me, "created");
+        } else {
+            let summary = format!("{:?}", node.summary().await);
+            assert!(summary.contains("`cluster.min_nodes` is not set"), "{summary}");
+            note(&me, "refused");
+        }
+        Ok(())
+    });
+    assert_eq!([notes.all("created").len(), notes.all("refused").len()], [1, 2], "{notes:?}");
+}
+
+#[test]
 fn pods_that_were_connected_before_init_learn_the_cluster_id_within_seconds() {
     let registry = registry();
     let notes = play((1, 10), &[], move |me| {
