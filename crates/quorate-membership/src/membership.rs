@@ -167,6 +167,12 @@ impl Membership {
         self.seeds.seeds(&self.node.names)
     }
 
+    /// A name in the seed list that stands for several nodes: it has more than one IPv4 or IPv6 address.
+    #[must_use]
+    pub fn ambiguous_seed(&self) -> Option<&str> {
+        self.seeds.ambiguous(&self.node.names)
+    }
+
     /// The addresses of the seed list at which a node of another cluster has answered recently.
     pub fn foreign_seeds(&self) -> impl Iterator<Item = SocketAddr> {
         self.seeds.foreign(self.node.now())

@@ -32,6 +32,9 @@ pub struct Discovery {
     /// For each address of the seed list, the node that answers there. This node appears where it
     /// is listed.
     pub seeds: Vec<Option<NodeId>>,
+    /// A seed name that stands for several nodes. DNS may give each node another part of them, so the majorities
+    /// of two nodes need not overlap.
+    pub ambiguous_seed: Option<String>,
     /// A cluster of this name, if any node is known to belong to one. That node may be gone.
     pub cluster: Option<ClusterId>,
 }

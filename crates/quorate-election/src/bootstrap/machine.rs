@@ -139,6 +139,9 @@ impl Bootstrap {
         if let Some(cluster) = self.cluster().or(self.reported_cluster) {
             return BootstrapStatus::Joining(cluster);
         }
+        if let Some(name) = self.ambiguous_seed() {
+            return BootstrapStatus::AmbiguousSeed(name.to_owned());
+        }
         if let Some(round) = &self.round {
             return BootstrapStatus::Asking(round.missing());
         }
@@ -164,6 +167,11 @@ impl Bootstrap {
     fn cluster(&self) -> Option<ClusterId> {
         let chosen = self.chosen.as_ref().map(|(_, proposal)| proposal.cluster);
         self.formed.or(chosen).or_else(|| self.gossiped_cluster())
+    }
+
+    /// The seed that keeps this node from proposing or accepting a cluster. A node that only joins counts no seeds.
+    fn ambiguous_seed(&self) -> Option<&str> {
+        self.discovery.ambiguous_seed.as_deref().filter(|_| self.config.min_nodes > 1)
     }
 
     /// A cluster that gossip reports.
@@ -202,6 +210,10 @@ impl Bootstrap {
         }
         // If the report is true, this node must not help to create a second cluster.
         if self.reported_cluster.is_some() {
+            return;
+        }
+        // The proposer may have seen only one address of the same name.
+        if self.ambiguous_seed().is_some() {
             return;
         }
         if matches!(message, Message::Prepare { .. } | Message::Accept { .. }) {
@@ -333,6 +345,7 @@ impl Bootstrap {
         // A node that joins a cluster, or creates one alone, proposes nothing to other nodes.
         if self.cluster().is_some()
             || self.config.min_nodes < 2
+            || self.ambiguous_seed().is_some()
             || !self.discovery.hears_most_seeds()
         {
             return None;
@@ -549,7 +562,7 @@ impl Machine for Bootstrap {
                 self.round = None;
             }
         }
-        if self.cluster().is_some() {
+        if self.cluster().is_some() || self.ambiguous_seed().is_some() {
             self.round = None;
         }
     }

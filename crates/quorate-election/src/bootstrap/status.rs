@@ -16,6 +16,8 @@ pub enum BootstrapStatus {
     NoSeeds,
     /// This node only joins clusters, and knows of none yet.
     OnlyJoins,
+    /// This node creates no cluster, because this seed name has several addresses. It still joins one.
+    AmbiguousSeed(String),
     /// Too few addresses of the seed list answer.
     WaitingForSeeds {
         /// The number of addresses that answer.
@@ -66,6 +68,11 @@ impl fmt::Display for BootstrapStatus {
             }
             Self::OnlyJoins => f.write_str(
                 "looking for a cluster to join: a node with seeds and min_nodes = 1 creates none",
+            ),
+            Self::AmbiguousSeed(name) => write!(
+                f,
+                "creating no cluster, because the seed {name} has several addresses, and different DNS answers could \
+                 create two: list each node as a seed, or use peer discovery"
             ),
             Self::WaitingForSeeds { heard, listed } => {
                 write!(

@@ -140,7 +140,7 @@ fn discovery_of(count: usize, disk: DiskId) -> Discovery {
     Discovery {
         candidates: (0..count).map(candidate).collect(),
         seeds: (0..count).map(|index| Some(id(index))).collect(),
-        cluster: None,
+        ..Discovery::default()
     }
 }
 
@@ -171,6 +171,25 @@ fn proposer(count: usize) -> Bootstrap {
     let asked = drive(&mut bootstrap, Instant::from_millis(1_000));
     assert!(asked.iter().any(|(_, message)| matches!(message, BootstrapMessage::Prepare { .. })));
     bootstrap
+}
+
+#[test]
+fn a_node_with_an_ambiguous_seed_neither_proposes_nor_accepts() {
+    let ambiguous_seed = Some("all:1".to_owned());
+    let discovery = Discovery { ambiguous_seed, ..discovery_of(2, DiskId(1)) };
+    let mut bootstrap = fresh(0, &discovery);
+    let mut out = Outbox::new();
+    bootstrap.wake(Instant::from_millis(5_000), &mut out);
+    let ballot = BootstrapBallot { round: 9, priority: 100, proposer: Some(id(1)) };
+    let message = BootstrapMessage::Prepare { ballot };
+    let received = BootstrapInput::Received { from: id(1), message };
+    bootstrap.handle(Instant::from_millis(5_001), received, &mut out);
+    assert_eq!(out.as_slice(), []);
+
+    let mut begun = proposer(2);
+    begun.handle(Instant::from_millis(1_001), BootstrapInput::Saw(discovery), &mut out);
+    begun.wake(Instant::from_millis(2_000), &mut out);
+    assert_eq!(out.as_slice(), [], "a round that has begun ends");
 }
 
 /// Seed lists may change. A node that hears of the old cluster must not create a new one.

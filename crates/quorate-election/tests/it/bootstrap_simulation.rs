@@ -133,6 +133,7 @@ impl BootstrapSimulation {
         let discovery = Discovery {
             candidates: seen.iter().filter(|it| cluster_of(it).is_none()).map(candidate).collect(),
             seeds: self.seeds.iter().map(|it| seen.contains(it).then(|| node_id(*it))).collect(),
+            ambiguous_seed: None,
             cluster: seen.iter().find_map(cluster_of).or(self.nodes[node].gossiped_cluster),
         };
         self.input(node, Input::Saw(discovery));

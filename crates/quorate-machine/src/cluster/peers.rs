@@ -290,7 +290,8 @@ impl Peers {
             Some(value) => vec![(value == MAY_CREATE).then(|| raft.me().clone())],
             None => self.membership.seeds().into_iter().map(|seed| seed.node).collect(),
         };
-        let mut discovery = Discovery { seeds, ..Discovery::default() };
+        let ambiguous_seed = self.membership.ambiguous_seed().map(str::to_owned);
+        let mut discovery = Discovery { seeds, ambiguous_seed, ..Discovery::default() };
         if raft.cluster().is_none() && self.has_configuration() {
             return discovery;
         }

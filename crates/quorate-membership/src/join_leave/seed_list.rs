@@ -210,6 +210,15 @@ impl SeedList {
         !lists(&node.config().address) && (contains(&from) || theirs.is_some_and(lists))
     }
 
+    /// A name with more than one address of the same family.
+    pub(crate) fn ambiguous(&self, names: &Names) -> Option<&str> {
+        self.names.iter().map(String::as_str).find(|name| {
+            let addresses = names.addresses(name);
+            let ipv4 = addresses.iter().filter(|address| address.is_ipv4()).count();
+            ipv4 > 1 || addresses.len() - ipv4 > 1
+        })
+    }
+
     /// One item for each address, and one for each name without an address.
     pub(crate) fn seeds(&self, names: &Names) -> Vec<Seed> {
         let found = self.addresses.iter().map(|(address, seed)| Seed {

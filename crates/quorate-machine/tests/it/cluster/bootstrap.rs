@@ -127,6 +127,26 @@ fn a_bootstrap_interrupted_by_a_crash_is_completed() {
     assert!(node.effects.iter().any(tells), "{:?}", node.effects);
 }
 
+#[test]
+fn a_seed_name_may_have_one_address_of_each_family() {
+    const NAME: &str = "shop.invalid:7946";
+    for (addresses, is_refused) in [
+        (&[B][..], false),
+        (&[B, "[fd00::2]:7946"], false),
+        (&[A, B], true),
+        (&[B, "[fd00::1]:7946", "[fd00::2]:7946"], true),
+    ] {
+        // An address counts for the name even if the list has it too.
+        let mut node = TestNode::without_cluster(2, &[A, NAME], &Recovered::default());
+        node.run_until(node.now + Duration::from_millis(50), false);
+        let resolved = addresses.iter().map(|address| address.parse().unwrap()).collect();
+        node.handle(NodeInput::Resolved { name: NAME.to_owned(), addresses: resolved });
+        let status = node.node.status().bootstrap;
+        let refusal = BootstrapStatus::AmbiguousSeed(NAME.to_owned());
+        assert_eq!(status == refusal, is_refused, "{addresses:?}: {status}");
+    }
+}
+
 /// No leader exists yet, so nothing that happens to a member later can delay the format.
 #[test]
 fn x23_a_new_log_starts_in_the_newest_format_that_all_first_members_read() {

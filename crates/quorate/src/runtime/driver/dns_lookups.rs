@@ -15,7 +15,6 @@ use crate::runtime::inner::Inner;
 pub(super) struct Lookups {
     /// Names without an address at their last lookup.
     unresolved: BTreeSet<String>,
-    has_warned_of_seed: bool,
 }
 
 /// Looks up a name. The node asks again if there is no address.
@@ -28,21 +27,6 @@ pub(super) async fn resolve(
     let addresses = match resolver.resolve(&name).await {
         Ok(addresses) => {
             lookups.lock().unresolved.remove(&name);
-            let cluster = &inner.config.cluster;
-            let may_create = !cluster.join
-                && !inner.config.ephemeral.enabled
-                && inner.published.status().cluster.is_none();
-            if may_create
-                && addresses.len() > 1
-                && cluster.seeds.contains(&name)
-                && !std::mem::replace(&mut lookups.lock().has_warned_of_seed, true)
-            {
-                tracing::warn!(
-                    %name,
-                    "each address of this name counts as a seed, so nodes that get different DNS answers could \
-                     create two clusters. List each node in `cluster.seeds`, or use peer discovery"
-                );
-            }
             addresses
         }
         Err(error) => {

@@ -33,7 +33,7 @@ fn a_pod_with_a_new_registry_creates_a_cluster_only_if_min_nodes_is_set() {
         if node.status().cluster.is_some() {
             note(&me, "created");
         } else {
-            let summary = format!("{:?}", node.summary().await);
+            let summary = node.cluster().verdict().await.next.join(" ");
             assert!(summary.contains("`cluster.min_nodes` is not set"), "{summary}");
             note(&me, "refused");
         }
