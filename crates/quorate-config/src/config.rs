@@ -97,6 +97,7 @@ impl Config {
         mut layers: Layers,
         program_defaults: ProgramDefaults,
     ) -> Result<Self, ConfigError> {
+        layers.check_secrets()?;
         layers.add_implied()?;
         let cluster_port = ClusterConfig::default().port;
         let api_port = ApiConfig::default().port;

@@ -4,6 +4,8 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use crate::sources::layers::Origin;
+
 /// Why a configuration is invalid; the text names the fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -102,6 +104,14 @@ pub enum ConfigError {
     SecretNoText {
         /// The option.
         key: &'static str,
+    },
+    /// A secret is empty, which usually means that it could not be fetched.
+    #[error("{key} is empty (set in the {origin}): give it a value, or remove the setting")]
+    EmptySecret {
+        /// The option.
+        key: &'static str,
+        /// Where it was set.
+        origin: Origin,
     },
     /// The keys are configured twice.
     #[error("cluster.keyring and cluster.keyring_file are both set: keep the keys in one of them")]

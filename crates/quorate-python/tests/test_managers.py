@@ -307,6 +307,10 @@ class Managers(Case):
         environment = {"QUORATE__HEALTH__CHECKS": "db=exec:test -d '/'", "CLUSTER_NODE_ID": "'a'"}
         await self.succeeds(await self.start(body, **environment))
 
+    async def test_an_empty_secret_is_refused(self):
+        program = await self.start("await state.enable()", QUORATE__API__TOKEN="")
+        self.assertRegex((await program.exit())[2], "ConfigError: api.token is empty")
+
     async def test_two_empty_lists_of_seeds_are_refused(self):
         program = await self.start("load_user_config()", CLUSTER_SEED_NODES="", CLUSTER_SEEDS="")
         self.assertRegex((await program.exit())[2], "ConfigError.*seeds")

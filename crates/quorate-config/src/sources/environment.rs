@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use quorate_core::bare;
 
+use super::empty_secrets::gives_secret;
 use super::layers::{Layers, Origin};
 use crate::error::ConfigError;
-use crate::option_table::{ALIASES, KEYS, SPECIAL, find};
+use crate::option_table::{ALIASES, KEYS, Key, SPECIAL, find};
 use crate::suggestions::{nearest_long_variable, nearest_variable, option_of};
 
 impl Layers {
@@ -124,16 +125,10 @@ impl Layers {
         text: &str,
         origin: Origin,
     ) -> Result<(), ConfigError> {
-        // Without seeds each node would be a cluster of its own, so that option refuses an empty value.
-        if bare(text).is_empty() && find(name).is_some() && !name.ends_with("seeds") {
-            if name == "api.token" {
-                tracing::warn!(
-                    "{variable} is empty, and counts as not set: unless api.token is set elsewhere, the API \
-                     needs no authentication"
-                );
-            } else {
-                tracing::info!(variable, "this variable is empty, and counts as not set");
-            }
+        // Without its seeds or a secret, a node would be alone or unprotected, so these refuse an empty value.
+        let may_be_empty = |key: &Key| !key.name.ends_with("seeds") && !gives_secret(key);
+        if bare(text).is_empty() && find(name).is_some_and(may_be_empty) {
+            tracing::info!(variable, "this variable is empty, and counts as not set");
             return Ok(());
         }
         self.set_text(name, text, origin)
@@ -232,11 +227,9 @@ mod tests {
 
     #[test]
     fn an_empty_variable_counts_as_not_set() {
-        for (variable, name) in [
-            ("QUORATE__STATE__ENABLED", "state.enabled"),
-            ("QUORATE__API__TOKEN", "api.token"),
-            ("CLUSTER_PORT", "cluster.port"),
-        ] {
+        for (variable, name) in
+            [("QUORATE__STATE__ENABLED", "state.enabled"), ("CLUSTER_PORT", "cluster.port")]
+        {
             assert_eq!(value(name, "", &[(variable, "")]), value(name, "", &[]), "{variable}");
         }
         let implied = [("REPLICATION_ENABLED", "true"), ("DISTRIBUTED_STATE_ENABLED", "")];

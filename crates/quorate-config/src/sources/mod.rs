@@ -1,6 +1,7 @@
 //! Reads settings from files, environment variables, flags and presets, and merges them by precedence into
 //! [`Layers`](layers::Layers). The values are still untyped here.
 
+mod empty_secrets;
 mod environment;
 pub(crate) mod file;
 mod flags;

@@ -43,6 +43,10 @@ pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
             if parts.is_empty() && key.name.ends_with("seeds") {
                 return Err(wrong("host:port of other nodes, or leave the option out"));
             }
+            if parts.is_empty() && key.shape == Shape::Secrets {
+                // One empty secret, which is refused if it takes effect.
+                return Ok(Value::Array(vec![Value::String(String::new())]));
+            }
             Value::Array(parts)
         }
         // A TOML array, as in a file.

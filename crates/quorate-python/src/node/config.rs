@@ -121,6 +121,7 @@ pub(crate) fn check_environment(variables: Pairs) -> Result<(), Raise> {
         Err(
             error @ (ConfigError::UnknownKey { .. }
             | ConfigError::WrongValue { .. }
+            | ConfigError::EmptySecret { .. }
             | ConfigError::Syntax(_)),
         ) => Err(invalid(&error)),
         // The program may still add what is missing.
