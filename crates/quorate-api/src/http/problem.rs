@@ -170,6 +170,13 @@ impl Problem {
         Self::failed(app, (403, "forbidden", "refused for web pages"), detail)
     }
 
+    /// The request was sent to a name that an API without a token doesn't answer to. Nothing was changed.
+    pub(crate) fn foreign_host(app: &dyn Responder) -> Self {
+        let detail = "without a token, `Host` must be an IP address, localhost or `api.advertise`: use one of \
+                      those, or set `api.token` or `api.insecure`";
+        Self::failed(app, (403, "forbidden", "refused for this host name"), detail.to_owned())
+    }
+
     /// The client did not send the whole body in time. Nothing was changed.
     pub(crate) fn body_late(app: &dyn Responder, waited: Duration) -> Self {
         let detail = format!("the body did not arrive within {waited:?}");

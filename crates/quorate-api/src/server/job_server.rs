@@ -106,15 +106,18 @@ struct JobApi {
 struct JobApp {
     store: Arc<dyn LockService>,
     config: ApiConfig,
+    client_token: Option<Secret>,
     metrics: JobPage,
     memory: MemoryBudget,
 }
 
 impl JobApi {
     fn new(store: Arc<dyn LockService>, config: &Config) -> Self {
+        let client_token = config.cluster.client_token.clone();
         let metrics = JobPage::start(Arc::clone(&store));
         let memory = MemoryBudget::new(request_bytes_max(config));
-        let app = Arc::new(JobApp { store, config: config.api.clone(), metrics, memory });
+        let app =
+            Arc::new(JobApp { store, config: config.api.clone(), client_token, metrics, memory });
         let RouteTable { router, access } =
             job_routes().route("/metrics", Access::Operator, get(scrape));
         let routes = router
@@ -151,7 +154,7 @@ impl Responder for Arc<JobApp> {
     }
 
     fn client_token(&self) -> Option<&Secret> {
-        None
+        self.client_token.as_ref()
     }
 
     fn meta(&self) -> Meta {
