@@ -85,7 +85,7 @@ impl RawHttp {
         let length = body.len();
         let patience = "quorate-deadline-ms: 60000\r\n";
         let patience = if head.contains("quorate-deadline-ms") { "" } else { patience };
-        let first = format!("{method} {target} HTTP/1.1\r\nhost: q\r\n");
+        let first = format!("{method} {target} HTTP/1.1\r\nhost: localhost\r\n");
         let head = format!("{first}content-length: {length}\r\n{patience}{head}\r\n");
         self.send(head.as_bytes())?;
         self.send(body)

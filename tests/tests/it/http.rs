@@ -144,13 +144,13 @@ fn a_request_that_http_forbids_changes_nothing() {
         wire.receive().expect("an answer")
     };
     // RFC 9112, section 3.2.
-    for head in ["", "host: a\r\nhost: a\r\n", "host: a b\r\n"] {
+    for head in ["", "host: localhost\r\nhost: localhost\r\n", "host: a b\r\n"] {
         assert_eq!(put("1.1", head).problem(), failed(400, "bad_request"), "{head}");
     }
     // RFC 9110, sections 14.5 and 15.5.16: `curl -C` sends a part, and a proxy may compress.
-    let part = put("1.1", "host: a\r\ncontent-range: bytes 5-17/18\r\n");
+    let part = put("1.1", "host: localhost\r\ncontent-range: bytes 5-17/18\r\n");
     assert_eq!(part.problem(), failed(400, "bad_request"));
-    let encoded = put("1.1", "host: a\r\ncontent-encoding: gzip\r\n");
+    let encoded = put("1.1", "host: localhost\r\ncontent-encoding: gzip\r\n");
     assert_eq!(encoded.problem(), failed(415, "bad_request"));
     assert_eq!(encoded.header("accept-encoding"), Some("identity"));
     let absent = wire(&cluster).call("GET", "/v1/kv/k", "", b"").expect("an answer");
@@ -205,9 +205,9 @@ fn unknown_routes_are_not_reported_as_absent_keys() {
         assert_eq!(reply.problem(), failed(501, "feature_disabled"), "{method} {target}");
     }
     // The answer to HEAD has no body. Otherwise the next answer on the connection would be garbled.
-    wire.send(b"HEAD /nothing HTTP/1.1\r\nhost: q\r\n\r\n").expect("sent");
-    wire.send(b"HEAD /v1/kv/k HTTP/1.1\r\nhost: q\r\n\r\n").expect("sent");
-    wire.send(b"GET /livez HTTP/1.1\r\nhost: q\r\n\r\n").expect("sent");
+    wire.send(b"HEAD /nothing HTTP/1.1\r\nhost: localhost\r\n\r\n").expect("sent");
+    wire.send(b"HEAD /v1/kv/k HTTP/1.1\r\nhost: localhost\r\n\r\n").expect("sent");
+    wire.send(b"GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n").expect("sent");
     let mut statuses = Vec::new();
     for _ in 0..3 {
         let mut reply = wire.receive_head().expect("an answer");
@@ -278,7 +278,8 @@ fn an_oversized_body_is_refused_and_keeps_the_connection() {
         assert_eq!((reply.body == value, reply.header("quorate-version")), (true, Some("1")));
     }
     // An invalid chunk is a bad request, not an oversized body.
-    let head = b"PUT /v1/kv/k HTTP/1.1\r\nhost: q\r\ntransfer-encoding: chunked\r\n\r\nZZ\r\n";
+    let head =
+        b"PUT /v1/kv/k HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\nZZ\r\n";
     wire.send(head).expect("sent");
     let reply = wire.receive().expect("an answer");
     assert_eq!(reply.problem(), failed(400, "bad_request"));
@@ -633,8 +634,7 @@ fn requests_need_the_token_that_permits_them() {
     let large = vec![b'v'; 8 << 20];
     assert_eq!(wire.call("PUT", "/v1/kv/k", "", &large).expect("an answer").status, 401);
     // A client that asks first gets the refusal instead of `100 Continue`.
-    let head =
-        "PUT /v1/kv/k HTTP/1.1\r\nhost: q\r\ncontent-length: 9\r\nexpect: 100-continue\r\n\r\n";
+    let head = "PUT /v1/kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 9\r\nexpect: 100-continue\r\n\r\n";
     wire.send(head.as_bytes()).expect("it is sent");
     assert_eq!(wire.receive().expect("an answer").status, 401);
 }

@@ -26,6 +26,7 @@ mod processes;
 mod simulated;
 mod stable_leader;
 mod tls;
+mod tokenless_api;
 mod transactions;
 mod ttl;
 mod zones;

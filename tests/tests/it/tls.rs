@@ -17,7 +17,7 @@ const TOKEN: &str = "token-of-the-clients";
 fn configure(directory: &Path, files: &Certificates) -> Vec<String> {
     let Certificates { ca, cert, key } = files;
     let text = format!(
-        "[cluster]\nclient_token = '{TOKEN}'\ntls_ca = '{}'\ntls_cert = '{}'\ntls_key = '{}'\n",
+        "api.insecure = true\n[cluster]\nclient_token = '{TOKEN}'\ntls_ca = '{}'\ntls_cert = '{}'\ntls_key = '{}'\n",
         ca.display(),
         cert.display(),
         key.display()

@@ -109,7 +109,7 @@ impl HttpConnection {
         // Writing to a `Vec` cannot fail.
         let _ = write!(
             self.request,
-            "{line} HTTP/1.1\r\nhost: bench\r\n{headers}content-length: {}\r\n\r\n",
+            "{line} HTTP/1.1\r\nhost: localhost\r\n{headers}content-length: {}\r\n\r\n",
             body.len()
         );
         self.request.extend_from_slice(body);

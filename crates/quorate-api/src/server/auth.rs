@@ -9,14 +9,17 @@ use crate::http::responder::Responder;
 use crate::routes::access::{Access, AccessByPath};
 
 /// Returns a 401 response if the request lacks the token that it needs. If no token is configured, every request is
-/// allowed.
+/// allowed. `cluster.client_token` alone closes the API too, because it serves the data that this token protects.
 pub(super) fn refuse<B>(
     app: &dyn Responder,
     routes: &AccessByPath,
     request: &Request<B>,
 ) -> Option<Response> {
     let config = app.config();
-    config.token.as_ref()?;
+    let has_only_client_token = config.token.is_none() && app.client_token().is_some();
+    if config.token.is_none() && (!has_only_client_token || config.insecure) {
+        return None;
+    }
     let access = routes.of(request.uri());
     let is_read = request.method().is_safe();
     if access == Access::Public && is_read {
@@ -35,12 +38,16 @@ pub(super) fn refuse<B>(
         return None;
     }
     let options: Vec<&str> = accepted.map(|(option, ..)| option).collect();
-    let mut refused = Problem::unauthorised(app, &options).into_response();
+    let hint = has_only_client_token.then(|| ONLY_CLIENT_TOKEN.to_owned());
+    let mut refused = Problem::unauthorised(app, &options).with_hint(hint).into_response();
     // RFC 6750, section 3: the challenge needs a parameter.
     let challenge = HeaderValue::from_static("Bearer realm=\"quorate\"");
     refused.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
     Some(refused)
 }
+
+const ONLY_CLIENT_TOKEN: &str = "this node has `cluster.client_token` but no `api.token`: set that, or set \
+                                 `api.insecure` to serve the API without a token";
 
 /// The token in `Quorate-Token: TOKEN` or `Authorization: Bearer TOKEN`. The first leaves `Authorization` for a proxy.
 /// Comparing tokens takes constant time.

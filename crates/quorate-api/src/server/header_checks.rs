@@ -1,4 +1,7 @@
-//! Rejects requests with an invalid `Host`, cross-origin writes from browsers, and writes with a `Content-Encoding`.
+//! Rejects requests with an invalid or foreign `Host`, cross-origin writes from browsers, and writes with a
+//! `Content-Encoding`.
+
+use std::net::IpAddr;
 
 use axum::extract::Request;
 use axum::http::uri::Authority;
@@ -7,6 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
+use crate::routes::access::{Access, AccessByPath};
 
 /// Returns an error response if the request's headers are not acceptable.
 pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Option<Response> {
@@ -31,6 +35,40 @@ pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Option<Response>
         }
     }
     None
+}
+
+/// Keeps web pages from reading an API without a token by DNS rebinding, which points a name of their own site at this
+/// machine. Probes are exempt, because load balancers send any name.
+pub(super) fn refuse_foreign_host<B>(
+    app: &dyn Responder,
+    routes: &AccessByPath,
+    request: &Request<B>,
+) -> Option<Response> {
+    let config = app.config();
+    if config.token.is_some() || config.insecure {
+        return None;
+    }
+    let is_own = |host: &Authority| is_own_host(host.host(), config.advertise.as_deref());
+    // A browser always sends a valid name, and `refuse` reports an invalid one.
+    let header = request.headers().get(header::HOST);
+    let header = header.and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    if header.iter().chain(request.uri().authority()).all(is_own) {
+        return None;
+    }
+    // The only other public route is the dashboard's page.
+    let is_probe = routes.of(request.uri()) == Access::Public && request.uri().path() != "/";
+    (!is_probe).then(|| Problem::foreign_host(app).into_response())
+}
+
+/// Whether no other site can have this name. `advertise` is `host:port`, perhaps with a path.
+fn is_own_host(host: &str, advertise: Option<&str>) -> bool {
+    let is_advertised = |address: &str| {
+        let authority = address.split_once('/').map_or(address, |(authority, _)| authority);
+        Authority::try_from(authority).is_ok_and(|it| it.host().eq_ignore_ascii_case(host))
+    };
+    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || host.eq_ignore_ascii_case("localhost")
+        || advertise.is_some_and(is_advertised)
 }
 
 /// RFC 9112, section 3.2: a server must refuse a request without or with several `Host` headers.

@@ -120,7 +120,7 @@ where
     Ok((request, reserved))
 }
 
-/// Passes on a request that has the token that it needs.
+/// Passes on a request that has the token that it needs, or else a `Host` that needs none.
 pub(super) async fn authenticate<B>(
     app: &dyn Responder,
     access: &AccessByPath,
@@ -130,7 +130,9 @@ where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    if let Some(refused) = auth::refuse(app, access, &request) {
+    let refusal = auth::refuse(app, access, &request)
+        .or_else(|| header_checks::refuse_foreign_host(app, access, &request));
+    if let Some(refused) = refusal {
         // With `Expect: 100-continue` the client waits for this response, and sends no body after it.
         if !request.headers().contains_key(header::EXPECT) {
             body::discard(app, request.into_body()).await;

@@ -21,7 +21,8 @@ pub struct ApiConfig {
     /// Allow an API that is reachable from outside without encryption. Every client that reaches it
     /// can change everything.
     pub insecure: bool,
-    /// The token that every request must carry, except for probes; absent: no request needs one.
+    /// The token that every request must carry, except for probes; absent: no request needs one,
+    /// unless `cluster.client_token` is set without `insecure`.
     pub token: Option<Secret>,
     /// A second token, which permits only reads.
     pub read_token: Option<Secret>,

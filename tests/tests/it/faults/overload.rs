@@ -236,7 +236,8 @@ fn unfinished_bodies_cannot_exceed_their_memory_limit() {
         let reply = wire.call("PUT", "/v1/kv/k", "quorate-deadline-ms: 2000\r\n", body.as_bytes());
         reply.expect("an answer").status
     };
-    let head = format!("PUT /v1/kv/k HTTP/1.1\r\nhost: q\r\ncontent-length: {}\r\n\r\n", 4 << 20);
+    let head =
+        format!("PUT /v1/kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", 4 << 20);
     let unfinished = [head.as_bytes(), &[b'x'; 10_000]].concat();
     // The node has 4 MiB for request bodies.
     let mut upload = connect();
@@ -356,7 +357,8 @@ fn a_second_signal_ends_the_wait_for_clients() {
     let mut cluster = one_node_with(ClusterOptions { flags, ..Default::default() });
     let mut wire = RawHttp::connect(cluster.api_address(0)).expect("the node listens");
     wire.call("PUT", "/v1/kv/k", "", br#"{"value":"v"}"#).expect("an answer");
-    wire.send(b"PUT /v1/kv/k HTTP/1.1\r\nhost: q\r\ncontent-length: 100\r\n\r\n{").expect("sent");
+    wire.send(b"PUT /v1/kv/k HTTP/1.1\r\nhost: localhost\r\ncontent-length: 100\r\n\r\n{")
+        .expect("sent");
     // An answer on another connection shows that the server has received the incomplete request.
     let probe = cluster.client(0);
     assert!(probe.probe("/livez"));

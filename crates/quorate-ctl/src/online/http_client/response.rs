@@ -22,12 +22,14 @@ pub(super) fn accept(method: &str, mut response: Response<Body>) -> Result<Body,
             location.unwrap_or("another address")
         )));
     }
-    if status == StatusCode::UNAUTHORIZED {
-        let text = "no valid token: set QUORATE_TOKEN (--token) to the `api.token` of the node";
-        return Err(CommandError::Failed(text.to_owned()));
-    }
     let body = response.body_mut().read_to_vec().unwrap_or_default();
-    match serde_json::from_slice::<Value>(&body) {
+    let problem = serde_json::from_slice::<Value>(&body);
+    if status == StatusCode::UNAUTHORIZED {
+        let hint = problem.as_ref().ok().and_then(|problem| problem["hint"].as_str());
+        let fix = hint.unwrap_or("set QUORATE_TOKEN (--token) to the `api.token` of the node");
+        return Err(CommandError::Failed(format!("no valid token: {fix}")));
+    }
+    match problem {
         Ok(problem) if problem["code"].is_string() => Err(error_of(&problem, status)),
         // A proxy may have passed the request on before it gave up.
         _ if method != "GET" && status.is_server_error() => Err(CommandError::Unknown(format!(
