@@ -22,7 +22,7 @@ use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, AsSendBody, Body, Proxy, SendBody, Timeout};
 
 pub(crate) use self::event_stream::{Received, lines_until_silent, next_event};
-use self::proxy::is_direct;
+use self::proxy::{is_direct, is_loopback};
 pub(crate) use self::response::cut_short;
 use self::response::{accept, not_from_a_node, read_json, read_whole};
 pub(crate) use self::url::encode;
@@ -120,9 +120,28 @@ impl Api {
         self.ca.as_ref().filter(|file| !file.as_os_str().is_empty())
     }
 
+    fn token(&self) -> Option<&str> {
+        self.token.as_deref().filter(|token| !token.is_empty())
+    }
+
     /// A client for another node, with the same token and CAs.
-    pub(crate) fn at(&self, address: &str) -> Self {
+    fn at(&self, address: &str) -> Self {
         Self { api: address.to_owned(), current: Arc::default(), ..self.clone() }
+    }
+
+    /// A client for a member whose address the cluster has named; `None` if the token must not go there. If `--api`
+    /// says `http://`, that holds for the whole cluster.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn member(&self, address: &str) -> Option<Self> {
+        let is_plain = self.ca().is_none() && self.addresses().any(|it| it.starts_with("http://"));
+        let scheme = if is_plain { "http://" } else { "" };
+        let member = self.at(&format!("{scheme}{address}"));
+        member.check_addresses().is_ok().then_some(member)
+    }
+
+    /// Fails if any address is unusable, so that a mistake shows at once, and not when the first node is down.
+    pub(crate) fn check_addresses(&self) -> Result<(), CommandError> {
+        self.addresses().try_for_each(|address| self.base(address).map(drop))
     }
 
     /// Sends a GET request, and reads the response as JSON.
@@ -192,6 +211,7 @@ impl Api {
         path: &str,
         wait: Duration,
     ) -> Result<(impl Read + use<>, Self), CommandError> {
+        self.check_addresses()?;
         let mut unreachable = None;
         let mut refusal = None;
         for node in self.nodes() {
@@ -230,6 +250,7 @@ impl Api {
         wait: Duration,
         whole: Option<Duration>,
     ) -> Result<Body, CommandError> {
+        self.check_addresses()?;
         let addresses: Vec<String> = self.addresses().flat_map(with_ports).collect();
         let current = self.current.load(Ordering::Relaxed);
         let mut first_error = None;
@@ -287,7 +308,7 @@ impl Api {
         timeouts: Timeouts,
     ) -> Result<Body, CommandError> {
         let mut request = ureq::http::Request::builder();
-        if let Some(token) = self.token.as_ref().filter(|token| !token.is_empty()) {
+        if let Some(token) = self.token() {
             let header = HeaderValue::from_str(&format!("Bearer {token}")).ok();
             let wrong = "QUORATE_TOKEN (--token) contains a line break or a non-ASCII character: give only \
                          the `api.token` of the node, and choose one of ASCII letters and digits";
@@ -329,8 +350,20 @@ impl Api {
         if base.contains(":/") && !base.contains("://") {
             return Err(CommandError::Usage(format!("--api {base}: write http://HOST:PORT")));
         }
-        let scheme = if self.ca().is_some() { "https" } else { "http" };
-        Ok(if base.contains("://") { base.to_owned() } else { format!("{scheme}://{base}") })
+        if base.contains("://") {
+            return Ok(base.to_owned());
+        }
+        if self.ca().is_some() {
+            return Ok(format!("https://{base}"));
+        }
+        let url = format!("http://{base}");
+        if self.token().is_some() && !is_loopback(&url) {
+            return Err(CommandError::Usage(format!(
+                "the token would travel to {base} in clear text, so nothing was sent: use TLS with --ca FILE \
+                 (QUORATE_CA), or write the address as {url} in a network that you trust"
+            )));
+        }
+        Ok(url)
     }
 
     fn unanswered(
@@ -424,6 +457,51 @@ const RESPONSE_MAX: Duration = Duration::from_secs(600);
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn with_token(addresses: &str, ca: &str) -> Api {
+        let token = Some("a-token".to_owned());
+        let ca = Some(ca.into());
+        Api {
+            api: addresses.to_owned(),
+            token,
+            ca,
+            current: Arc::default(),
+            output: Output::default(),
+        }
+    }
+
+    #[test]
+    fn a_token_leaves_this_machine_only_over_tls_or_an_explicit_http() {
+        for (addresses, ca, is_allowed) in [
+            ("10.0.0.1:8080", "", false),
+            ("n1.invalid", "", false),
+            ("localhost:8080,10.0.0.1:8080", "", false),
+            ("localhost:8080,[::1]:8080,127.0.0.2", "", true),
+            ("http://10.0.0.1:8080", "", true),
+            ("10.0.0.1:8080", "ca.pem", true),
+        ] {
+            assert_eq!(
+                with_token(addresses, ca).check_addresses().is_ok(),
+                is_allowed,
+                "{addresses}"
+            );
+        }
+        assert!(Api { token: None, ..with_token("10.0.0.1:8080", "") }.check_addresses().is_ok());
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn other_members_are_reached_as_the_given_address_allows() {
+        for (given, ca, expected) in [
+            ("localhost:8080", "", None),
+            ("http://localhost:8080", "", Some("http://10.0.0.2:8080")),
+            ("localhost:8080", "ca.pem", Some("https://10.0.0.2:8080")),
+        ] {
+            let member = with_token(given, ca).member("10.0.0.2:8080");
+            let url = member.and_then(|member| member.base(&member.api).ok());
+            assert_eq!(url.as_deref(), expected, "{given}");
+        }
+    }
 
     #[test]
     fn an_error_names_the_proxy_without_its_password() {

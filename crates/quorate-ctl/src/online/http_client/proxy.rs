@@ -30,7 +30,7 @@ fn is_listed(uri: &Uri, list: &str) -> bool {
 }
 
 /// Whether a URL leads to this machine.
-fn is_loopback(url: &str) -> bool {
+pub(super) fn is_loopback(url: &str) -> bool {
     let url = url.parse::<Uri>().ok();
     let host = url.as_ref().and_then(Uri::host).unwrap_or_default().to_ascii_lowercase();
     match host.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| address.to_canonical()) {

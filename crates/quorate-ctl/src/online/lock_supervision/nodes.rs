@@ -20,6 +20,7 @@ pub(super) struct Nodes {
 impl Nodes {
     /// The nodes of `api`, and the others that they know.
     pub(super) fn of(api: &Api) -> Result<Self, CommandError> {
+        api.check_addresses()?;
         let mut nodes = Self { queue: api.nodes().collect(), cluster: None };
         match nodes.check_cluster(api, ANSWER_WITHIN) {
             Ok(()) => {}
@@ -31,7 +32,7 @@ impl Nodes {
         let members = known["members"].as_array().into_iter().flatten();
         let members = members.filter(|member| member["node_id"] != known["meta"]["node"]);
         let addresses = members.filter_map(|member| member["api_address"].as_str());
-        nodes.queue.extend(addresses.map(|address| api.at(address)));
+        nodes.queue.extend(addresses.filter_map(|address| api.member(address)));
         Ok(nodes)
     }
 
