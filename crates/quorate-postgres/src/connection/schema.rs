@@ -21,6 +21,7 @@ use super::session::Session;
 /// deleted.
 pub const SETUP: &str = concat!(
     include_str!("../sql/tables.sql"),
+    include_str!("../sql/privileges.sql"),
     // A plain build blocks its table, so it is only for tables of up to 1 MiB, which take milliseconds.
     "DO $$ DECLARE missing record; BEGIN FOR missing IN\n",
     include_str!("../sql/missing_indexes.sql"),
