@@ -102,6 +102,9 @@ class Program:
 
 
 class Case(unittest.IsolatedAsyncioTestCase):
+    #: A command that prepares each program's process, and then executes its arguments.
+    launcher: tuple[str, ...] = ()
+
     async def asyncSetUp(self):
         asyncio.get_running_loop().set_debug(False)
         self.directory = self.enterContext(tempfile.TemporaryDirectory())
@@ -136,7 +139,7 @@ class Case(unittest.IsolatedAsyncioTestCase):
 
     async def python(self, *arguments, **environment):
         process = await asyncio.create_subprocess_exec(
-            *[sys.executable, "-B", "-u", *arguments],
+            *[*self.launcher, sys.executable, "-B", "-u", *arguments],
             cwd=self.directory,
             env=os.environ | environment,
             start_new_session=True,

@@ -5,4 +5,6 @@ pub(crate) mod configurations;
 pub(crate) mod containers;
 pub(crate) mod ephemeral;
 pub(crate) mod monitoring;
+#[cfg(target_os = "linux")]
+mod new_nodes;
 pub(crate) mod platforms;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate::parts::{DiskId, PeerSource as _};
 use quorate_client::Client;
 
-use super::{address, config, on_new_disk, pod, registry, seeds};
+use super::{address, advice, config, on_new_disk, pod, registry, seeds};
 use crate::support::scene::{FOREVER, at, crash, note, play};
 
 #[test]
@@ -33,7 +33,7 @@ fn a_pod_with_a_new_registry_creates_a_cluster_only_if_min_nodes_is_set() {
         if node.status().cluster.is_some() {
             note(&me, "created");
         } else {
-            let summary = node.cluster().verdict().await.next.join(" ");
+            let summary = advice(&node).await;
             assert!(summary.contains("`cluster.min_nodes` is not set"), "{summary}");
             note(&me, "refused");
         }
