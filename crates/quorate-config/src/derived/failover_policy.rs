@@ -111,7 +111,7 @@ mod tests {
         for (options, error) in [
             ("stop = 'halt hunter2'", "apply to failover.command"),
             ("stop_timeout = '20s'", "apply to failover.command"),
-            ("command = 'serve hunter2'\nstop = ' '", "failover.stop must be"),
+            ("command = 'serve hunter2'\nstop = ' '", "failover.stop is empty"),
             ("command = 'serve hunter2'\nstop_timeout = 0", "above zero"),
             ("command = ['serve', 'hunter2']", "failover.command"),
             ("command = 'serve'\nstop = ['halt', 'hunter2']", "failover.stop"),

@@ -98,7 +98,7 @@ pub(crate) fn take_command(
 ) -> Result<Option<String>, ConfigError> {
     match take(tables, name) {
         None => Ok(None),
-        Some(toml::Value::String(command)) if !command.trim().is_empty() => Ok(Some(command)),
+        Some(toml::Value::String(command)) => Ok(Some(command)),
         Some(_) => Err(ConfigError::Syntax(format!(
             "failover.{name} must be a shell command, as one string"
         ))),
