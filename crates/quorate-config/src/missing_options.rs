@@ -128,7 +128,11 @@ fn missing_for_new_node(config: &Config, plugged_in: PluggedIn) -> Vec<Missing> 
     }
     let peers = missing_peers(config).filter(|_| !plugged_in.has_initial_members);
     let data_dir = missing_data_dir(config).filter(|_| !plugged_in.has_disk);
-    [missing_name(config), peers, data_dir].into_iter().flatten().collect()
+    let feature = (!config.cluster_enabled()).then(|| Missing {
+        text: "nothing is enabled: set state.enabled = true".to_owned(),
+        setters: "`.enable_state()`",
+    });
+    [missing_name(config), peers, data_dir, feature].into_iter().flatten().collect()
 }
 
 fn missing_name(config: &Config) -> Option<Missing> {
@@ -263,5 +267,7 @@ mod tests {
             assert!(in_code.contains(option) && in_code.contains(setter), "{in_code}");
             assert!(in_file.contains(option) && !in_file.contains(setter), "{in_file}");
         }
+        // Unlike the setter, the flag `bind` enables the state.
+        assert!(in_code.contains("state.enabled") && !in_file.contains("state.enabled"));
     }
 }
