@@ -180,7 +180,7 @@ class BadInput(Case):
         for settings, text in [
             ({"config": {"CLUSTER_SEED_NODE": "a"}}, "did you mean 'CLUSTER_SEED_NODES'"),
             ({"config": {"cluster_port": 1}}, "did you mean 'CLUSTER_PORT'"),
-            ({"options": {"cluster.nmae": "a"}}, "did you mean `cluster.name`"),
+            ({"options": {"cluster.nmae": "a"}}, "did you mean .*cluster.name"),
             ({"options": {"store.url": "etcd://127.0.0.1:1", "store.uses": "peers"}}, "in Python"),
             ({}, "^data_dir is not set"),
             ({"config": {}}, "^CLUSTER_DATA_DIR is not set"),

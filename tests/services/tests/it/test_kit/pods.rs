@@ -179,7 +179,8 @@ fn a_pod_has_the_name_and_the_disk_that_it_is_given() {
         };
         let (start, disk) = me.outside().call(schedule).await;
         let name = if start < 3 { "old" } else { "new" };
-        let node = me.pod(Config::builder().enable_state().build()?, name, &disk).start().await?;
+        let config = Config::builder().enable_state().min_nodes(1).build()?;
+        let node = me.pod(config, name, &disk).start().await?;
         let seen = (node.id().to_string(), node.state().get("key").await?.is_some());
         node.state().set("key", "value").await?;
         me.outside().tell(|cloud| _ = cloud.seen.insert(seen));
