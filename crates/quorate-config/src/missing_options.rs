@@ -32,6 +32,7 @@ pub fn check_new_node(config: &Config, plugged_in: PluggedIn) -> Result<(), Conf
 }
 
 /// Lets the default of `cluster.name` count as chosen, for a network that no other cluster can reach.
+#[expect(clippy::missing_panics_doc, reason = "the option exists, and takes any text")]
 pub fn accept_cluster_name(config: &mut Config) {
     let name = config.cluster.name.clone().into();
     config.layers.set("cluster.name", name, Origin::Builder).expect("the option takes any text");

@@ -20,7 +20,7 @@ pub(super) fn check(config: &Config, parts: &Parts) -> Result<(), ConfigError> {
     check_with(config, plugged_in, disk)
 }
 
-/// For the Python package, which refuses settings before it stops a running node: [`check`] without any parts.
+/// For the Python package, which refuses settings before it stops a running node: the same check, without any parts.
 pub fn check_data_dir(config: &Config) -> Result<(), ConfigError> {
     check_with(config, PluggedIn::default(), None)
 }
