@@ -59,10 +59,7 @@ impl ClusterPort {
             datagrams: true,
             messages: true,
             clients: client_access(config),
-            limits: TransportLimits {
-                clients_bytes_max: request_bytes_max(config),
-                ..TransportLimits::default()
-            },
+            limits: transport_limits(config),
             seed,
         });
         let (transport, events) = match &threads {
@@ -74,6 +71,14 @@ impl ClusterPort {
         };
         Ok(Self { events, transport, threads, credentials })
     }
+}
+
+/// Fits the queues for received messages into the node's memory. The answers to forwarded reads pass through them.
+fn transport_limits(config: &Config) -> TransportLimits {
+    let defaults = TransportLimits::default();
+    let bytes = request_bytes_max(config);
+    let events_bytes_max = defaults.events_bytes_max.min(bytes);
+    TransportLimits { clients_bytes_max: bytes, events_bytes_max, ..defaults }
 }
 
 /// Closes `transport` if a step of the start has failed, so that the port is free when the caller sees the error.
