@@ -1,5 +1,7 @@
 //! Binary keys and values as text: UTF-8 where possible, and base64 otherwise.
 
+use std::borrow::Cow;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
@@ -28,10 +30,10 @@ pub(crate) fn bytes_of(app: &App, text: String, encoding: Encoding) -> Result<By
 }
 
 /// `bytes` as text: unchanged if they are UTF-8, and as base64 otherwise.
-pub(crate) fn text_of(bytes: &[u8]) -> (String, Encoding) {
+pub(crate) fn text_of(bytes: &[u8]) -> (Cow<'_, str>, Encoding) {
     match std::str::from_utf8(bytes) {
-        Ok(text) => (text.to_owned(), Encoding::Utf8),
-        Err(_) => (STANDARD.encode(bytes), Encoding::Base64),
+        Ok(text) => (text.into(), Encoding::Utf8),
+        Err(_) => (STANDARD.encode(bytes).into(), Encoding::Base64),
     }
 }
 
@@ -47,12 +49,11 @@ fn text_size(bytes: &[u8]) -> usize {
     if std::str::from_utf8(bytes).is_err() {
         return base64_size(bytes);
     }
-    let escape = |byte: &u8| match byte {
-        b'"' | b'\\' => 1,
-        ..b' ' => "\\u0000".len() - 1,
-        _ => 0,
-    };
-    bytes.len() + bytes.iter().map(escape).sum::<usize>()
+    // A control character becomes `\u0000`, and a quote or a backslash gets a backslash.
+    let escape = |&byte: &u8| 5 * u8::from(byte < b' ') + u8::from(byte == b'"' || byte == b'\\');
+    // The sum for a chunk fits into a byte, so that the compiler can use SIMD.
+    let escapes = bytes.chunks(32).map(|chunk| usize::from(chunk.iter().map(escape).sum::<u8>()));
+    bytes.len() + escapes.sum::<usize>()
 }
 
 const fn base64_size(bytes: &[u8]) -> usize {
@@ -95,10 +96,10 @@ pub(crate) fn one_key(app: &App, text: String, encoding: KeyEncoding) -> Result<
 }
 
 /// A key as text in the requested encoding, or as base64url if it is not UTF-8.
-pub(crate) fn key_text(key: &[u8], encoding: KeyEncoding) -> (String, KeyEncoding) {
+pub(crate) fn key_text(key: &[u8], encoding: KeyEncoding) -> (Cow<'_, str>, KeyEncoding) {
     match (std::str::from_utf8(key), encoding) {
-        (Ok(text), KeyEncoding::Utf8) => (text.to_owned(), encoding),
-        _ => (URL_SAFE_NO_PAD.encode(key), KeyEncoding::Base64url),
+        (Ok(text), KeyEncoding::Utf8) => (text.into(), encoding),
+        _ => (URL_SAFE_NO_PAD.encode(key).into(), KeyEncoding::Base64url),
     }
 }
 
@@ -108,7 +109,7 @@ mod tests {
 
     #[test]
     fn the_estimate_covers_escapes_and_base64() {
-        for bytes in [&b"plain"[..], b"\0\x1f", b"\"\\", "ä€".as_bytes(), b"\xff", b"\xff\0\0\0"]
+        for bytes in [&b"plain"[..], &[0x1f; 100], b"\"\\", "ä€".as_bytes(), b"\xff", b"\xff\0\0\0"]
         {
             let quoted = serde_json::to_string(&text_of(bytes).0).unwrap();
             assert_eq!(text_size(bytes), quoted.len() - 2, "{quoted}");

@@ -120,10 +120,10 @@ impl WriteBody {
             Some(Self {
                 log_id: log_id.into(),
                 op: name,
-                key,
+                key: key.into_owned(),
                 key_encoding: (keys != KeyEncoding::Utf8).then_some(keys),
                 encoding: value.as_ref().map_or(Encoding::Utf8, |(_, encoding)| *encoding),
-                value: value.map(|(text, _)| text),
+                value: value.map(|(text, _)| text.into_owned()),
                 expected: expected.map_or_else(ExpectedBody::default, ExpectedBody::from),
                 otherwise,
                 session: tag.map(|tag| tag.session.0),
@@ -142,7 +142,11 @@ impl From<&Expected> for ExpectedBody {
             Expected::Value(value) => {
                 let (text, encoding) = text_of(value);
                 let expected_encoding = Some(encoding);
-                Self { expected: Some(Some(text)), expected_encoding, ..Self::default() }
+                Self {
+                    expected: Some(Some(text.into_owned())),
+                    expected_encoding,
+                    ..Self::default()
+                }
             }
             Expected::Revision(revision) => {
                 Self { expected_revision: Some(revision.0), ..Self::default() }

@@ -172,16 +172,16 @@ struct DeletedBody {
 }
 
 #[derive(Debug, Serialize)]
-struct SwappedBody {
+struct SwappedBody<'a> {
     swapped: bool,
-    current: Option<ItemBody>,
+    current: Option<ItemBody<'a>>,
     #[serde(flatten)]
     copies: CopiesBody,
 }
 
 #[derive(Debug, Serialize)]
-struct PageBody {
-    items: Vec<ItemBody>,
+struct PageBody<'a> {
+    items: Vec<ItemBody<'a>>,
     more: bool,
 }
 
@@ -413,7 +413,7 @@ pub(crate) async fn compare_and_swap(
     let copies = CopiesBody::of(&ran);
     match ran.reply {
         Reply::Swapped { swapped, current, revision } => {
-            let current = current.map(|item| ItemBody::of(&key, &item, key_encoding));
+            let current = current.as_ref().map(|item| ItemBody::of(&key, item, key_encoding));
             let response = ok_at(&app, revision.0, SwappedBody { swapped, current, copies });
             if swapped { Ok(response) } else { if_room(&app, response) }
         }

@@ -80,8 +80,8 @@ struct LockBody {
 impl From<&LockInfo> for LockBody {
     fn from(lock: &LockInfo) -> Self {
         Self {
-            name: text_of(&lock.name).0,
-            owner: text_of(&lock.owner).0,
+            name: text_of(&lock.name).0.into_owned(),
+            owner: text_of(&lock.owner).0.into_owned(),
             fencing_token: lock.ticket.0,
             lock_id: lock.ticket.0,
             expires_in_ms: lock.expires_in_ms,

@@ -111,7 +111,7 @@ fn data(app: &App) -> Result<Merged, Problem> {
 
 fn value(bytes: &[u8]) -> ValueBody {
     let (value, encoding) = text_of(bytes);
-    ValueBody { value, encoding }
+    ValueBody { value: value.into_owned(), encoding }
 }
 
 async fn write(

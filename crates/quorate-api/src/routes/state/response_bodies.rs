@@ -1,5 +1,7 @@
 //! JSON bodies that several responses share: items, log ids, and the copies of a write.
 
+use std::borrow::Cow;
+
 use quorate::{ConsistencyLevel, Item, NodeId, Ran};
 use serde::Serialize;
 
@@ -8,20 +10,20 @@ use crate::http::meta::LogIdBody;
 
 /// A key with its value and revisions.
 #[derive(Debug, Serialize)]
-pub(super) struct ItemBody {
-    key: String,
+pub(super) struct ItemBody<'a> {
+    key: Cow<'a, str>,
     /// The encoding of `key`, unless `key` is plain text.
     #[serde(skip_serializing_if = "Option::is_none")]
     key_encoding: Option<KeyEncoding>,
-    value: String,
+    value: Cow<'a, str>,
     encoding: Encoding,
     create_revision: u64,
     mod_revision: u64,
     version: u64,
 }
 
-impl ItemBody {
-    pub(super) fn of(key: &[u8], item: &Item, keys: KeyEncoding) -> Self {
+impl<'a> ItemBody<'a> {
+    pub(super) fn of(key: &'a [u8], item: &'a Item, keys: KeyEncoding) -> Self {
         let (value, encoding) = text_of(&item.value);
         let (key, keys) = key_text(key, keys);
         Self {
