@@ -10,7 +10,7 @@ use crate::derived::ephemeral::temporary_data_dir;
 use crate::error::ConfigError;
 use crate::missing_options::ProgramDefaults;
 use crate::option_table::KEYS;
-use crate::secret::SHOWN;
+use crate::secret::{SHOWN, Secret};
 use crate::sections::api::ApiConfig;
 use crate::sections::arbiter::ArbiterConfig;
 use crate::sections::cluster::{ClusterConfig, take_zone};
@@ -49,7 +49,7 @@ pub struct Config {
     /// Failover.
     pub failover: FailoverConfig,
     /// The option `failover.command`: what `quorated` runs while this node is the primary.
-    pub failover_command: Option<String>,
+    pub failover_command: Option<Secret>,
     /// How `quorated` stops that command.
     pub failover_stop: FailoverStopConfig,
     /// Replication.
@@ -177,7 +177,7 @@ impl Config {
         let mut table = toml::Table::try_from(sections).unwrap_or_default();
         self.ephemeral.add_to(&mut table);
         // A command may contain a password.
-        let hidden = |command: &Option<String>| command.as_ref().map(|_| SHOWN.to_owned());
+        let hidden = |command: &Option<Secret>| command.as_ref().map(|_| SHOWN.to_owned());
         let stop_timeout =
             humantime_serde::re::humantime::format_duration(self.failover_stop.timeout);
         for (section, option, value) in [

@@ -202,10 +202,11 @@ mod tests {
     #[cfg(feature = "health")]
     #[test]
     fn a_list_of_checks_may_have_a_line_for_each() {
-        let checks = r#"["data=disk:/var?free=1GiB", "web=tcp://127.0.0.1:80"]"#;
-        let name = "QUORATE__HEALTH__CHECKS";
-        for text in [checks, "data=disk:/var?free=1GiB\nweb=tcp://127.0.0.1:80"] {
-            assert_eq!(value("health.checks", "", &[(name, text)]).as_deref(), Ok(checks));
+        let checks = ["a={ exec = 'test 1,2' }", "b={ exec = 'true' }"];
+        for text in [format!("{checks:?}"), checks.join("\n")] {
+            let variable = ("QUORATE__HEALTH__CHECKS".to_owned(), text);
+            let config = Config::builder().environment([variable]).build().unwrap();
+            assert_eq!(config.health.checks, checks.map(|check| check.to_owned().into()));
         }
     }
 

@@ -7,7 +7,7 @@ use toml::Value;
 
 use super::values::{is_text, normalised, value_of};
 use crate::error::ConfigError;
-use crate::option_table::find;
+use crate::option_table::{Shape, find};
 use crate::secret::SHOWN;
 use crate::suggestions::nearest;
 
@@ -69,7 +69,7 @@ impl Layers {
                 hint: nearest(name).map(str::to_owned),
             });
         };
-        if key.shape.is_secret() && !is_text(&value) {
+        if matches!(key.shape, Shape::Secret | Shape::Secrets) && !is_text(&value) {
             return Err(ConfigError::SecretNoText { key: key.name });
         }
         let value = normalised(key, value)?;

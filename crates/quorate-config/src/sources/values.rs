@@ -6,16 +6,18 @@ use toml::Value;
 use super::lenient_parsing::{duration, element, is_endpoint, size, whole, with_port};
 use crate::error::ConfigError;
 use crate::option_table::{Key, Shape};
+use crate::secret::SHOWN;
 
 /// The value of an option from the text of a variable, a flag or a quoted value.
 pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
     let given = text;
     // Quotes belong to a secret, such as a shell command.
-    let text = if key.shape.is_secret() { text } else { bare(text) };
+    let text = if matches!(key.shape, Shape::Secret | Shape::Secrets) { text } else { bare(text) };
     let wrong = |wanted: &'static str| ConfigError::WrongValue {
         key: key.name.to_owned(),
-        // The URL of a check may hold a password.
         value: match given.split_once("://") {
+            _ if key.shape.is_secret() => SHOWN.to_owned(),
+            // A URL may hold a password.
             Some((before, url)) if url.contains('@') => format!("{before}://.."),
             _ => given.to_owned(),
         },
