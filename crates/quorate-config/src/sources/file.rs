@@ -57,9 +57,9 @@ impl Layers {
 /// The error for an invalid file. It quotes the offending line, unless the file may hold a secret.
 fn unreadable(text: &str, error: &toml::de::Error) -> ConfigError {
     let secrets = KEYS.iter().filter(|key| key.shape.is_secret());
-    let mut options = secrets.filter_map(|key| key.name.split_once('.'));
+    let mut names = secrets.flat_map(|key| [key.name.rsplit('.').next(), key.flag]).flatten();
     let lower_case = text.to_ascii_lowercase();
-    if !options.any(|(_, option)| lower_case.contains(option)) {
+    if !names.any(|name| lower_case.contains(name)) {
         return ConfigError::Syntax(format!("{error}{QUOTES}"));
     }
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
