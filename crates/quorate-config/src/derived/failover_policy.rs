@@ -33,7 +33,7 @@ impl Config {
             None => policy.for_elections(election_max),
             Some(_) => policy,
         };
-        if self.failover_command.is_none() || self.has_failover_timing() {
+        if self.failover_command.is_none() || self.has_failover_timing(preset) {
             return policy;
         }
         let for_command = FailoverPolicy {
@@ -44,11 +44,10 @@ impl Config {
         if for_command.lease() > policy.lease() { for_command } else { policy }
     }
 
-    /// Whether the user has chosen the lease.
-    fn has_failover_timing(&self) -> bool {
-        self.failover.health_check_interval.is_some()
+    /// Whether the user has chosen the lease. A default that is merely written out is no choice.
+    fn has_failover_timing(&self, default_interval: Duration) -> bool {
+        self.failover.health_check_interval.is_some_and(|interval| interval != default_interval)
             || self.failover.failure_threshold != FailoverConfig::default().failure_threshold
-            || self.origin("failover.failure_threshold").is_some()
     }
 
     /// How long writes wait for a silent data node beside a witness, unless the user has chosen that.
@@ -90,13 +89,17 @@ mod tests {
     }
 
     #[test]
-    fn a_command_gets_a_long_lease_unless_the_user_has_set_the_timing() {
+    fn a_command_gets_a_long_lease_unless_the_timing_differs_from_the_defaults() {
         for (options, lease_ms) in [
             ("", 9_400),
             ("election.timing = 'fast'", 9_400),
             ("election.timing = 'wan'", 15_000),
-            ("failover.health_check_interval = '500ms'", 1_500),
-            ("failover.failure_threshold = 3", 1_500),
+            ("failover.health_check_interval = '500ms'", 9_400),
+            ("failover.failure_threshold = 3", 9_400),
+            ("failover.failure_threshold = 3\nfailover.health_check_interval = '500ms'", 9_400),
+            ("election.timing = 'fast'\nfailover.health_check_interval = '250ms'", 9_400),
+            ("failover.health_check_interval = '1s'", 3_000),
+            ("failover.failure_threshold = 4", 2_000),
         ] {
             let file = format!("failover.command = 'serve'\n{options}");
             let config = Config::builder().file(&file).enable_failover().build().unwrap();
