@@ -16,10 +16,10 @@ pub(crate) enum Shape {
     Size,
     /// Strings separated by commas.
     List,
-    /// Strings on lines of their own, which may contain commas.
-    Lines,
     /// The same, as secrets.
     Secrets,
+    /// Secrets on lines of their own, which may contain commas.
+    Lines,
     /// A string that is never shown.
     Secret,
 }
@@ -43,15 +43,14 @@ impl Shape {
     /// Whether the value must never be shown.
     pub(crate) const fn is_secret(self) -> bool {
         match self {
-            Self::Secret | Self::Secrets => true,
+            Self::Secret | Self::Secrets | Self::Lines => true,
             Self::Text
             | Self::Choice
             | Self::Time
             | Self::Bool
             | Self::Number
             | Self::Size
-            | Self::List
-            | Self::Lines => false,
+            | Self::List => false,
         }
     }
 }

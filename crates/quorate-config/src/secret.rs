@@ -1,8 +1,11 @@
-//! Secret strings, which are never shown.
+//! Secret strings, which are never shown, and which no child process inherits.
 
 use std::fmt;
+use std::process::Command;
 
 use serde::{Deserialize, Serialize, Serializer};
+
+use crate::option_table::{ALIASES, KEYS, Key};
 
 /// A string that no log, status or list of options shows.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
@@ -38,3 +41,21 @@ impl Serialize for Secret {
 
 /// The placeholder.
 pub(crate) const SHOWN: &str = "(secret)";
+
+/// Keeps `child` from inheriting the variables of this process that set a secret option.
+pub fn remove_secrets(child: &mut Command) {
+    let secrets = || KEYS.iter().filter(|key| key.shape.is_secret());
+    for (variable, _) in std::env::vars_os() {
+        if variable.to_str().is_some_and(|variable| secrets().any(|key| sets(variable, key))) {
+            child.env_remove(variable);
+        }
+    }
+}
+
+/// Whether `variable` is one of the names of the option `key`.
+fn sets(variable: &str, key: &Key) -> bool {
+    let long = variable.to_ascii_lowercase().replace("__", ".");
+    long.strip_prefix("quorate.") == Some(key.name)
+        || key.flat == Some(variable)
+        || ALIASES.contains(&(variable, key.name))
+}

@@ -1,5 +1,6 @@
 //! Limits how often components are recovered.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,10 +10,20 @@ use crate::settings::Settings;
 
 /// What repairs a component. Components with the same command share their recovery, because otherwise each
 /// restart would interrupt the other.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RecoveryId {
     Own(Arc<str>),
     Shared(Arc<str>),
+}
+
+impl fmt::Debug for RecoveryId {
+    /// Omits the command, which may contain a password.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Own(name) => f.debug_tuple("Own").field(name).finish(),
+            Self::Shared(_) => f.write_str("Shared"),
+        }
+    }
 }
 
 impl RecoveryId {

@@ -1,5 +1,6 @@
 //! The settings of a component.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use crate::recovery_limit::START_MIN;
 use crate::status::ComponentType;
 
 /// How a component is checked, and how its status affects the service.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Settings {
     /// The kind of the component.
@@ -34,8 +35,26 @@ pub struct Settings {
     pub primary_only: bool,
     /// How long a component that is `alive` or `primary_only` may take to start. Default 30 s.
     pub start_period: Duration,
-    /// Failover has chosen the interval, so a short one doesn't ask for an early repair.
+    /// The interval is the default of a critical check, so a short one doesn't ask for an early repair.
     pub(crate) is_interval_implied: bool,
+}
+
+impl fmt::Debug for Settings {
+    /// Omits `recovery`, because a command may contain a password.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Settings")
+            .field("kind", &self.kind)
+            .field("critical", &self.critical)
+            .field("alive", &self.alive)
+            .field("interval", &self.interval)
+            .field("timeout", &self.timeout)
+            .field("unhealthy_after", &self.unhealthy_after)
+            .field("healthy_after", &self.healthy_after)
+            .field("recovers", &self.recovers)
+            .field("primary_only", &self.primary_only)
+            .field("start_period", &self.start_period)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Settings {

@@ -148,9 +148,10 @@ mod tests {
     fn a_switch_sets_its_option() {
         assert!(config(&["--seeds", "127.0.0.1:1", "--join"]).cluster.join);
         assert!(config(&["--api-bind", "10.0.0.1:80", "--insecure-api"]).api.insecure);
-        let a = "a=tcp://127.0.0.1:1";
-        let b = "b=exec:test 1,2";
-        assert_eq!(config(&["--check", a, "--check", b]).health.checks, [a, b]);
+        let a = "a={ url = 'tcp://127.0.0.1:1' }";
+        let b = "b={ exec = 'test 1,2' }";
+        let checks = config(&["--check", a, "--check", b]).health.checks;
+        assert_eq!(checks, [a, b].map(|check| check.to_owned().into()));
         assert_eq!(config(&["--preset", "Wan"]).election.timing, quorate::Timing::Wan);
         assert_eq!(config(&["--preset", "full-ha"]).ha.preset, Some(quorate::Preset::FullHa));
     }

@@ -55,7 +55,7 @@ class Health(ManagedCase):
             self.assertEqual(bool(await node("repairs")), is_enabled)
 
     async def test_checks_wait_for_enable_if_the_monitor_is_off(self):
-        configured = {"QUORATE__HEALTH__CHECKS": "shell=exec:true"}
+        configured = {"QUORATE__HEALTH__CHECKS": "shell={ exec = 'true' }"}
         node = await self.member(HEALTH_MONITOR_ENABLED=False, **configured)
         await node("cluster.enable()")
         await node("health.add_check('db', lambda: True, every=0.05)")

@@ -139,7 +139,6 @@ fn quorated_accepts_the_commands_in_the_manual() {
         "docs/guides/health.md",
         "docs/operations/topologies.md",
         "docs/reference/commands.md",
-        "crates/quorate-health/README.md",
         "crates/quorate-node/README.md",
     ] {
         let text = read(page).replace("\\\n", "");

@@ -15,7 +15,9 @@ fn a_leader_without_its_database_transfers_its_leadership() {
     for node in 0..3 {
         fs::write(database(node), "").expect("it is written");
         let command = format!("test -e {} || exit 2", database(node).display());
-        let check = format!("db=exec:{command}?critical=true&every=100ms&timeout=60s");
+        let check = format!(
+            "db={{ exec = '{command}', critical = true, every = '100ms', timeout = '60s' }}"
+        );
         cluster.start_node_with(node, &["--check".to_owned(), check]).expect("it starts");
     }
     let leader = cluster.ready();
@@ -57,7 +59,8 @@ fn a_leader_without_its_database_transfers_its_leadership() {
 fn a_node_that_is_killed_leaves_no_command_behind() {
     let witness = Witness::new().expect("a pipe");
     let command = format!("exec 3> {}; sleep 1000 & sleep 1000", witness.path().display());
-    let flags = vec!["--check".to_owned(), format!("app=exec:{command}?timeout=1000s")];
+    let flags =
+        vec!["--check".to_owned(), format!("app={{ exec = '{command}', timeout = '1000s' }}")];
     let options = ClusterOptions { nodes: 1, flags, ..ClusterOptions::default() };
     let mut cluster = Cluster::start(options).expect("it starts");
     assert!(witness.has_started(PATIENCE), "{}", cluster.logs());
@@ -67,7 +70,8 @@ fn a_node_that_is_killed_leaves_no_command_behind() {
 
 #[test]
 fn a_critical_check_that_cannot_run_fails_the_status_commands() {
-    let flags = ["--check", "app=exec:exit 3?critical=true&timeout=60s"];
+    let flags =
+        ["--check", "app={ exec = 'exit 3', nagios = true, critical = true, timeout = '60s' }"];
     let cluster = Cluster::start(ClusterOptions::of(1).with_flags(&flags)).expect("it starts");
     let run = |command| ctl(&["--api", cluster.api_address(0), command]);
     cluster.until(|| run("status").1.contains("so the service is down").then_some(()));

@@ -23,6 +23,8 @@ mod membership;
 mod merged;
 mod openapi;
 mod processes;
+#[cfg(target_os = "linux")]
+mod secrets;
 mod simulated;
 mod stable_leader;
 mod tls;

@@ -3,7 +3,7 @@
 #[cfg(feature = "health")]
 use quorate_health::internal::with_failover_interval;
 #[cfg(feature = "health")]
-use {super::check_table::CheckTable, quorate_health::Check, std::time::Duration};
+use {super::check_table::CheckTable, quorate_health::Check};
 
 use crate::config::Config;
 use crate::error::ConfigError;
@@ -13,71 +13,67 @@ impl Config {
     #[cfg(not(feature = "health"))]
     pub(crate) fn check_health(&self) -> Result<(), ConfigError> {
         let why = "enable the feature `health` of the crate quorate";
-        match self.health.checks.first() {
-            Some(check) => Err(refused(check, why)),
-            None => Ok(()),
-        }
+        if self.health.checks.is_empty() { Ok(()) } else { Err(refused(self, 0, why)) }
     }
 
     /// Checks `health.checks`.
     #[cfg(feature = "health")]
     pub(crate) fn check_health(&self) -> Result<(), ConfigError> {
         let mut names = std::collections::BTreeSet::new();
-        for (check, text) in configured_checks(self)?.iter().zip(&self.health.checks) {
+        for (index, check) in configured_checks(self)?.iter().enumerate() {
             if !names.insert(check.name().to_owned()) {
-                return Err(refused(text, "another check has this name: choose a new one"));
+                return Err(refused(self, index, "another check has this name: choose a new one"));
             }
         }
         Ok(())
-    }
-
-    /// Parses `NAME={ .. }`, or else the string form.
-    #[cfg(feature = "health")]
-    fn parse_check(&self, text: &str) -> Result<Check, String> {
-        let (name, table) = text.split_once('=').unwrap_or_default();
-        if name.trim().is_empty() || !table.trim().starts_with('{') {
-            return text.parse::<Check>().map_err(|why| why.to_string());
-        }
-        let check = CheckTable::parse(table.trim())?.to_check(name.trim())?;
-        Ok(if self.failover.enabled {
-            with_failover_interval(check, CRITICAL_EVERY)
-        } else {
-            check
-        })
     }
 }
 
 /// All checks of the configuration.
 #[cfg(feature = "health")]
 pub fn configured_checks(config: &Config) -> Result<Vec<Check>, ConfigError> {
-    let read = |text: &String| {
-        let check = config.parse_check(text).map_err(|why| refused(text, why))?;
-        let recovers = config.health.recovery != Some(false);
-        Ok(if recovers { check } else { check.without_recovery() })
-    };
-    config.health.checks.iter().map(read).collect()
+    let recovers = config.health.recovery != Some(false);
+    let mut checks = Vec::new();
+    for (index, text) in config.health.checks.iter().enumerate() {
+        let check = parse_check(text.reveal()).map_err(|why| refused(config, index, why))?;
+        checks.push(if recovers { check } else { check.without_recovery() });
+    }
+    Ok(checks)
 }
+
+/// Parses `NAME={ .. }`.
+#[cfg(feature = "health")]
+fn parse_check(text: &str) -> Result<Check, String> {
+    let (name, table) = text.split_once('=').unwrap_or_default();
+    if name.trim().is_empty() || !table.trim().starts_with('{') {
+        return Err(NOT_A_TABLE.to_owned());
+    }
+    CheckTable::parse(table.trim())?.to_check(name.trim())
+}
+
+#[cfg(feature = "health")]
+const NOT_A_TABLE: &str = "write each check as its name and a table, such as db={ url = \"postgres://127.0.0.1\", \
+                           critical = true } or app={ exec = \"COMMAND\" }, or as [health.checks.NAME] in a file";
 
 /// Lets a critical check from any source follow a failover interval that the user has set.
 #[cfg(feature = "health")]
 pub fn with_check_defaults(config: &Config, check: Check) -> Check {
     match config.failover.health_check_interval {
-        Some(interval) if config.failover.enabled => {
-            with_failover_interval(check, interval.max(CRITICAL_EVERY))
-        }
+        Some(interval) if config.failover.enabled => with_failover_interval(check, interval),
         _ => check,
     }
 }
 
-/// The shortest interval that failover implies for a critical check.
-#[cfg(feature = "health")]
-const CRITICAL_EVERY: Duration = Duration::from_secs(1);
-
-fn refused(check: &str, why: impl ToString) -> ConfigError {
-    // Without its name, the text begins with a URL, which may hold a password.
-    let name = check.split(['=', ':']).next().filter(|name| !name.contains('@'));
+/// The error for the check at `index` of `health.checks`.
+fn refused(config: &Config, index: usize, why: impl ToString) -> ConfigError {
+    // If the name is missing, the text begins with a command or a URL, which no error may repeat.
+    let is_name = |name: &&str| {
+        !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c))
+    };
+    let text = config.health.checks[index].reveal();
+    let name = text.split_once('=').map(|(name, _)| name.trim()).filter(is_name);
     ConfigError::HealthCheck {
-        name: name.unwrap_or_default().trim().to_owned(),
+        name: name.map_or_else(|| format!("number {}", index + 1), str::to_owned),
         why: why.to_string(),
     }
 }
@@ -116,36 +112,41 @@ mod tests {
     }
 
     #[test]
-    fn failover_sets_the_interval_of_critical_checks_that_have_none() {
-        let checks = "a={ exec = 'true', critical = true }\nb=exec:true?critical=true\n\
+    fn a_critical_check_has_the_same_default_interval_in_code_and_in_a_table() {
+        let tables = "a={ exec = 'true', critical = true }\nb={ exec = 'true', alive = true }\n\
                       c={ exec = 'true' }\nd={ exec = 'true', critical = true, every = 10 }";
+        let in_code = || {
+            let check = || Check::command("it", "true");
+            let own = check().every(std::time::Duration::from_secs(10));
+            vec![check().critical(), check().alive(), check(), own.critical()]
+        };
         for (failover, expected) in [
-            ("health_check_interval = 3", [10, 10, 10, 10]),
-            ("enabled = true", [1, 10, 10, 10]),
+            ("health_check_interval = 3", [1, 1, 10, 10]),
+            ("enabled = true", [1, 1, 10, 10]),
             ("enabled = true\nhealth_check_interval = 3", [3, 3, 10, 10]),
             ("enabled = true\nhealth_check_interval = 0.5", [1, 1, 10, 10]),
         ] {
             let builder = Config::builder().file(&format!("[failover]\n{failover}"));
-            let config = builder.flag("check", checks).build().unwrap();
+            let config = builder.flag("check", tables).build().unwrap();
             let seconds = |check| with_check_defaults(&config, check).settings().interval.as_secs();
-            let found: Vec<u64> =
-                configured_checks(&config).unwrap().into_iter().map(seconds).collect();
-            assert_eq!(found, expected, "{failover}");
+            for checks in [configured_checks(&config).unwrap(), in_code()] {
+                let found: Vec<u64> = checks.into_iter().map(seconds).collect();
+                assert_eq!(found, expected, "{failover}");
+            }
         }
     }
 
     #[test]
     fn an_invalid_check_is_refused_with_the_fix() {
         let build = |checks: &str| Config::builder().flag("health.checks", checks).build();
-        let config = build("db=postgres://127.0.0.1\nload=exec:uptime, w").unwrap();
-        assert_eq!(config.health.checks, ["db=postgres://127.0.0.1", "load=exec:uptime, w"]);
         for (checks, fix) in [
-            ("db=postgres://app:secret@127.0.0.1", "`db`: a check takes no password"),
-            ("postgres://app:secret@127.0.0.1/shop", "`postgres`: a check has the form NAME="),
-            ("redis://:a=secret@127.0.0.1?critical=true", "`redis`: a check has the form NAME="),
-            ("secret@127.0.0.1=redis://127.0.0.1:x", "write host:port"),
-            ("[\"db=postgres://app:secret@127.0.0.1\"", "write a list of strings"),
-            ("db=redis://127.0.0.1\ndb=nats://127.0.0.1", "`db`: another check has this name"),
+            ("app=exec:login secret?critical=true", r#"app={ exec = "COMMAND" }"#),
+            ("db=postgres://127.0.0.1/secret", "`db`: write each check as its name and a table"),
+            ("redis://:a=secret@127.0.0.1?critical=true", "`number 1`: write each check as"),
+            ("a={ exec = 'true' }\nlogin secret", "`number 2`: write each check as"),
+            ("db={ url = 'redis://secret:x' }", "write host:port"),
+            ("[\"db={ exec = 'login secret' }\"", "write a list of strings"),
+            ("db={ exec = 'a' }\ndb={ exec = 'b' }", "`db`: another check has this name"),
             ("db={ url = 'redis://127.0.0.1', critcal = true }", "`db`: unknown field `critcal`"),
             ("db={ url = 'redis://127.0.0.1', critical = 'yes' }", "in `critical`"),
             ("db={ url = 'redis://127.0.0.1/0?critical=true' }", "parameters only for http"),
@@ -164,7 +165,8 @@ mod tests {
             ("db={ disk = '/', free = '101%' }", "needs a limit"),
         ] {
             let error = build(checks).unwrap_err().to_string();
-            assert!(error.contains(fix) && !error.contains("secret"), "{error}");
+            let shows_secret = error.replace("(secret)", "").contains("secret");
+            assert!(error.contains(fix) && !shows_secret, "{error}");
         }
     }
 }

@@ -1,13 +1,12 @@
 //! The section `[failover]`: the role of this node, and when the primary is replaced.
 
-use std::fmt;
 use std::time::Duration;
 
 use quorate_failover::{FailoverPolicy, FailoverRole, HANDOVER};
 use serde::{Deserialize, Serialize};
 
 use crate::error::ConfigError;
-use crate::secret::SHOWN;
+use crate::secret::Secret;
 
 /// Failover: one of the nodes is the primary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,11 +48,11 @@ impl Default for FailoverConfig {
 }
 
 /// How `quorated` stops `failover.command`. In a file, these options belong to the section `failover`.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FailoverStopConfig {
     /// The option `failover.stop`: a shell command that stops the program, in place of SIGTERM.
-    pub command: Option<String>,
+    pub command: Option<Secret>,
     /// The option `failover.stop_timeout`: how long the program may take to stop in a planned move. Default 10 s.
     pub timeout: Duration,
 }
@@ -61,16 +60,6 @@ pub struct FailoverStopConfig {
 impl Default for FailoverStopConfig {
     fn default() -> Self {
         Self { command: None, timeout: HANDOVER }
-    }
-}
-
-impl fmt::Debug for FailoverStopConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let command = self.command.as_ref().map(|_| SHOWN);
-        f.debug_struct("FailoverStopConfig")
-            .field("command", &command)
-            .field("timeout", &self.timeout)
-            .finish()
     }
 }
 
@@ -95,10 +84,10 @@ impl FailoverStopConfig {
 pub(crate) fn take_command(
     tables: &mut toml::Table,
     name: &str,
-) -> Result<Option<String>, ConfigError> {
+) -> Result<Option<Secret>, ConfigError> {
     match take(tables, name) {
         None => Ok(None),
-        Some(toml::Value::String(command)) => Ok(Some(command)),
+        Some(toml::Value::String(command)) => Ok(Some(command.into())),
         Some(_) => Err(ConfigError::Syntax(format!(
             "failover.{name} must be a shell command, as one string"
         ))),

@@ -39,8 +39,8 @@ where
 
 /// A named check of a component. [`Health::add`](super::Health::add) starts it.
 ///
-/// By default a check runs every 10 s and may take 2 s. Its component is unhealthy after 3 failures
-/// in a row, and healthy after 2 successes.
+/// By default a check runs every 10 s, or every second if it is critical, and may take 2 s. Its component is unhealthy
+/// after 3 failures in a row, and healthy after 2 successes.
 #[must_use = "add it to a `Health`"]
 pub struct Check {
     pub(super) name: Arc<str>,
@@ -102,12 +102,6 @@ impl Check {
         Self::shell(name, command.into(), ExitCodes::Nagios)
     }
 
-    /// Like [`nagios`](Self::nagios), but a command that cannot run is unknown. Most commands fail with 1, so prefer
-    /// [`command`](Self::command).
-    pub fn exec(name: impl Into<Arc<str>>, command: impl Into<String>) -> Self {
-        Self::shell(name, command.into(), ExitCodes::NagiosOrMissing)
-    }
-
     fn shell(name: impl Into<Arc<str>>, command: String, codes: ExitCodes) -> Self {
         let command = Command::new(command);
         Self::new(name, ComponentType::Service, move || command::check(command.clone(), codes))
@@ -155,19 +149,18 @@ impl Check {
     }
 
     /// The service cannot work without the component: it gets no traffic while the component is
-    /// unhealthy or unknown.
+    /// unhealthy or unknown. Such a check runs every second by default.
     pub const fn critical(mut self) -> Self {
         self.settings.critical = true;
-        self
+        with_critical_interval(self, CRITICAL_INTERVAL)
     }
 
     /// The process must be restarted while the component is unhealthy. This includes
     /// [`critical`](Self::critical). Use it only for problems that a restart of this process
     /// repairs, such as a deadlock.
     pub const fn alive(mut self) -> Self {
-        self.settings.critical = true;
         self.settings.alive = true;
-        self
+        self.critical()
     }
 
     /// The component runs only on the primary, so it is checked only while this node has that role. Each time, it has
@@ -184,8 +177,8 @@ impl Check {
         self
     }
 
-    /// The time between the starts of two runs, at least 10 ms. Default 10 s. On a node with an explicit
-    /// `failover.health_check_interval`, that is the default of a critical check.
+    /// The time between the starts of two runs, at least 10 ms. Default 10 s, or 1 s for a critical check. If a node
+    /// sets a longer `failover.health_check_interval`, its critical checks follow that.
     pub const fn every(mut self, interval: Duration) -> Self {
         self.settings.interval = interval;
         self.settings.is_interval_implied = false;
@@ -242,8 +235,15 @@ impl Check {
     }
 }
 
-/// Sets the interval of a critical check that has none of its own.
-pub const fn with_failover_interval(mut check: Check, interval: Duration) -> Check {
+/// Traffic and the primary role depend on a critical check, so its failure must show within seconds.
+const CRITICAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Raises the interval of a critical check that has none of its own to that of failover.
+pub fn with_failover_interval(check: Check, interval: Duration) -> Check {
+    with_critical_interval(check, interval.max(CRITICAL_INTERVAL))
+}
+
+const fn with_critical_interval(mut check: Check, interval: Duration) -> Check {
     if check.settings.critical && !check.has_own_interval {
         check.settings.interval = interval;
         check.settings.is_interval_implied = true;

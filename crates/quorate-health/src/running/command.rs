@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::environment::filtered;
 use super::process_group::ProcessGroup;
 use crate::status::{Finding, HealthStatus};
 
@@ -23,21 +24,23 @@ impl Command {
     }
 
     fn spawn(&self) -> std::io::Result<ProcessGroup> {
-        let mut shell = tokio::process::Command::new("/bin/sh");
-        // In the shell's arguments, the pattern of `pgrep -f` would match the shell itself.
-        shell.args(["-c", r#"eval "$HEALTH_COMMAND""#]).env("HEALTH_COMMAND", &*self.0);
+        let mut shell = filtered(SHELL);
+        // In the shell's arguments, the pattern of `pgrep -f` would match the shell itself. The command may contain a
+        // password, so the programs that it starts don't inherit the variable.
+        shell.args(["-c", r#"eval "unset HEALTH_COMMAND; $HEALTH_COMMAND""#]);
+        shell.env("HEALTH_COMMAND", &*self.0);
         shell.stdin(Stdio::null());
         ProcessGroup::spawn(&mut shell)
     }
 }
+
+const SHELL: &str = "/bin/sh";
 
 /// What the exit code of a check means.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ExitCodes {
     Plain,
     Nagios,
-    /// As `Nagios`, but a program that the shell cannot run is unknown.
-    NagiosOrMissing,
 }
 
 /// Runs a command as a check.
@@ -55,33 +58,28 @@ pub(super) async fn check(command: Command, codes: ExitCodes) -> Finding {
 
 fn finding(status: ExitStatus, group: &ProcessGroup, codes: ExitCodes) -> Finding {
     let reason = reason(status, group);
-    // The exit codes of a shell that cannot run a program are 126 and 127, unless `||` follows.
-    let is_missing = matches!(status.code(), Some(126 | 127)) || is_missing_program(&reason);
     match status.code() {
         Some(0) => Finding::new(HealthStatus::Healthy, group.output.first_line()),
         _ if codes == ExitCodes::Plain => Finding::unhealthy(reason),
-        _ if codes == ExitCodes::NagiosOrMissing && is_missing => {
-            Finding::new(HealthStatus::Unknown, reason)
-        }
         Some(3) => Finding::new(HealthStatus::Unknown, reason),
         Some(1) => Finding::degraded(format!("{reason} (exit code 1 means degraded)")),
         _ => Finding::unhealthy(reason),
     }
 }
 
-/// Whether the shell reports a program that it cannot run, as in `/bin/sh: 1: curl: not found`.
-fn is_missing_program(reason: &str) -> bool {
-    // Bash says the same of a file that it cannot open.
-    let is_denied = reason.ends_with("Permission denied") && !reason.starts_with("/bin/sh: line ");
-    let cannot_run = reason.ends_with("not found") || is_denied;
-    // A check may examine whether the shell can open a file.
-    reason.starts_with("/bin/sh: ") && cannot_run && !reason.contains(": cannot ")
-}
-
 /// The first line of the output or, without output, the last line of the errors.
 fn reason(status: ExitStatus, group: &ProcessGroup) -> String {
     let lines = [group.output.first_line(), group.errors.last_line(), status.to_string()];
-    lines.into_iter().find(|line| !line.is_empty()).unwrap_or_default()
+    let line = lines.into_iter().find(|line| !line.is_empty()).unwrap_or_default();
+    if !line.starts_with(&format!("{SHELL}: ")) {
+        return line;
+    }
+    // The shell's own messages quote the command, which may contain a password.
+    match status.code() {
+        Some(126) => "a program of the command is not executable: check its permissions".to_owned(),
+        Some(127) => "a program of the command was not found: check its name and PATH".to_owned(),
+        _ => format!("the shell reported an error ({status}): run the command manually to see it"),
+    }
 }
 
 /// Runs a command as a recovery. A successful one may leave the repaired service in the background.
@@ -120,8 +118,7 @@ pub(super) async fn recover<W: Future<Output = bool>>(
              longer start in the background, as in `SERVER &`"
         ));
     }
-    let command = &*command.0;
-    tracing::info!(command, "the recovery is still running after {longest:?}, and may continue");
+    tracing::info!("a recovery is still running after {longest:?}, and may continue");
     group.release();
     Ok(())
 }

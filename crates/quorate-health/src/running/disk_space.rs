@@ -34,7 +34,7 @@ impl DiskCheck {
         self.free(Free::Percent(percent.into()))
     }
 
-    pub(super) fn free(self, needed: Free) -> Check {
+    fn free(self, needed: Free) -> Check {
         let checker = FreeSpace { path: self.path, needed, blocking: Blocking::default() };
         Check::new(self.name, ComponentType::Storage, checker)
     }
@@ -42,7 +42,7 @@ impl DiskCheck {
 
 /// The space that must be free.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Free {
+enum Free {
     Bytes(u64),
     /// Of the whole file system.
     Percent(u64),

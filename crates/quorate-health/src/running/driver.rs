@@ -124,9 +124,28 @@ impl Driver {
     }
 
     pub(super) fn has_primary_checks(&self) -> bool {
-        let state = self.state.lock();
-        let mut settings = state.checks.values().map(|running| &running.check.settings);
-        settings.any(|it| it.primary_only && it.critical)
+        !self.primary_checks().is_empty()
+    }
+
+    /// Runs the critical checks of the primary, whatever the role, and returns whether one of them passes.
+    pub(super) async fn passes_primary_check(&self) -> bool {
+        let mut runs = JoinSet::new();
+        for running in self.primary_checks() {
+            runs.spawn(async move { passes_in_time(&running).await });
+        }
+        while let Some(passes) = runs.join_next().await {
+            if matches!(passes, Ok(true)) {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn primary_checks(&self) -> Vec<Arc<RunningCheck>> {
+        let is_of_program = |running: &&Arc<RunningCheck>| {
+            running.check.settings.primary_only && running.check.settings.critical
+        };
+        self.state.lock().checks.values().filter(is_of_program).cloned().collect()
     }
 
     pub(super) async fn recheck(self: &Arc<Self>) {
@@ -275,9 +294,29 @@ async fn run_check(running: &RunningCheck) -> Finding {
     }
 }
 
+/// Whether a check passes before it has failed often enough to make its component unhealthy.
+async fn passes_in_time(running: &RunningCheck) -> bool {
+    let settings = &running.check.settings;
+    let mut failures = 0;
+    while !is_up(examine(running).await.status) {
+        failures += 1;
+        if failures >= settings.unhealthy_after {
+            return false;
+        }
+        time::sleep(settings.interval().min(REPEAT_MAX)).await;
+    }
+    true
+}
+
+/// The longest pause between those runs, for which the next primary waits.
+const REPEAT_MAX: Duration = Duration::from_secs(1);
+
+const fn is_up(status: HealthStatus) -> bool {
+    matches!(status, HealthStatus::Healthy | HealthStatus::Degraded)
+}
+
 /// Whether a recovery has helped. The status counts too, so that one failed run doesn't kill a repaired server.
 async fn works(running: &RunningCheck, driver: &Weak<Driver>) -> bool {
-    let is_up = |status| matches!(status, HealthStatus::Healthy | HealthStatus::Degraded);
     if is_up(examine(running).await.status) {
         return true;
     }
@@ -292,8 +331,7 @@ async fn recover(running: &RunningCheck, driver: &Weak<Driver>) -> Result<(), St
     tracing::warn!(component = %name, "recovering");
     let result = recovery.run(|| works(running, driver)).await;
     if let Err(reason) = &result {
-        let command = recovery.shared();
-        tracing::warn!(component = %name, command = command.as_deref(), reason, "a recovery failed");
+        tracing::warn!(component = %name, reason, "a recovery failed");
     }
     result
 }
@@ -333,6 +371,21 @@ mod tests {
         time::timeout(Duration::from_secs(1), examine(&running)).await.unwrap_err();
         seconds.store(0, Ordering::Relaxed);
         assert_eq!(examine(&running).await.status, HealthStatus::Healthy);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_program_counts_as_gone_only_after_three_failed_runs() {
+        for (failures, passes) in [(0, true), (2, true), (3, false)] {
+            let runs = AtomicU64::new(0);
+            let check = Check::from_fn("program", ComponentType::Service, move || {
+                let has_failed = runs.fetch_add(1, Ordering::Relaxed) < failures;
+                std::future::ready(if has_failed { Err("down") } else { Ok(()) })
+            });
+            let driver = start();
+            driver.add(check.critical().primary_only());
+            driver.add(slow_check(0).0.critical());
+            assert_eq!(driver.passes_primary_check().await, passes, "{failures}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

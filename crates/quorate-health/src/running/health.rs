@@ -158,6 +158,12 @@ pub fn is_primary_unknown(health: &Health) -> bool {
     health.driver.read(|monitor| monitor.has_primary_component(HealthStatus::Unknown))
 }
 
+/// Runs the checks of that kind, even if this node no longer acts as primary. Returns whether one of them passes, which
+/// shows that the program still runs.
+pub async fn passes_primary_check(health: &Health) -> bool {
+    health.driver.passes_primary_check().await
+}
+
 /// Lets a node apply its configuration to each check that is added.
 #[must_use]
 pub fn with_defaults(

@@ -9,6 +9,7 @@ use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::command_output::CommandOutput;
 use super::descendants;
+use super::environment::filtered;
 use super::platform::{join_group, kill, kill_group};
 
 /// A command and the processes that it started. They are killed on drop, and also when this process dies.
@@ -27,7 +28,7 @@ pub(super) struct ProcessGroup {
 
 impl ProcessGroup {
     pub(super) fn spawn(command: &mut Command) -> io::Result<Self> {
-        let mut guard = Command::new("/bin/sh");
+        let mut guard = filtered("/bin/sh");
         guard.args(["-c", "read -r _ || kill -KILL 0"]).kill_on_drop(true);
         guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let guard = join_group(&mut guard, 0)?.spawn()?;
@@ -79,7 +80,7 @@ impl ProcessGroup {
     fn leave_output(&mut self) {
         let pipes = [self.output.take_open(), self.errors.take_open()];
         for pipe in pipes.into_iter().flatten() {
-            let mut reader = Command::new("cat");
+            let mut reader = filtered("cat");
             reader.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null());
             if let Err(error) = join_group(&mut reader, 0).and_then(Command::spawn) {
                 tracing::warn!(%error, "cannot read the output of a recovery");

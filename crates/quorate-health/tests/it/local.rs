@@ -32,7 +32,7 @@ async fn only_nagios_plugins_have_other_exit_codes_than_success_and_failure() {
 }
 
 #[tokio::test]
-async fn the_exit_code_of_a_command_is_its_status() {
+async fn the_exit_code_of_a_plugin_is_its_status() {
     let health = Health::start();
     let degraded = "code 1 (exit code 1 means degraded)";
     for (code, status, detail) in [
@@ -42,29 +42,9 @@ async fn the_exit_code_of_a_command_is_its_status() {
         (128, Unhealthy, "code 128"),
     ] {
         let command = format!("echo code {code}; echo more; exit {code}");
-        health.add(often(Check::exec("command", command)));
+        health.add(often(Check::nagios("command", command)));
         until(&health, "command", status).await;
         assert_eq!(health.component("command").unwrap().detail, detail);
-    }
-}
-
-#[tokio::test]
-async fn a_command_that_cannot_run_says_nothing_about_the_component() {
-    let health = Health::start();
-    for (command, detail) in [
-        ("echo cannot say; exit 3", "cannot say"),
-        ("/none/check.sh", "/none/check.sh: not found"),
-        ("/etc/passwd", "/etc/passwd: Permission denied"),
-        ("/etc/passwd || exit 2", "/etc/passwd: Permission denied"),
-        ("/none/check.sh || exit 2", "/none/check.sh: not found"),
-        ("/none/check.sh || exit 1", "/none/check.sh: not found"),
-    ] {
-        health.add(often(Check::exec("command", command)).unhealthy_after(1));
-        let mut polls = tokio::time::interval(Duration::from_millis(5));
-        while !health.component("command").unwrap().detail.ends_with(detail) {
-            polls.tick().await;
-        }
-        assert_eq!(health.component("command").unwrap().status, Unknown, "{command}");
     }
 }
 
@@ -83,6 +63,22 @@ fn a_failed_command_gives_its_reason() {
             ("printf '%%\\r 0 0\\r 0 0\\rno file\\n' >&2; exit 2", Unhealthy, "no file"),
             ("(echo no file; echo See systemctl status) >&2; exit 2", Unhealthy, "no file"),
             ("exit 2", Unhealthy, "exit status: 2"),
+            // The shell would quote these commands.
+            (
+                "/none/hunter2",
+                Unhealthy,
+                "a program of the command was not found: check its name and PATH",
+            ),
+            (
+                "/etc/passwd",
+                Unhealthy,
+                "a program of the command is not executable: check its permissions",
+            ),
+            (
+                "cat </none/hunter2 || exit 9",
+                Unhealthy,
+                "the shell reported an error (exit status: 9): run the command manually to see it",
+            ),
             ("yes | head -c 1000000 >&2; exit 2", Unhealthy, "y"),
             ("echo a warning >&2", Healthy, ""),
             // The child that stays keeps both pipes open.
@@ -90,7 +86,7 @@ fn a_failed_command_gives_its_reason() {
             ("sleep 3 & echo fine", Healthy, "fine"),
         ] {
             // One run fails at once, so that no second child is left.
-            let check = Check::exec("command", command).timeout(Duration::from_secs(60));
+            let check = Check::nagios("command", command).timeout(Duration::from_secs(60));
             health.add(check.unhealthy_after(1).healthy_after(1));
             until(&health, "command", status).await;
             assert_eq!(health.component("command").unwrap().detail, reason, "{command}");
@@ -101,7 +97,7 @@ fn a_failed_command_gives_its_reason() {
 #[tokio::test]
 async fn a_command_with_a_long_output_ends() {
     let health = Health::start();
-    health.add(often(Check::exec("loud", "yes | head -c 1000000")));
+    health.add(often(Check::command("loud", "yes | head -c 1000000")));
     until(&health, "loud", Healthy).await;
 }
 
@@ -134,7 +130,7 @@ fn h8_a_check_ends_with_everything_that_it_started() {
             let directory = tempfile::tempdir().unwrap();
             let health = Health::start();
             let pipe = pipe(&directory, "pipe");
-            let check = Check::exec("check", command.replace("PIPE", &pipe));
+            let check = Check::command("check", command.replace("PIPE", &pipe));
             health.add(check.timeout(Duration::from_secs(timeout)).every(Duration::from_secs(600)));
             in_time(|| std::fs::read(pipe)).await.unwrap();
         }
@@ -145,7 +141,7 @@ fn h8_a_check_ends_with_everything_that_it_started() {
 async fn lose(health: &Health, file: &std::path::Path, recovery: String) {
     std::fs::write(file, "").unwrap();
     let check = format!("test -e {} || exit 2", file.display());
-    health.add(often(Check::exec("service", check)).recover(Recovery::exec(recovery)));
+    health.add(often(Check::command("service", check)).recover(Recovery::exec(recovery)));
     until(health, "service", Healthy).await;
     std::fs::remove_file(file).unwrap();
     until(health, "service", Unhealthy).await;

@@ -10,8 +10,6 @@ mod invariants;
 #[cfg(feature = "tokio")]
 mod local;
 #[cfg(feature = "tokio")]
-mod parsing;
-#[cfg(feature = "tokio")]
 mod running;
 mod scenarios;
 mod world;

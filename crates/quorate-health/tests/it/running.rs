@@ -191,7 +191,12 @@ async fn a_recheck_waits_for_a_new_run_whose_failure_does_not_count() {
             result
         }
     };
-    health.add(Check::from_fn("db", Service, slow).critical().unhealthy_after(1));
+    health.add(
+        Check::from_fn("db", Service, slow)
+            .critical()
+            .every(Duration::from_secs(10))
+            .unhealthy_after(1),
+    );
     until(&health, "db", Healthy).await;
     // This leaves a successful run in progress.
     timeout(Duration::from_millis(10), health.recheck()).await.unwrap_err();

@@ -280,7 +280,7 @@ fn process_1_reaps_what_a_check_leaves_behind() {
         "(sleep 0 & echo $! > {0}); while test -e /proc/$(cat {0}); do :; done",
         file("id")
     );
-    let check = format!("orphans=exec:{orphan}?every=100ms&timeout=60s");
+    let check = format!("orphans={{ exec = '{orphan}', every = '100ms', timeout = '60s' }}");
     let api = format!("127.0.0.1:{}", free_port());
     let cluster = format!("127.0.0.1:{}", free_port());
     let program = binary().display().to_string();

@@ -21,7 +21,7 @@ fn queries_name_only_metrics_and_labels_that_nodes_export() {
     // Metrics without values are absent, so the cluster has peers, certificates, a health check and a job.
     let file = format!(
         "api.insecure = true\n[cluster]\nclient_token = {TOKEN:?}\ntls_ca = {ca:?}\ntls_cert = {cert:?}\ntls_key = {key:?}\n\
-         [health]\nchecks = ['data=disk:{}?free=1KiB']\n",
+         [health.checks.data]\ndisk = '{}'\nfree = '1KiB'\n",
         directory.path().display()
     );
     let (cluster, _) =

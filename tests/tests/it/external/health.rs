@@ -145,8 +145,10 @@ fn a_primary_whose_postgres_has_stopped_hands_over() {
     let flags = vec!["--enable".to_owned(), "failover".to_owned()];
     let options = ClusterOptions { flags, ..ClusterOptions::default() };
     let mut cluster = prepared(options);
-    let check =
-        format!("db=postgres://127.0.0.1:{}?critical=true&every=100ms&timeout=60s", database.port);
+    let check = format!(
+        "db={{ url = 'postgres://127.0.0.1:{}', critical = true, every = '100ms', timeout = '60s' }}",
+        database.port
+    );
     let own = ["--role", "primary", "--check", &check].map(str::to_owned);
     cluster.start_node_with(0, &own).expect("it starts");
     for node in 1..3 {

@@ -36,7 +36,7 @@ fn one_node(coverage: &Coverage) {
     writeln!(file.expect("a file"), "{}", "0123".repeat(16)).expect("it is written");
     let file = "[replication]\nmode = 'multi_master'\n";
     let options = ClusterOptions { file: Some(file.into()), ..ClusterOptions::of(1) };
-    let check = format!("data=disk:{}?free=1KiB", directory.path().display());
+    let check = format!("data={{ disk = '{}', free = '1KiB' }}", directory.path().display());
     let flags = ["--keyring-file", &keyring.display().to_string(), "--check", &check];
     let (cluster, _) = ready_cluster(options.with_flags(&flags));
     let api = coverage.client(&cluster, 0);

@@ -53,7 +53,8 @@ impl ServerCheck {
     async fn connect(&self) -> io::Result<Stream> {
         let address = self.address.clone();
         if !is_address(&address) {
-            let error = format!("`{address}` is not an address: write host:port");
+            // The text may be part of a URL with a password.
+            let error = "the check has no valid address: write host:port";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, error));
         }
         let found: Vec<SocketAddr> = match address.parse() {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use quorate_config::internal::{configured_checks, with_check_defaults};
-use quorate_health::internal::with_defaults;
+use quorate_config::internal::{configured_checks, remove_secrets, with_check_defaults};
+use quorate_health::internal::{filter_environment, with_defaults};
 use quorate_health::{ComponentHealth, Health, HealthStatus, overall_status};
 use quorate_machine::{NodeEvent, NodeState};
 use quorate_membership::HealthDigest;
@@ -31,8 +31,9 @@ impl<S> Node<S> {
     }
 }
 
-/// Starts the checks of the configuration, if there are any.
+/// Starts the checks of the configuration, if there are any. Every node calls this when it starts.
 pub(crate) fn start_configured(node: &Node) {
+    filter_environment(remove_secrets);
     let config = current_config(node);
     // The configuration was valid when it was built.
     let checks = configured_checks(&config).unwrap_or_default();
