@@ -1,7 +1,6 @@
 """The contract of jobs, which is the same for async functions, plain ones and the blocking client."""
 
 import asyncio
-import concurrent.futures
 import contextlib
 import functools
 import glob
@@ -335,26 +334,6 @@ class HiddenBodies(JobCase):
         self.server.add_check("c", check, every=0.02)
         await until(lambda: "the database is down" in str(self.server.health()))
 
-    async def test_a_check_fails_with_the_future_that_it_returns(self):
-        async def ping():
-            raise OSError("the database is down")
-
-        async def check():
-            return asyncio.gather(ping(), ping())
-
-        self.server.add_check("c", check, every=0.02)
-        await until(lambda: "the database is down" in str(self.server.health()))
-
-    async def test_a_check_may_return_a_task_that_keeps_running(self):
-        consumer = asyncio.create_task(asyncio.Event().wait())
-        self.addCleanup(consumer.cancel)
-
-        async def check():
-            return consumer
-
-        self.server.add_check("c", check, every=0.02)
-        await until(lambda: self.server.health().components["c"].status == "healthy")
-
     async def test_a_plain_check_never_cancels_what_it_returns(self):
         consumer, shared = asyncio.create_task(asyncio.Event().wait()), asyncio.Future()
         self.addCleanup(consumer.cancel)
@@ -368,17 +347,6 @@ class HiddenBodies(JobCase):
             self.server.add_check(name, check, every=0.02, timeout=0.02)
             await until(lambda calls=calls: len(calls) > 1)
             self.assertFalse(result.done(), name)
-
-    async def test_a_check_fails_with_a_crashed_task_or_thread(self):
-        async def crash():
-            raise OSError("the task has crashed")
-
-        task, thread = asyncio.create_task(crash()), concurrent.futures.Future()
-        thread.set_exception(OSError("the thread has crashed"))
-        self.server.add_check("task", lambda: asyncio.sleep(0, task), every=0.02)
-        self.server.add_check("thread", lambda: thread, every=0.02)
-        await until(lambda: "the task has crashed" in str(self.server.health()))
-        await until(lambda: "the thread has crashed" in str(self.server.health()))
 
     async def test_a_locked_function_fails_only_if_its_body_would_run_later(self):
         async def coroutine():

@@ -115,8 +115,7 @@ class Status(Case):
             "zero": (lambda: 0, "unhealthy"),
             "word": (lambda: "UNHEALTHY", "unhealthy"),
             "degraded": (lambda: "degraded", "degraded"),
-            "no rows": (list, "healthy"),
-            "one": (lambda: 1, "healthy"),
+            "true": (lambda: True, "healthy"),
             "exit 0": (sys.exit, "healthy"),
             "exit 2": (lambda: sys.exit(2), "unhealthy"),
         }

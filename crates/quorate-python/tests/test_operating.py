@@ -3,6 +3,7 @@
 import asyncio
 import queue
 import signal
+import subprocess
 import tomllib
 from pathlib import Path
 
@@ -124,14 +125,16 @@ class Quoratectl(BackendCase):
 
 
 class Checks(BackendCase):
-    async def test_a_tuple_or_a_dict_passes_with_one_warning_that_omits_its_content(self):
-        results = {"tuple": (False, "secret"), "dict": {"secret": False}, "list": [], "bool": True}
-        node, calls = await self.node(), []
-        with self.assertLogs("quorate", "WARNING") as logs:
-            for name in results:
-                node.add_check(name, lambda it=name: calls.append(it) or results[it], every=0.05)
-            await until(lambda: all(calls.count(name) > 3 for name in results))
-        warned = [it.args[0] for it in logs.records if "content is ignored" in it.msg]
-        self.assertEqual(sorted(warned), ["dict", "tuple"])
-        self.assertNotIn("secret", str(logs.output))
-        self.assertEqual(node.health().status, "healthy")
+    async def test_any_other_result_fails_with_the_fix_and_without_its_content(self):
+        results = [(False, "secret"), {"secret": False}, "secret", [], 1, 0, asyncio.Future()]
+        results.append(subprocess.CompletedProcess(["login", "secret"], 1))
+        node = await self.node()
+        for number, result in enumerate(results):
+            node.add_check(f"c{number}", lambda result=result: result, every=0.05)
+
+        def checks():
+            return [node.health().components[f"c{number}"] for number in range(len(results))]
+
+        await until(lambda: all(check.status == "unhealthy" for check in checks()))
+        await until(lambda: all("return None or True" in check.detail for check in checks()))
+        self.assertNotIn("secret", str(node.health()))

@@ -3,8 +3,7 @@
 import asyncio
 import contextvars
 import inspect
-from collections.abc import Callable, Mapping, Sized
-from concurrent.futures import Future
+from collections.abc import Callable
 from types import SimpleNamespace
 
 from . import _arguments, _bridge, _deferred, _native, _runs, _scope, _threads
@@ -44,7 +43,6 @@ class Check:
             "timeout": _arguments.seconds("timeout", timeout),
         }
         self._timeout = timeout
-        self._has_warned = False
         self._context = contextvars.copy_context()
         # The check outlasts any lock around the code that adds it.
         self._context.run(_scope.current.set, ())
@@ -66,27 +64,13 @@ class Check:
     async def _run_check(self, loan: _native.Loan) -> None:
         finding = ("unhealthy", "it was cancelled")
         try:
-            result = await _call(self._check, self._timeout)
-            result = await _outcome_of(result, self._timeout)
-            self._warn_if_ignored(result)
-            finding = _finding_of(result)
+            finding = _finding_of(await _call(self._check, self._timeout))
         except (Exception, SystemExit) as error:
             if _runs.is_from_signal(error):
                 raise
             finding = ("healthy" if _runs.is_clean_exit(error) else "unhealthy", ascii(error))
         finally:
             loan.report(*finding)
-
-    def _warn_if_ignored(self, result: object) -> None:
-        """A result such as `(False, "down")` passes, because it could also be a row of a query."""
-        if isinstance(result, tuple | Mapping) and not self._has_warned:
-            self._has_warned = True
-            logger.warning(
-                "the check %r has returned a %s, whose content is ignored, so it passes. To fail, "
-                'raise an exception, or return False or "unhealthy"',
-                self.name,
-                type(result).__name__,
-            )
 
     async def _run_recovery(self, loan: _native.Loan) -> None:
         assert self._recover
@@ -119,22 +103,16 @@ async def _call(function: Callable[[], object], timeout: float) -> object:
     return result
 
 
-async def _outcome_of(result: object, timeout: float) -> object:
-    """Never cancels a future, because the program may still need it."""
-    if isinstance(result, asyncio.Task | Future):
-        # It may be a long-lived one, as in `return connected and self.consumer`.
-        return result.result() if result.done() else result
-    if asyncio.isfuture(result):
-        async with asyncio.timeout(timeout):
-            return await asyncio.shield(result)
-    return result
-
-
 def _finding_of(result: object) -> tuple[str, str]:
     """The status that a check's result stands for, and the reason."""
+    if result is None or result is True:
+        return "healthy", ""
+    if result is False:
+        return "unhealthy", "it returned False"
     if isinstance(result, str) and result.lower() in _STATUSES:
         return result.lower(), f"it returned {result.lower()}"
-    # A check that only raises may return anything, such as no rows or no output.
-    if result is None or isinstance(result, Sized) or result:
-        return "healthy", ""
-    return "unhealthy", f"it returned {result!a}"
+    # The value itself stays out of the reason, because it may hold data or a command.
+    return "unhealthy", (
+        f"it returned a value of type {type(result).__name__}, which is not a result: return None "
+        'or True to pass, False to fail, or a status such as "degraded"'
+    )
