@@ -152,14 +152,14 @@ class Node(Client):
         every: float | None = None,
         timeout: float = 2,
     ) -> None:
-        """Adds a health check, which may return a status such as "degraded".
+        """Adds a health check, which passes by returning None or True.
 
-        False, 0 or an exception is a failure, and three in a row make the component unhealthy.
-        Then `recover` is called, and a `critical` check makes the node give up the primary role.
-        A returned task or thread-pool future passes until it has finished, so wait for your probe.
-        Both functions may be async; plain ones run in a thread.
+        It may also return a status such as "degraded". Any other result or an exception is a
+        failure, and three in a row make the component unhealthy. Then `recover` is called, and a
+        `critical` check makes the node give up the primary role. Both functions may be async; plain
+        ones run in a thread.
 
-        `every` defaults to 10 s, or for a critical check to the failover interval, if that is set.
+        `every` defaults to 10 s. For a critical check it is 1 s, or a longer failover interval.
         """
         settings: dict[str, Any] = {"type": type, "every": every, "timeout": timeout}
         self._start_check(Check(name, check, critical=critical, recover=recover, **settings))
