@@ -186,6 +186,21 @@ class Failover(ManagedCase):
         program = await self.program(source, port=int(address().partition(":")[2]))
         self.assertEqual(await soon(program.process.wait()), -signal.SIGTERM)
 
+    async def test_sigterm_ends_a_program_that_the_kernel_shields_as_process_1(self):
+        source = """
+            import signal
+            from quorate.managers import *
+            configure({"CLUSTER_PORT": port})
+            async def main():
+                await FailoverManager.get_instance().enable()
+                # As for process 1, a signal without a handler has no effect.
+                os.kill = lambda process, number: None
+                signal.raise_signal(signal.SIGTERM)
+                await asyncio.Event().wait()
+        """
+        program = await self.program(source, port=int(address().partition(":")[2]))
+        self.assertEqual(await soon(program.process.wait()), 143)
+
     async def test_sigterm_ends_a_secondary_without_waiting_for_a_leader(self):
         n1, n2, n3 = members = await self.members(**POLICY)
         await self.enable(members, "PRIMARY SECONDARY STANDBY")

@@ -51,6 +51,9 @@ class Sigterm:
             self._hand_over()
         finally:
             os.kill(os.getpid(), signal.SIGTERM)
+            # The kernel drops that signal for process 1, as in a container.
+            if signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
+                os._exit(128 + signal.SIGTERM)
 
 
 def _is_main_thread() -> bool:
