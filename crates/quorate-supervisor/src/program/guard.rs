@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustix::process::Pid;
 
-use super::spec::STOP_COMMAND;
+use super::spec::{COMMAND, STOP_COMMAND};
 
 /// It waits for the end of its input, and then signals its process group, which the program has joined.
 pub(super) struct Guard {
@@ -23,9 +23,10 @@ impl Guard {
     pub(super) fn start(grace: Duration, socket: OwnedFd) -> io::Result<Self> {
         let script = format!(
             r#"trap '' HUP INT TERM; exec 3<&0
+            set -- "${STOP_COMMAND}"; unset {COMMAND} {STOP_COMMAND}
             {{
                 read -r _ <&3 && exit
-                if [ "${STOP_COMMAND}" ]; then /bin/sh -c "${STOP_COMMAND}" >&2 & else kill -TERM 0; fi
+                if [ "$1" ]; then /bin/sh -c "$1" >&2 & else kill -TERM 0; fi
                 sleep {}
                 kill -KILL 0
             }} &"#,

@@ -6,6 +6,7 @@
 mod guard;
 mod handle;
 mod messages;
+mod simple_command;
 mod spec;
 mod stop_command;
 mod stop_sequence;

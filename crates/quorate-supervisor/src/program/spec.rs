@@ -24,7 +24,7 @@ pub struct ProgramSpec {
 const NAME: &str = "supervise-program";
 
 /// The commands are no arguments, because `pkill -f PROGRAM` must not hit the supervisor.
-const COMMAND: &str = "QUORATE_SUPERVISED_COMMAND";
+pub(super) const COMMAND: &str = "QUORATE_SUPERVISED_COMMAND";
 pub(super) const STOP_COMMAND: &str = "QUORATE_SUPERVISED_STOP";
 
 impl ProgramSpec {

@@ -14,6 +14,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process};
 
 use super::guard::Guard;
 use super::messages::{Channel, Instruction, Order, Report};
+use super::simple_command::with_exec;
 use super::spec::{ProgramSpec, shell};
 use super::stop_command::StopCommand;
 use super::stop_sequence::{Step, StopSequence};
@@ -85,7 +86,7 @@ impl Supervisor {
     /// Returns when the program has exited or must stop.
     fn run_command(&mut self) -> io::Result<()> {
         let Some(command) = &self.spec.command else { return Ok(()) };
-        let command = self.spawn(shell(command))?;
+        let command = self.spawn(shell(&with_exec(command)))?;
         self.command = Some(command);
         while self.listen() == Order::Run {
             let mut exit_code = None;
