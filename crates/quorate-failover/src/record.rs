@@ -38,8 +38,19 @@ pub struct Record {
     /// The latest failure of a primary's work.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<PrimaryFailure>,
+    /// The latest planned move in which the primary could not stop its program.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) failed_stop: Option<FailedStop>,
     #[serde(flatten)]
     pub(crate) later: LaterFields,
+}
+
+/// A primary could not stop its program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FailedStop {
+    pub(crate) epoch: FencingToken,
+    /// The program still passed its check, so the primary keeps the role for as long as it does.
+    pub(crate) keeps_role: bool,
 }
 
 /// An error or a panic of a primary's work.

@@ -202,6 +202,9 @@ fn with_primary(view: &View, primary: &NodeId) -> FailoverState {
 }
 
 fn with_primary_text(view: &View, primary: &NodeId) -> String {
+    if view.is_role_kept() {
+        return format!("{primary} keeps the role, because it could not stop its program");
+    }
     if let Some(order) = view.record.order.as_ref().filter(|order| order.to != *primary) {
         return format!("{primary} is primary and hands over to {}: {}", order.to, order.reason);
     }

@@ -96,6 +96,14 @@ impl View {
         !self.record.paused && candidate.is_some_and(|it| it.mode == FailoverMode::Automatic)
     }
 
+    /// Whether the primary keeps the role because it can't stop its program. No order can move the role meanwhile.
+    pub(crate) fn is_role_kept(&self) -> bool {
+        let (Some(holder), Some(stop)) = (&self.holder, self.record.failed_stop) else {
+            return false;
+        };
+        stop.keeps_role && stop.epoch == holder.ticket
+    }
+
     /// Whether the target of `order` is still running its checks.
     pub(crate) fn awaits_acceptance(&self, order: &Order) -> bool {
         let target = self.record.candidates.get(&order.to);

@@ -124,8 +124,6 @@ async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result
     let server = bind(config.clone(), api).await?;
     let api = server.address();
     tracing::info!(fault_switches = quorate_core::HAS_FAULT_SWITCHES.then_some(true), "starting");
-    // With the port, this is no second `quorated` beside one that runs the program. It doesn't wait for a long start.
-    let cleaning = tokio::spawn(primary::clean_up(config.clone()));
     // This needs its own task, because reading a long journal blocks its thread.
     let starting = tokio::spawn(start(server.drain_max(drain), config));
     let node = tokio::select! {
@@ -153,14 +151,8 @@ async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result
         "started"
     );
     tokio::spawn(systemd::report(node.clone()));
-    if node.config().failover.enabled {
-        let node = node.clone();
-        tokio::spawn(async move {
-            // An error is a panic, which has been printed.
-            let _ = cleaning.await;
-            primary::hold(&node).await;
-        });
-    }
+    // Only now does this process have the directory's lock, so it is no second `quorated` beside one that runs the program.
+    tokio::spawn(primary::run(node.clone()));
     run_until_stopped(&node, &mut signals, ShutdownWaits::new(&node, drain)).await
 }
 

@@ -3,9 +3,11 @@
 
 pub use quorate_config::internal::{
     FILE_BYTES_MAX, ProgramDefaults, accept_cluster_name, api_options, parse_duration,
-    with_program_defaults,
+    remove_secrets, with_program_defaults,
 };
-pub use quorate_failover::internal::role_holder;
+pub use quorate_failover::internal::{prolong_handover, record_failed_stop, role_holder};
+#[cfg(feature = "health")]
+pub use quorate_health::internal::passes_primary_check;
 pub use quorate_offline::internal::{BackupFile, backup_file};
 pub use quorate_tokio::internal::DurationHistogram;
 

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Command;
 
-use quorate_tests::{Cluster, ClusterOptions, RawHttp};
+use quorate_tests::{Cluster, ClusterOptions, RawHttp, binary};
 use tempfile::TempDir;
 
 use crate::common::{ctl, ctl_at, ctl_ok, terminate};
@@ -79,6 +79,12 @@ impl Supervised {
         self.cluster.until(|| lock.try_lock().ok());
     }
 
+    #[track_caller]
+    fn fail_to_switch_over(&self, node: usize, error: &str) {
+        let (code, said) = ctl_at(self.cluster.api_address(node), "switchover");
+        assert!(code == 1 && said.contains(error), "{code}: {said}\n{}", self.cluster.logs());
+    }
+
     fn wait_for_failure(&self, error: &str) {
         self.cluster.until(|| {
             let (_, status) = self.cluster.client(0).call("GET", "/v1/failover", None)?;
@@ -88,6 +94,8 @@ impl Supervised {
 }
 
 const CHECK: &str = "[health.checks.app]\nexec = 'test -e DIR/works'\ncritical = true\nprimary_only = true\nevery = '200ms'";
+
+const MOVED: &str = "is primary now, but";
 
 /// Ignores SIGTERM, and has a child.
 const STUBBORN: &str = "trap '' TERM; sleep 600 & wait";
@@ -116,13 +124,15 @@ fn the_command_of_a_frozen_or_killed_node_ends_before_the_next_one_starts() {
 
 #[test]
 fn the_command_ends_if_the_node_and_the_supervisor_are_killed_together() {
-    let mut nodes = Supervised::single(STUBBORN, "stop = 'echo stop >>DIR/stops'");
+    let stop = "stop = 'env >DIR/env; echo stop >>DIR/stops # hunter2'";
+    let mut nodes = Supervised::single(STUBBORN, stop);
     let (_, supervisor) = nodes.primary(&[0]);
     nodes.cluster.daemon(0).unwrap().signal("STOP").unwrap();
     signal("-KILL", &supervisor);
     nodes.cluster.kill(0);
     nodes.wait_for_exit();
     assert_eq!(nodes.lines("stops").len(), 2, "at the start, and at the end");
+    assert!(!nodes.lines("env").concat().contains("hunter2"), "no command is passed on");
 }
 
 /// The `sleep` in the trap stands for a cleanup command, which must not get SIGTERM itself.
@@ -160,7 +170,7 @@ fn a_stop_command_that_fails_or_hangs_shows_in_the_status_of_every_node() {
             Supervised::start(ClusterOptions::of(2).with_flags(HOME), "exec sleep 600", &more);
         let (old, _) = nodes.primary(&[0, 1]);
         nodes.cluster.until(|| nodes.cluster.client(1 - old).probe("/secondary").then_some(()));
-        ctl_ok(nodes.cluster.api_address(old), "switchover");
+        nodes.fail_to_switch_over(old, MOVED);
         nodes.primary(&[1 - old]);
         nodes.wait_for_status(old, text);
         nodes.wait_for_status(
@@ -199,9 +209,90 @@ fn a_stop_command_that_has_failed_is_repeated_after_the_role_has_moved() {
     for file in ["fails", "container"] {
         fs::write(nodes.path(file), "").unwrap();
     }
-    ctl_ok(nodes.cluster.api_address(old), "switchover");
+    nodes.fail_to_switch_over(old, MOVED);
     fs::remove_file(nodes.path("fails")).unwrap();
     nodes.cluster.until(|| (!nodes.path("container").exists()).then_some(()));
+}
+
+/// Three nodes whose program is the file `works`, and their primary, which has kept the role in a switchover because its stop
+/// command fails while the file `fails` exists.
+fn kept_after_a_failed_stop() -> (Supervised, usize) {
+    let script = "[ -e works ] && touch twice; touch works; exec sleep 600";
+    let more =
+        format!("stop = 'cd DIR; [ ! -e fails ] && rm -f works'\nstop_timeout = '1s'\n{CHECK}");
+    let nodes = Supervised::start(ClusterOptions::default().with_flags(HOME), script, &more);
+    let (old, _) = nodes.primary(&[0, 1, 2]);
+    for other in [(old + 1) % 3, (old + 2) % 3] {
+        nodes.cluster.until(|| nodes.cluster.client(other).probe("/secondary").then_some(()));
+    }
+    nodes.wait_for_file("works");
+    fs::write(nodes.path("fails"), "").expect("the directory exists");
+    // The second one finds the role kept already.
+    for node in [(old + 1) % 3, old] {
+        nodes.fail_to_switch_over(node, "keeps the role");
+    }
+    nodes.primary(&[old]);
+    assert_eq!(nodes.lines("starts").len(), 1);
+    (nodes, old)
+}
+
+#[test]
+fn a_primary_that_cannot_stop_its_program_keeps_the_role_until_the_program_is_gone() {
+    // The operator repairs the stop command, or ends the program.
+    for file in ["fails", "works"] {
+        let (nodes, _) = kept_after_a_failed_stop();
+        fs::remove_file(nodes.path(file)).unwrap();
+        nodes.cluster.until(|| (nodes.lines("starts").len() == 2).then_some(()));
+        nodes.wait_for_file("works");
+        assert!(!nodes.path("twice").exists(), "{}", nodes.cluster.logs());
+    }
+}
+
+#[test]
+fn stopping_the_node_forces_the_move_of_a_program_that_cannot_be_stopped() {
+    let (mut nodes, old) = kept_after_a_failed_stop();
+    terminate(&mut nodes.cluster, old);
+    nodes.primary(&[(old + 1) % 3, (old + 2) % 3]);
+    assert!(!nodes.cluster.log(old).contains("lost the primary role"), "{}", nodes.cluster.logs());
+}
+
+#[test]
+fn a_failed_stop_of_a_program_that_is_gone_moves_the_role_without_reporting_success() {
+    let script = "trap 'rm works; exit' TERM; touch works; sleep 600 & wait";
+    let more = format!("stop = 'false'\nstop_timeout = '1s'\n{CHECK}");
+    let nodes = Supervised::start(ClusterOptions::of(2).with_flags(HOME), script, &more);
+    let (old, _) = nodes.primary(&[0, 1]);
+    nodes.cluster.until(|| nodes.cluster.client(1 - old).probe("/secondary").then_some(()));
+    nodes.fail_to_switch_over(old, MOVED);
+    nodes.primary(&[1 - old]);
+}
+
+#[test]
+fn a_second_quorated_in_the_same_directory_runs_no_stop_command() {
+    let nodes = Supervised::single("exec sleep 600", "stop = 'echo stop >>DIR/stops'");
+    nodes.primary(&[0]);
+    let mut flags = nodes.cluster.flags(0);
+    let api = flags.iter().position(|flag| flag == "--api-bind").unwrap();
+    flags[api + 1] = "127.0.0.1:0".to_owned();
+    // Its output ends only when any stop command has exited too.
+    let second = Command::new(binary()).args(flags).output().unwrap();
+    assert_eq!(second.status.code(), Some(66), "{second:?}");
+    assert_eq!(nodes.lines("stops").len(), 1, "{second:?}");
+}
+
+#[test]
+fn the_stop_command_gets_the_process_id_of_the_program_and_not_of_a_shell() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = "[failover]\nenabled = true\n\
+                command = '''OWN=DIR/own sh -c 'echo $$ >$OWN; exec sleep 600' 2>&1'''\n\
+                stop = '[ -z \"$QUORATE_COMMAND_PID\" ] || { echo $QUORATE_COMMAND_PID >DIR/given; kill $(cat DIR/own); }'";
+    let file = Some(file.replace("DIR", &directory.path().display().to_string()));
+    let options = ClusterOptions { file, ..ClusterOptions::of(1).with_flags(HOME) };
+    let mut cluster = Cluster::start(options).unwrap();
+    let read = |name| fs::read_to_string(directory.path().join(name)).ok();
+    let own = cluster.until(|| read("own").filter(|id| id.ends_with('\n')));
+    terminate(&mut cluster, 0);
+    assert_eq!(read("given"), Some(own));
 }
 
 #[test]
@@ -251,30 +342,6 @@ fn a_release_that_crashes_is_no_successor_until_a_fixed_one_is_deployed() {
     nodes.cluster.start_node(new).unwrap();
     nodes.cluster.until(|| nodes.cluster.client(new).probe("/secondary").then_some(()));
     assert!(ctl_ok(&api, "switchover").starts_with(&format!("NORMAL: {new_id} is primary")));
-}
-
-#[test]
-fn the_program_lacks_the_gossip_key_and_nothing_quotes_its_command() {
-    let key = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
-    let mut options = ClusterOptions::of(1).with_flags(HOME);
-    options.variables.push(("QUORATE__CLUSTER__KEYRING".into(), key.into()));
-    let nodes = Supervised::start(
-        options,
-        "env >env; exit 1 # hunter2",
-        "stop = 'env >DIR/stop-env # hunter2'",
-    );
-    nodes.wait_for_failure("failover.command exited with code 1");
-    for file in ["env", "stop-env"] {
-        let variables = nodes
-            .cluster
-            .until(|| Some(nodes.lines(file).join("\n")).filter(|it| it.contains("PATH=")));
-        assert!(!variables.contains(key) && !variables.contains("hunter2"), "{variables}");
-    }
-    for path in ["/v1/failover", "/v1/status", "/v1/config"] {
-        let (_, body) = nodes.cluster.client(0).call("GET", path, None).unwrap();
-        assert!(!body.to_string().contains("hunter2"), "{body}");
-    }
-    assert!(!nodes.cluster.log(0).contains("hunter2"));
 }
 
 #[test]

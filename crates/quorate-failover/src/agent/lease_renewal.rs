@@ -52,11 +52,12 @@ impl Agent {
 
     /// Extends the lock of the primary. A program that does not finish loses it (rule R2).
     pub(super) fn extend(&mut self, now: Instant, out: &mut Outbox<Output>) {
+        let has_limit = !self.is_handover_prolonged() && !mutant!("extend-without-end");
         let held = match &mut self.phase {
             Phase::Confirming { held, .. } => held,
             Phase::Acting { held, ending_since } => {
                 let is_late = ending_since.is_some_and(|since| since + self.handover <= now);
-                if is_late && !mutant!("extend-without-end") {
+                if is_late && has_limit {
                     return;
                 }
                 held

@@ -30,6 +30,8 @@ pub struct Agent {
     config: AgentConfig,
     /// How long the program may take to finish.
     handover: Duration,
+    /// The epoch whose program may take longer than that, because it could not be stopped.
+    prolonged: Option<FencingToken>,
     phase: Phase,
     /// Shows the other nodes that this one can become primary.
     ready: Ready,
@@ -104,6 +106,7 @@ impl Agent {
         Self {
             config,
             handover: HANDOVER,
+            prolonged: None,
             phase: Phase::Waiting,
             ready: Ready::No(now),
             is_wanted: false,
@@ -136,6 +139,17 @@ impl Agent {
         self.handover
     }
 
+    /// Lifts the limit of the handover for `epoch`, or restores it.
+    #[cfg(feature = "tokio")]
+    pub(crate) const fn prolong_handover(&mut self, epoch: Option<FencingToken>) {
+        self.prolonged = epoch;
+    }
+
+    /// Whether the handover of this primary has no limit. A node that stops gives the role up regardless.
+    fn is_handover_prolonged(&self) -> bool {
+        !self.is_stopping && self.prolonged.is_some_and(|epoch| self.acting_epoch() == Some(epoch))
+    }
+
     /// The settings.
     #[must_use]
     pub const fn config(&self) -> &AgentConfig {
@@ -162,9 +176,12 @@ impl Agent {
         }
     }
 
-    /// Whether the program of this node acts, and was not asked to finish.
+    /// Whether the program of this node acts, and either was not asked to finish or keeps the role after a failed stop.
     pub(crate) fn may_act(&self, now: Instant) -> bool {
-        matches!(&self.phase, Phase::Acting { held, ending_since: None } if now < self.until(held))
+        let Phase::Acting { held, ending_since } = &self.phase else { return false };
+        let is_kept =
+            self.is_handover_prolonged() && self.view.as_ref().is_some_and(View::is_role_kept);
+        (ending_since.is_none() || is_kept) && now < self.until(held)
     }
 
     /// When the program must begin to stop, unless the lock is extended.

@@ -84,6 +84,9 @@ impl Agent {
 
     /// The order that this agent issues automatically (rules R3 and R4).
     fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
+        if view.is_role_kept() && !self.is_stopping {
+            return None;
+        }
         if let Some(order) = self.return_order(view) {
             return Some(order);
         }

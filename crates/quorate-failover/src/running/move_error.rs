@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::{NodeId, Unanswered};
 
-/// Why the role did not move.
+/// Why a move of the role did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MoveError {
@@ -44,6 +44,24 @@ pub enum MoveError {
         to: NodeId,
         /// The error of its program, or why the role moved on.
         cause: String,
+    },
+    /// The role has not moved, and the order has ended. Once its program is gone, the primary gives the role up by itself.
+    #[error(
+        "{primary} could not stop its program, and keeps the role while that passes its check: fix failover.stop, which \
+         {primary} repeats, or stop the program manually. Stopping quorated there forces the move"
+    )]
+    NotStopped {
+        /// The node that still has the role.
+        primary: NodeId,
+    },
+    /// The role has moved, but the program of the previous primary may still be running.
+    #[error(
+        "{to} is primary now, but the previous primary could not stop its program: check that nothing of it is left \
+         there, and fix failover.stop"
+    )]
+    MovedWithoutStop {
+        /// The new primary.
+        to: NodeId,
     },
     /// Nothing was changed: failover is off, or this node stops.
     #[error(transparent)]

@@ -10,7 +10,7 @@ use super::lock_service_calls::Group;
 use super::move_error::MoveError;
 use super::task::Command;
 use crate::config::HANDOVER;
-use crate::record::{Change, ChangeKind, Record};
+use crate::record::{Change, ChangeKind, FailedStop, Record};
 use crate::view::{Holder, View};
 
 impl<S: LockService + Clone + 'static> Failover<S> {
@@ -148,6 +148,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
                 }
                 return Ok(Ordered { to, after: None, handover });
             }
+            refuse_if_kept(view)?;
             if !view.ready.contains(&to) {
                 return Err(MoveError::NotReady { to, ready });
             }
@@ -168,10 +169,16 @@ impl<S: LockService + Clone + 'static> Failover<S> {
             let record = &view.record;
             let is_new = |change: &&Change| after.is_none_or(|after| change.epoch > after);
             let mut changes = record.changes.iter().rev().take_while(is_new);
-            if let Some(change) = changes.find(|change| change.to == *to) {
+            let to = to.clone();
+            if let Some(change) = changes.find(|change| change.to == to) {
+                if record.failed_stop.is_some_and(|stop| Some(stop.epoch) == after) {
+                    return Some(Err(MoveError::MovedWithoutStop { to }));
+                }
                 return Some(Ok(change.clone()));
             }
-            let to = to.clone();
+            if let Err(error) = refuse_if_kept(view) {
+                return Some(Err(error));
+            }
             match record.order {
                 Some(_) => None,
                 None if after == Some(record.epoch()) && !view.ready.contains(&to) => {
@@ -342,6 +349,42 @@ pub async fn stop_for_restart<S: LockService + Clone + 'static>(failover: &Failo
         let _ = failover.edit(Deadline::after(failover.lease), reserve).await;
     }
     failover.stop().await;
+}
+
+/// For a primary that could not stop its program: lets it renew the role of `epoch` beyond the time for a handover, until
+/// this is called with `None`. The role still ends with its lease, and when the node stops.
+pub async fn prolong_handover<S: LockService + Clone + 'static>(
+    failover: &Failover<S>,
+    epoch: Option<FencingToken>,
+) {
+    // An error means that failover has stopped.
+    let _ = failover.send(Command::ProlongHandover(epoch)).await;
+}
+
+/// Tells whoever waits for the move that the primary of `epoch` could not stop its program. If it `keeps_role`, that ends
+/// the order. Call this before the role is released.
+pub async fn record_failed_stop<S: LockService + Clone + 'static>(
+    failover: &Failover<S>,
+    epoch: FencingToken,
+    keeps_role: bool,
+) -> Result<(), MoveError> {
+    let note = |_: &View, record: &mut Record| {
+        if record.epoch() == epoch {
+            record.failed_stop = Some(FailedStop { epoch, keeps_role });
+            if keeps_role {
+                record.order = None;
+            }
+        }
+        Ok(())
+    };
+    failover.edit(Deadline::after(failover.lease), note).await
+}
+
+fn refuse_if_kept(view: &View) -> Result<(), MoveError> {
+    match holder(view) {
+        Some(primary) if view.is_role_kept() => Err(MoveError::NotStopped { primary }),
+        _ => Ok(()),
+    }
 }
 
 const fn is_permanent(error: &Unanswered) -> bool {

@@ -29,6 +29,8 @@ pub(super) enum Command<S> {
     /// A caller has given up.
     Left,
     Healthy(bool),
+    /// The epoch whose handover has no limit, if any.
+    ProlongHandover(Option<FencingToken>),
     /// The state of failover in a view that the caller has just read, or in the last view of the agent.
     Status(Option<Box<View>>, oneshot::Sender<FailoverStatus>),
     /// The caller wants to use the lock service.
@@ -256,6 +258,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 self.is_reported_healthy = is_healthy;
                 self.update_health();
             }
+            Some(Command::ProlongHandover(epoch)) => self.agent.prolong_handover(epoch),
             Some(Command::Status(view, answer)) => {
                 let now = BootClock.now();
                 let mut status = match view {

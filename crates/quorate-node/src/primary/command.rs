@@ -10,6 +10,7 @@ use quorate_supervisor::internal::{Order, ProgramSpec};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
+use super::failed_stop::keep_role;
 use super::supervised::{Supervised, program_spec, run_stop_command};
 
 /// Whether the last stop left nothing behind. Whatever runs one of the two commands holds this mutex until its processes have
@@ -48,15 +49,28 @@ async fn repeat_failed_stops(node: &Node, is_clean: &IsClean) {
 
 /// Runs the command for one epoch. It is an error if the program fails before the role ends.
 async fn run(node: Node, lock: Arc<Lock>, is_clean: IsClean) -> io::Result<()> {
-    let Ok(mut is_clean) = timeout(node.failover().lease(), is_clean.lock()).await else {
+    let Ok(mut is_run_clean) = timeout(node.failover().lease(), is_clean.lock()).await else {
         return Err(io::Error::other("the last run of failover.command has not ended yet"));
     };
     tracing::info!("starting failover.command");
     let spec = ProgramSpec { lease: node.failover().lease(), ..program_spec(node.config()) };
     let report = |text: &str| report_stop_failure(&node, text);
     let mut program = Supervised::start(&spec, Some(&lock), &report)?;
-    let result = supervise(&node, &lock, &mut program).await;
-    *is_clean = program.is_clean();
+    let result = match supervise(&node, &lock, &spec, &mut program).await {
+        Ok(Ending::StopFailed) => {
+            let finish = async move {
+                let result = program.finish(Order::Stop).await;
+                *is_run_clean = program.is_clean();
+                // From now on, the stop command is repeated.
+                drop(is_run_clean);
+                result
+            };
+            return tokio::join!(finish, keep_role(&node, &lock, until_clean(&is_clean))).0;
+        }
+        Ok(Ending::Stopped) => Ok(()),
+        Err(error) => Err(error),
+    };
+    *is_run_clean = program.is_clean();
     if result.is_err() {
         report_program_failure(&node, lock.token());
         wait_out_maintenance(&node, &lock).await;
@@ -64,7 +78,19 @@ async fn run(node: Node, lock: Arc<Lock>, is_clean: IsClean) -> io::Result<()> {
     result
 }
 
-async fn supervise(node: &Node, lock: &Lock, program: &mut Supervised<'_>) -> io::Result<()> {
+/// How a program has ended that did not fail by itself.
+enum Ending {
+    Stopped,
+    /// It had to stop, but the stop command has failed, or some of its processes remain.
+    StopFailed,
+}
+
+async fn supervise(
+    node: &Node,
+    lock: &Lock,
+    spec: &ProgramSpec,
+    program: &mut Supervised<'_>,
+) -> io::Result<Ending> {
     let has_failed_check = async {
         tokio::select! {
             biased;
@@ -73,7 +99,7 @@ async fn supervise(node: &Node, lock: &Lock, program: &mut Supervised<'_>) -> io
         }
     };
     match program.until(Order::Run, has_failed_check).await? {
-        None => program.failure().map_or(Ok(()), Err),
+        None => program.failure().map_or(Ok(Ending::Stopped), Err),
         Some(true) => {
             tracing::warn!("stopping failover.command, because its check has failed");
             program.finish(Order::Abort).await?;
@@ -82,8 +108,17 @@ async fn supervise(node: &Node, lock: &Lock, program: &mut Supervised<'_>) -> io
         Some(false) => {
             tracing::info!("stopping failover.command");
             program.until(Order::Run, sleep(DRAIN)).await?;
-            program.finish(Order::Stop).await
+            // The last step comes a quarter of the lease after the timeout, and the handover ends a whole lease after it.
+            program.until(Order::Stop, sleep(spec.stop_timeout + spec.lease / 2)).await?;
+            Ok(if program.is_clean() { Ending::Stopped } else { Ending::StopFailed })
         }
+    }
+}
+
+/// Returns once the stop command has succeeded.
+async fn until_clean(is_clean: &IsClean) {
+    while !*is_clean.lock().await {
+        sleep(CHECK_EVERY).await;
     }
 }
 

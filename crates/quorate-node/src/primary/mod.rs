@@ -3,21 +3,25 @@
 #[cfg(target_os = "linux")]
 mod command;
 #[cfg(target_os = "linux")]
+mod failed_stop;
+#[cfg(target_os = "linux")]
 mod supervised;
 
-use quorate::{Config, Node, Unanswered};
+use quorate::{Node, Unanswered};
 #[cfg(target_os = "linux")]
 pub(crate) use supervised::run_supervisor;
 
-/// Removes what an earlier run of `failover.command` may have left behind.
-#[cfg_attr(not(target_os = "linux"), expect(unused_variables, clippy::unused_async))]
-pub(crate) async fn clean_up(config: Config) {
+/// Removes what an earlier run of `failover.command` may have left behind, and then competes for the role.
+pub(crate) async fn run(node: Node) {
     #[cfg(target_os = "linux")]
-    supervised::clean_up(&config).await;
+    supervised::clean_up(node.config()).await;
+    if node.config().failover.enabled {
+        hold(&node).await;
+    }
 }
 
 /// Takes the role whenever it is this node's turn, until the node stops.
-pub(crate) async fn hold(node: &Node) {
+async fn hold(node: &Node) {
     #[cfg(target_os = "linux")]
     if node.config().failover_command.is_some() {
         return command::run_while_primary(node).await;

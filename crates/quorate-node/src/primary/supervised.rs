@@ -5,6 +5,8 @@ use std::io::{self, Write as _};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
+use quorate::config::Secret;
+use quorate::internal::remove_secrets;
 use quorate::{Config, Lock};
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_supervisor::internal::{Order, Program, ProgramSpec, Report, supervise_program};
@@ -43,9 +45,10 @@ pub(super) async fn run_stop_command(config: &Config, report: &(dyn Fn(&str) + S
 }
 
 pub(super) fn program_spec(config: &Config) -> ProgramSpec {
+    let text = |command: &Secret| command.reveal().to_owned();
     ProgramSpec {
-        command: config.failover_command.clone(),
-        stop_command: config.failover_stop.command.clone(),
+        command: config.failover_command.as_ref().map(text),
+        stop_command: config.failover_stop.command.as_ref().map(text),
         stop_timeout: config.failover_stop.timeout,
         lease: config.failover_policy().lease(),
     }
@@ -156,11 +159,7 @@ impl<'a> Supervised<'a> {
 fn set_environment(process: &mut Command, lock: Option<&Lock>) {
     // Only `quorated` reports to systemd.
     process.env_remove("NOTIFY_SOCKET");
-    for (name, _) in std::env::vars_os() {
-        if name.eq_ignore_ascii_case("QUORATE__CLUSTER__KEYRING") {
-            process.env_remove(name);
-        }
-    }
+    remove_secrets(process);
     process.envs(lock.map(|lock| ("QUORATE_LOCK_TOKEN", lock.token().to_string())));
 }
 

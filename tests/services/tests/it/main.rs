@@ -10,6 +10,7 @@ mod deployments;
 mod drain;
 mod examples;
 mod expiry;
+mod failed_stop;
 mod failing_checks;
 mod failover;
 mod jobs;

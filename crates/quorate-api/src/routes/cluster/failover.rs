@@ -110,6 +110,10 @@ fn problem(app: &App, error: &FailoverError) -> Problem {
             RequestOutcome::Unknown,
             detail,
         ),
+        FailoverError::MovedWithoutStop { .. } => {
+            let what = (409, "conflict", "the previous program may still run");
+            Problem::new(app, what, RequestOutcome::Failed, detail)
+        }
         _ => {
             let what = (409, "conflict", "the role did not move");
             Problem::new(app, what, RequestOutcome::Failed, detail)
