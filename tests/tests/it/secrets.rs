@@ -7,6 +7,10 @@ use std::process::Command;
 use quorate::Config;
 use quorate::health::{Check, Recovery};
 use quorate_tests::{Cluster, ClusterOptions, PATIENCE, binary, free_port};
+use ureq::Body;
+use ureq::http::Response;
+
+use crate::common::terminate;
 
 const OPTIONS: &str = include_str!("../../../crates/quorate-config/src/options.txt");
 
@@ -70,7 +74,7 @@ fn a_running_node_shows_no_secret_and_passes_none_on() {
     options.variables.push(("QUORATE__Api__Token".into(), value("api.token", directory.path())));
     options.variables.push(("QUORATE_LOG".into(), "trace".into()));
     options.variables.push(("QUORATE_TOKEN".into(), "for-scripts".into()));
-    let cluster = Cluster::start(options).unwrap();
+    let mut cluster = Cluster::start(options).unwrap();
 
     for child in CHILDREN {
         let environment = cluster.until(|| fs::read_to_string(directory.path().join(child)).ok());
@@ -82,22 +86,33 @@ fn a_running_node_shows_no_secret_and_passes_none_on() {
     let token = value("api.token", directory.path());
     let client = cluster.client(0).with_header("quorate-token", &token);
     let (_, document) = client.call_with_retry("GET", "/openapi.json", None);
-    let routes = document["paths"].as_object().unwrap().iter();
-    // A watch never ends.
-    let routes =
-        routes.filter(|(path, methods)| methods["get"].is_object() && *path != "/v1/watch");
-    for (path, _) in routes {
-        let path = path.replace("{component}", "app").replace(['{', '}'], "");
-        let url = format!("http://{}{path}", cluster.api_address(0));
-        let request = ureq::get(url).header("quorate-token", &token).config();
-        let request = request.http_status_as_error(false).timeout_global(Some(PATIENCE)).build();
-        let mut response = request.call().unwrap();
+    let api = cluster.api_address(0).to_owned();
+    let get = |path: &str| {
+        let request = ureq::get(format!("http://{api}{path}")).header("quorate-token", &token);
+        let request = request.config().http_status_as_error(false).timeout_global(Some(PATIENCE));
+        let response = request.build().call().unwrap();
         assert_ne!(response.status(), 401, "{path}");
+        response
+    };
+    let assert_clean = |path: &str, mut response: Response<Body>| {
         let body = response.body_mut().read_to_vec().unwrap();
-        assert_hidden(
-            &path,
-            &format!("{:?} {}", response.headers(), String::from_utf8_lossy(&body)),
-        );
+        let text = format!("{:?} {}", response.headers(), String::from_utf8_lossy(&body));
+        assert_hidden(path, &text);
+    };
+    let mut streams = Vec::new();
+    for (path, methods) in document["paths"].as_object().unwrap() {
+        let path = path.replace("{component}", "app").replace(['{', '}'], "");
+        match path.as_str() {
+            "/v1/events" => streams.push(get("/v1/events?after=0")),
+            "/v1/watch" => streams.push(get(&path)),
+            _ if methods["get"].is_object() => assert_clean(&path, get(&path)),
+            _ => {}
+        }
+    }
+    // The streams end with the node.
+    terminate(&mut cluster, 0);
+    for stream in streams {
+        assert_clean("a stream", stream);
     }
     assert_hidden("the log", &cluster.log(0));
 }
