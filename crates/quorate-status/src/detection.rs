@@ -180,10 +180,12 @@ impl Detector<'_> {
         let view = self.view;
         for problem in Problem::GOSSIPED.iter().copied() {
             match problem {
-                // A node with failover knows these sooner and better.
-                Problem::NoPrimary | Problem::FailoverImpaired | Problem::NoSecondary => {}
-                // These are found with the surroundings, and with the data.
-                Problem::WritesLost | Problem::LimitReached => {}
+                // A node with failover knows the first three sooner and better. The others have rules of their own.
+                Problem::NoPrimary
+                | Problem::FailoverImpaired
+                | Problem::NoSecondary
+                | Problem::WritesLost
+                | Problem::LimitReached => {}
                 // This node's own tags may be out of date.
                 Problem::MemberWithoutLeader
                 | Problem::ServiceUnready
