@@ -14,8 +14,10 @@ fn both_programs_print_their_version_and_data_formats() {
 }
 
 #[test]
-fn tokens_that_protect_less_than_they_seem_to_cause_a_warning() {
-    for (token, wanted) in [("", "WARN"), ("a-secret-of-the-test", "also allows writes")] {
+fn tokens_that_protect_less_than_they_seem_to_are_reported() {
+    for (token, wanted) in
+        [("", "api.token is empty"), ("a-secret-of-the-test", "also allows writes")]
+    {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorated"));
         command.args(["--check-config", "--data-dir", env!("CARGO_TARGET_TMPDIR")]);
         command.env("QUORATE__API__TOKEN", token).env("QUORATE__API__READ_TOKEN", token);
