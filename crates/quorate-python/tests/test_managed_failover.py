@@ -201,6 +201,20 @@ class Failover(ManagedCase):
         program = await self.program(source, port=int(address().partition(":")[2]))
         self.assertEqual(await soon(program.process.wait()), 143)
 
+    async def test_sigterm_ends_process_1_without_failover(self):
+        source = """
+            import signal
+            from quorate.managers import *
+            async def main():
+                await ClusterManager.get_instance().enable(port=port)
+                signal.raise_signal(signal.SIGTERM)
+                await asyncio.Event().wait()
+        """
+        as_process_1 = "import os; os.kill = lambda process, number: None; os.getpid = lambda: 1"
+        port = int(address().partition(":")[2])
+        program = await self.program(source, first=as_process_1, port=port)
+        self.assertEqual(await soon(program.process.wait()), 143)
+
     async def test_sigterm_ends_a_secondary_without_waiting_for_a_leader(self):
         n1, n2, n3 = members = await self.members(**POLICY)
         await self.enable(members, "PRIMARY SECONDARY STANDBY")

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 import time
 from collections.abc import Mapping
 from typing import Any
@@ -215,6 +216,8 @@ class ManagedNode:
     async def _start(self, node: Node) -> None:
         self._running = await node
         logger.info("the node keeps its data in %s", node.options["node.data_dir"])
+        if os.getpid() == 1:
+            self._sigterm.install()  # The kernel would ignore SIGTERM.
         self._start_checks()
 
     async def _reconfigure(self, wanted: Node) -> None:
