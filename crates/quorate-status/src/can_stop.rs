@@ -44,6 +44,11 @@ pub enum StopGuard {
         "without it the service has no primary: make sure that another node is ready, and switch over to that one"
     )]
     Primary,
+    /// The node is the primary, and its stop command has lately failed.
+    #[error(
+        "its stop command has failed, so its program could keep running beside the next primary's: stop the program manually, and let the role move first"
+    )]
+    ProgramNotStopped,
     /// The critical checks fail on all other data nodes.
     #[error("it is the last node on which the service works: repair another one first")]
     Service,
@@ -94,6 +99,9 @@ pub fn stop_guards(
             Need::StrongWrites => StopGuard::StrongWrites,
             Need::MultiMasterWrites => StopGuard::MultiMasterWrites,
         });
+    }
+    if availability.primary() == Some(node) && view.reports(node, Problem::StopCommandFailed) {
+        guards.push(StopGuard::ProgramNotStopped);
     }
     if cannot_return(view, node) {
         guards.push(StopGuard::Certificate);

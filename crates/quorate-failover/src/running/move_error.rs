@@ -47,8 +47,8 @@ pub enum MoveError {
     },
     /// The role has not moved, and the order has ended. Once its program is gone, the primary gives the role up by itself.
     #[error(
-        "{primary} could not stop its program, and keeps the role while that passes its check: fix failover.stop, which \
-         {primary} repeats, or stop the program manually. Stopping quorated there forces the move"
+        "{primary} could not stop its program, and keeps the role while that passes its check: stop the program \
+         manually, and then fix failover.stop. Stopping quorated there forces the move, but the program may then run twice"
     )]
     NotStopped {
         /// The node that still has the role.

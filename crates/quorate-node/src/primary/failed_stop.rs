@@ -33,8 +33,8 @@ async fn while_program_serves(node: &Node, lock: &Lock, stopped: impl Future<Out
         return;
     }
     tracing::warn!(
-        "failover.command still passes its check, so this node keeps the role: fix failover.stop, or stop the program \
-         manually"
+        "failover.command still passes its check, so this node keeps the role: stop the program manually, and then \
+         fix failover.stop"
     );
     let check_fails = async {
         while passes_primary_check(&health).await {

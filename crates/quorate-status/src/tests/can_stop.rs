@@ -115,3 +115,10 @@ fn a_service_that_has_just_restarted_counts_once_its_checks_pass() {
 fn a_node_in_another_mode_cannot_replace_a_master() {
     check(&cluster("a b").tagged("b", "merged=eventual"), "b", MultiMasterWrites);
 }
+
+#[test]
+fn a_primary_that_could_not_stop_its_program_must_keep_running() {
+    let failed = || three().tagged("b", "stop=failed");
+    check(&failed().primary("b", "a c"), "b", StopGuard::ProgramNotStopped);
+    check(&failed().primary("a", "b c"), "b", None);
+}
