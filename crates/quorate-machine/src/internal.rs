@@ -24,9 +24,9 @@ pub use crate::limit_usage::{is_limit_reached, is_memory_limit, limit_problem, l
 pub use crate::memory_limit::MemoryLimit;
 pub use crate::node::startup::start_with_format;
 pub use crate::node::view::{
-    apply_needs_restart, copy_state, expiry_lag, is_applying_on_time, is_state_whole, limit_memory,
-    memory_usage, other_state_cap, read_view, run_commands_in_batches, state_machine_conflict,
-    stream_large_states, tickets_after,
+    apply_needs_restart, copy_state, expiry_lag, freeze_log, is_applying_on_time, is_state_whole,
+    limit_memory, memory_usage, other_state_cap, read_view, run_commands_in_batches,
+    state_machine_conflict, stream_large_states, tickets_after,
 };
 pub use crate::replica::apply_lag::{APPLY_BEHIND, APPLY_SLOW, APPLY_STUCK};
 pub use crate::replica::witness::is_of_witness;

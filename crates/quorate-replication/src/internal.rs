@@ -4,6 +4,7 @@
 pub use crate::consensus::{bootstrap_at, replicator_mut};
 pub use crate::message::head_of_source;
 pub use crate::replicator::compaction::{awaits_state, send_lazily};
+pub use crate::replicator::follower::freeze_log;
 pub use crate::replicator::install_snapshot::{pass_on_snapshots_above, set_loading, take_pieces};
 pub use crate::replicator::log_retention::limit_catch_up;
 pub use crate::replicator::read_index::confirmed_read_index;

@@ -243,7 +243,7 @@ pub enum ProposeRefused {
 #[non_exhaustive]
 pub enum Distrust {
     /// The peer leads without an entry that is committed here, or has reused the id of one. Both happen only after disks
-    /// have lost acknowledged writes. This node takes no further entries or snapshots until it restarts.
+    /// have lost acknowledged writes. This node takes no further entries or snapshots.
     #[error(
         "its entry at {at} differs from the committed one here, so it has lost acknowledged writes. This node may \
          hold their only copy: stop it, and keep its data directory"

@@ -60,7 +60,14 @@ impl Detector<'_> {
     /// Such a node refuses the leader's entries, but an operator who is told that it is behind would wipe it.
     fn excuse_holders_of_lost_writes(&mut self) {
         let Some(holders) = self.found.get(&Problem::WritesLost).cloned() else { return };
-        for problem in [Problem::Behind, Problem::MayBeBehind, Problem::RemovedNodeRunning] {
+        let misleading = [
+            Problem::Behind,
+            Problem::MayBeBehind,
+            Problem::MemberStopped,
+            Problem::MemberUnreachable,
+            Problem::RemovedNodeRunning,
+        ];
+        for problem in misleading {
             let nodes = self.found.remove(&problem).unwrap_or_default();
             self.on(problem, nodes.difference(&holders));
         }
@@ -80,7 +87,12 @@ impl Detector<'_> {
         self.on(Problem::GossipUnreadable, &status.without_gossip(facts.now));
         let known = || status.neighbours.keys();
         self.on(Problem::DiskHangs, known().filter(|id| view.reports(id, Problem::DiskHangs)));
-        self.on(Problem::WritesLost, known().filter(|id| view.reports(id, Problem::WritesLost)));
+        // The operator is told to stop such a node, and must not be told to start it again.
+        let holds_lost_writes = |id: &&NodeId| {
+            view.last_reported(id, Problem::WritesLost)
+                && (view.is_member(id) || view.tags(id).is_some())
+        };
+        self.on(Problem::WritesLost, known().filter(holds_lost_writes));
         // This may be why the node has stopped.
         let full = known().filter(|id| view.last_reported(id, Problem::DiskAlmostFull));
         self.on(Problem::DiskAlmostFull, full);

@@ -242,6 +242,11 @@ pub fn limit_memory(machine: &mut NodeMachine, limit: MemoryLimit) {
     machine.requests.limit_memory(limit);
 }
 
+/// From now on, this node takes no entries or snapshots, because it holds writes that its cluster has lost.
+pub fn freeze_log(machine: &mut NodeMachine) {
+    machine.raft.freeze_log();
+}
+
 /// How much of its memory limit this node needs; `None` if it has none.
 #[must_use]
 pub fn memory_usage(machine: &NodeMachine) -> Option<LimitUsage> {

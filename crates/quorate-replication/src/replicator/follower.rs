@@ -172,6 +172,11 @@ impl Replicator {
     }
 }
 
+/// For an owner that remembers a [`Distrust::CommittedDiffers`] from before its restart.
+pub fn freeze_log(replicator: &mut Replicator) {
+    replicator.contradicted_at = Some(replicator.log.commit());
+}
+
 /// Whether `entries` follow `prev` and each other, with no term above `term`.
 fn well_formed(prev: LogId, entries: &[Entry], term: Term) -> bool {
     if prev.index.0.checked_add(entries.len() as u64 + 1).is_none() {

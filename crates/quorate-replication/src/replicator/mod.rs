@@ -5,7 +5,7 @@
 mod commit_rule;
 pub(crate) mod compaction;
 pub(crate) mod consistency_level;
-mod follower;
+pub(crate) mod follower;
 pub(crate) mod install_snapshot;
 mod lag;
 mod leader;

@@ -219,7 +219,9 @@ fn the_holder_of_lost_writes_is_never_called_behind() {
     let symptoms = vec![(Problem::WritesLost, String::new())];
     let here = Facts { symptoms, unready: Some(Problem::Behind), ..three().led_by("b") };
     check(&here, Bad, "WritesLost a", &["=> Stop a and keep its data"]);
-    for facts in [elsewhere, here] {
+    let stopped = three().tagged("b", "writes_lost=true").dead("b");
+    check(&stopped, Bad, "WritesLost b", &["keep its data directory"]);
+    for facts in [elsewhere, here, stopped] {
         assert_eq!(summarize(&facts).problems.len(), 1, "{}", prose(&facts));
     }
 }

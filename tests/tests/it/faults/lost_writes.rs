@@ -6,7 +6,10 @@ use crate::common::{copy, ctl_at, ready_cluster};
 
 #[test]
 fn every_node_tells_the_operator_to_keep_the_only_copy_of_a_write() {
-    let (mut cluster, keeper) = ready_cluster(ClusterOptions::default().with_preset("lan"));
+    // With little memory, a leader compacts its log early.
+    let options =
+        ClusterOptions::default().with_preset("lan").with_flags(&["--max-memory", "64MiB"]);
+    let (mut cluster, keeper) = ready_cluster(options);
     let [restored, lagging] = [1, 2].map(|offset| (keeper + offset) % 3);
     let has = |cluster: &quorate_tests::Cluster, node, value: &str| {
         let read = || cluster.client(node).call("GET", "/v1/kv/order?consistency=local", None);
@@ -39,5 +42,16 @@ fn every_node_tells_the_operator_to_keep_the_only_copy_of_a_write() {
         let said = cluster.until(|| Some(status()).filter(|said| said.contains(&advice)));
         assert!(said.starts_with("DOWN") && !said.contains("lacks committed"), "{said}");
     }
+    has(&cluster, keeper, "paid");
+
+    // The leader compacts its log, so it could only send a snapshot, which doesn't show where the logs differ.
+    cluster.kill(keeper);
+    for _ in 0..20 {
+        cluster.client(lagging).put_with_retry("large", &"x".repeat(250_000));
+    }
+    cluster.start_node(keeper).expect("the process starts");
+    let refusals = || cluster.client(keeper).metric("quorate_distrusted_total", "");
+    cluster.until(|| refusals().filter(|count| *count > 0.0));
+    assert!(ctl_at(cluster.api_address(keeper), "status").1.contains(&advice));
     has(&cluster, keeper, "paid");
 }

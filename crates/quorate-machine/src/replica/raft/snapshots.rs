@@ -4,7 +4,7 @@ use quorate_core::internal::{SnapshotSource, is_detached, large_state_bytes};
 use quorate_core::{Instant, LogId, LogIndex, LogView as _, Outbox, Snapshot};
 use quorate_replication as replication;
 use quorate_replication::internal::{
-    bootstrap_at, limit_catch_up, pass_on_snapshots_above, replicator_mut, send_lazily,
+    bootstrap_at, freeze_log, limit_catch_up, pass_on_snapshots_above, replicator_mut, send_lazily,
     set_loading, take_pieces,
 };
 
@@ -19,6 +19,10 @@ impl RaftReplica {
     pub(crate) fn stream_large_states(&mut self) {
         self.state.stream_large_states();
         pass_on_snapshots_above(replicator_mut(&mut self.consensus), large_state_bytes());
+    }
+
+    pub(crate) fn freeze_log(&mut self) {
+        freeze_log(replicator_mut(&mut self.consensus));
     }
 
     pub(crate) fn limit_catch_up(&mut self, bytes: u64) {

@@ -27,6 +27,7 @@ use tracing::Level;
 use super::disk_lease::DiskLease;
 use super::dns_lookups::{Lookups, resolve};
 use super::known_peers::KnownPeers;
+use super::lost_writes;
 use super::peer_discovery::mark_record_settled;
 use super::power_loss::PowerMark;
 use super::snapshots::Snapshots;
@@ -127,9 +128,14 @@ impl Performer {
             );
             self.inner.symptoms.incident(Problem::Diverged, &text, Duration::from_secs(30));
         }
-        if matches!(event, NodeEvent::Distrusted { why: Distrust::CommittedDiffers { .. }, .. }) {
-            // The advice is the same at every node, so there is no step of this node's own.
-            self.inner.symptoms.set_problem(Problem::WritesLost, Some(String::new()));
+        if let NodeEvent::Distrusted { why: Distrust::CommittedDiffers { .. }, .. } = event
+            && let Some(cluster) = self.inner.published.status().cluster
+            && lost_writes::report(&self.inner.symptoms)
+        {
+            self.storage.run(move |journal| {
+                lost_writes::mark(journal, cluster);
+                Ok(())
+            })?;
         }
         if matches!(event, NodeEvent::Founded { .. }) {
             self.has_created_cluster = true;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_config::Config;
 use quorate_core::{BootstrapProposal, Clock as _, Identity, Instant, Machine as _, Outbox};
 use quorate_machine::internal::{
-    LoadedState, MemoryLimit, limit_memory, run_commands_in_batches, start_with_format,
+    LoadedState, MemoryLimit, freeze_log, limit_memory, run_commands_in_batches, start_with_format,
     stream_large_states,
 };
 use quorate_machine::{Effect, NamedStateMachine, NodeError, NodeInput, NodeMachine, NodeSetup};
@@ -19,6 +19,7 @@ use super::data_dir::Stored;
 use super::memory_limit::memory_limit;
 use super::run_blocking;
 use crate::runtime::driver::load_progress::{LoadProgress, Reporter};
+use crate::runtime::driver::lost_writes;
 use crate::runtime::driver::start_error::StartError;
 use crate::runtime::driver::state_machine::{mark_checked, supervise};
 use crate::runtime::error::catching;
@@ -90,10 +91,12 @@ pub(super) async fn replay(
     let recover = {
         let config = config.clone();
         let symptoms = symptoms.clone();
+        let cluster = identity.cluster;
         move || {
             super::restored_data::import(&config, &setup.me, disk_of(&mut journal))?;
-            let dry_runs = state_machine
-                .map(|state_machine| supervise(state_machine, &config, is_checked, symptoms, seed));
+            let dry_runs = state_machine.map(|state_machine| {
+                supervise(state_machine, &config, is_checked, symptoms.clone(), seed)
+            });
             let state_machine = dry_runs.as_ref().map(|runs| runs.state_machine.clone());
             let mut state = LoadedState::new(setup.limits.clone(), state_machine);
             // A witness refuses a directory with data.
@@ -102,8 +105,12 @@ pub(super) async fn replay(
             }
             let mut out = Outbox::new();
             let now = clock.now();
-            let machine =
+            let mut machine =
                 start_with_format(setup, state, initial_format, &recovered, seed, now, &mut out)?;
+            if lost_writes::is_marked(&journal, cluster) {
+                freeze_log(&mut machine);
+                lost_writes::report(&symptoms);
+            }
             // A state machine that this program adds has no data of an earlier release.
             if dry_runs.is_some() && !is_checked && machine.state_machine_version().is_none() {
                 mark_checked(&mut journal);
