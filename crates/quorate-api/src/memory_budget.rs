@@ -18,71 +18,110 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 /// The largest body that needs no reservation, in bytes.
 pub(crate) const SMALL_BODY: usize = 4 << 10;
 
+/// The largest body that uses the part of a half which large ones can't take, in bytes.
+pub(crate) const MEDIUM_BODY: usize = 128 << 10;
+
 /// The largest page of keys or locks, in bytes.
 const PAGE_BYTES: usize = 2 << 20;
 
 /// The memory for bodies. Callers that wait for it are served in order.
 pub(crate) struct MemoryBudget {
-    /// The size of each half. It is in KiB, like the permits of the next two.
-    half: u32,
-    requests: Arc<Semaphore>,
-    responses: Arc<Semaphore>,
+    requests: Half,
+    responses: Half,
     page_reads: Semaphore,
 }
 
 impl MemoryBudget {
-    /// A budget of `bytes`, which must be at least twice the largest request body.
+    /// A budget of `bytes`, at least 4 MiB.
     pub(crate) fn new(bytes: usize) -> Self {
-        let half = kibibytes(bytes / 2);
         Self {
-            half,
-            requests: Arc::new(Semaphore::new(half as usize)),
-            responses: Arc::new(Semaphore::new(half as usize)),
+            requests: Half::new(bytes / 2),
+            responses: Half::new(bytes / 2),
             page_reads: Semaphore::new(bytes / 2 / PAGE_BYTES),
         }
     }
 
     /// Waits for memory for a request body.
     pub(crate) async fn for_request(&self, bytes: usize) -> Reserved {
-        acquire(&self.requests, kibibytes(bytes)).await
+        self.requests.pool_for(bytes).reserve(bytes).await
     }
 
     /// Waits for memory for a response that may be withheld, because its request has changed nothing.
     pub(crate) async fn for_response(&self, bytes: usize) -> Reserved {
-        let Some(size) = self.response_size(bytes) else { return Reserved::default() };
-        acquire(&self.responses, size).await
+        self.responses.pool_for(bytes).reserve(bytes).await
+    }
+
+    /// Waits for memory for an event. It counts as large, because even small ones pile up at a watcher that stalls.
+    pub(crate) async fn for_event(&self, bytes: usize) -> Reserved {
+        self.responses.large.reserve(bytes).await
     }
 
     /// Like [`for_response`](Self::for_response), but returns `None` instead of waiting.
     pub(crate) fn try_for_response(&self, bytes: usize) -> Option<Reserved> {
-        let Some(size) = self.response_size(bytes) else { return Some(Reserved::default()) };
-        Arc::clone(&self.responses).try_acquire_many_owned(size).ok().map(Reserved::from)
+        self.responses.pool_for(bytes).try_reserve(bytes)
     }
 
     /// Whether `reserved` is enough for a response of `bytes`.
     pub(crate) fn is_enough(&self, reserved: &Reserved, bytes: usize) -> bool {
-        self.response_size(bytes).is_none_or(|size| size as usize <= reserved.size())
+        let needed = self.responses.pool_for(bytes).needed_for(bytes);
+        needed.is_none_or(|size| size as usize <= reserved.size())
     }
 
     /// Waits for a turn to read a page whose size is still unknown, so that only a few arrive at once.
     pub(crate) async fn turn_for_page(&self) -> Option<SemaphorePermit<'_>> {
         self.page_reads.acquire().await.ok()
     }
+}
 
-    /// The KiB to reserve for a response, unless it is small. An oversized one takes the whole half.
-    fn response_size(&self, bytes: usize) -> Option<u32> {
-        (bytes > SMALL_BODY).then(|| kibibytes(bytes).min(self.half))
+/// The memory for one direction. A few clients that stall in large bodies must not block ordinary ones, which therefore
+/// have a quarter of it to themselves.
+struct Half {
+    medium: Pool,
+    large: Pool,
+}
+
+impl Half {
+    fn new(bytes: usize) -> Self {
+        Self { medium: Pool::new(bytes / 4), large: Pool::new(bytes - bytes / 4) }
+    }
+
+    const fn pool_for(&self, bytes: usize) -> &Pool {
+        if bytes <= MEDIUM_BODY { &self.medium } else { &self.large }
+    }
+}
+
+/// Memory in KiB.
+struct Pool {
+    size: u32,
+    free: Arc<Semaphore>,
+}
+
+impl Pool {
+    fn new(bytes: usize) -> Self {
+        let size = kibibytes(bytes);
+        Self { size, free: Arc::new(Semaphore::new(size as usize)) }
+    }
+
+    async fn reserve(&self, bytes: usize) -> Reserved {
+        let Some(size) = self.needed_for(bytes) else { return Reserved::default() };
+        // The semaphore is never closed.
+        Reserved(Arc::clone(&self.free).acquire_many_owned(size).await.ok())
+    }
+
+    fn try_reserve(&self, bytes: usize) -> Option<Reserved> {
+        let Some(size) = self.needed_for(bytes) else { return Some(Reserved::default()) };
+        Arc::clone(&self.free).try_acquire_many_owned(size).ok().map(Reserved::from)
+    }
+
+    /// The KiB to reserve for a body, unless it is small. An oversized one takes the whole pool.
+    fn needed_for(&self, bytes: usize) -> Option<u32> {
+        (bytes > SMALL_BODY).then(|| kibibytes(bytes).min(self.size))
     }
 }
 
 /// How long a request with this `deadline` waits for memory. The other half is left for its work.
 pub(crate) fn memory_wait(deadline: Duration) -> Duration {
     deadline / 2
-}
-
-async fn acquire(semaphore: &Arc<Semaphore>, permits: u32) -> Reserved {
-    // The semaphores are never closed.
-    Reserved(Arc::clone(semaphore).acquire_many_owned(permits).await.ok())
 }
 
 fn kibibytes(bytes: usize) -> u32 {
@@ -178,8 +217,10 @@ mod tests {
     fn responses_leave_half_of_the_budget_to_requests() {
         let budget = MemoryBudget::new(8 * MIB);
         let responses: Vec<_> = (0..8).filter_map(|_| budget.try_for_response(MIB)).collect();
-        assert_eq!(responses.len(), 4);
+        assert_eq!(responses.len(), 3);
         assert!(budget.for_response(MIB).now_or_never().is_none());
+        let medium: Vec<_> = (0..16).filter_map(|_| budget.try_for_response(MIB / 8)).collect();
+        assert_eq!(medium.len(), 8);
         assert!(budget.try_for_response(4_096).is_some(), "a small one needs nothing");
         assert!(budget.for_request(4 * MIB).now_or_never().is_some());
     }
@@ -188,8 +229,8 @@ mod tests {
     fn a_request_frees_what_it_has_not_used() {
         let budget = MemoryBudget::new(8 * MIB);
         let mut request = budget.for_request(4 * MIB).now_or_never().unwrap();
-        assert!(budget.for_request(1).now_or_never().is_none());
-        request.shrink_to(3 * MIB);
+        assert!(budget.for_request(MIB).now_or_never().is_none());
+        request.shrink_to(2 * MIB);
         assert!(budget.for_request(MIB).now_or_never().is_some());
         assert!(budget.for_request(MIB + 1).now_or_never().is_none());
     }
@@ -199,7 +240,7 @@ mod tests {
         let budget = MemoryBudget::new(8 * MIB);
         let reserved = budget.try_for_response(12 * MIB).unwrap();
         assert!(budget.is_enough(&reserved, 12 * MIB));
-        assert!(budget.try_for_response(4_097).is_none());
+        assert!(budget.try_for_response(MIB / 4).is_none());
     }
 
     #[tokio::test]

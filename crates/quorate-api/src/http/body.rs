@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::params::deadline;
 use super::problem::Problem;
 use super::responder::Responder;
-use crate::memory_budget::{Reserved, SMALL_BODY, memory_wait};
+use crate::memory_budget::{MEDIUM_BODY, Reserved, SMALL_BODY, memory_wait};
 use crate::request_limits::{BODY_MAX, DEADLINE_MAX};
 
 /// The body of a request that takes none.
@@ -77,14 +77,17 @@ where
     }
     let mut bytes = BytesMut::new();
     let mut reserved = Reserved::default();
+    let mut room = SMALL_BODY;
     while let Some(data) = next_data(app, body).await? {
         let size = bytes.len() + data.len();
         if size > size_max {
             return Err(too_large());
         }
-        if bytes.len() <= SMALL_BODY && size > SMALL_BODY {
+        if size > room {
+            // Most bodies of unknown size are not large.
+            room = announced.unwrap_or(if size <= MEDIUM_BODY { MEDIUM_BODY } else { BODY_MAX });
             let wait = memory_wait(deadline(app, headers)?);
-            let waited = timeout(wait, app.memory().for_request(size_max)).await;
+            let waited = timeout(wait, app.memory().for_request(room)).await;
             reserved = waited.map_err(|_| Problem::no_memory(app))?;
             bytes.reserve(announced.unwrap_or(size) - bytes.len());
         }

@@ -57,7 +57,7 @@ fn an_unread_response_delays_only_other_large_responses() {
     let (mut stalled, mut page) = stalled_listing(&cluster);
 
     put(&cluster, "large", &vec![b'x'; 500_000]);
-    put(&cluster, "small", b"x");
+    put(&cluster, "small", &[b'x'; 50_000]);
     for path in ["/readyz", "/metrics", "/v1/cluster", "/v1/kv/small", "/v1/kv?prefix=small"] {
         assert_eq!(get(&cluster, path, "").status, 200, "{path}");
     }
@@ -102,6 +102,23 @@ fn a_large_event_waits_for_memory_and_keeps_its_place() {
     let lines = std::iter::repeat_with(|| watcher.line().expect("the watch is open"));
     let events: Vec<String> = lines.filter(|line| line.contains("watched/")).take(2).collect();
     assert!(events[0].contains("watched/large") && events[1].contains("watched/small"));
+}
+
+#[test]
+fn a_paused_upload_of_unknown_size_blocks_no_other() {
+    let cluster = smallest_node();
+    let chunk = format!("{:x}\r\n{}\r\n", 10_000, "x".repeat(10_000));
+    let mut upload = connect(&cluster);
+    let head = format!(
+        "PUT /v1/kv/chunked HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n{RAW}\r\n"
+    );
+    upload.send([head, chunk.clone()].concat().as_bytes()).expect("sent");
+    for bytes in [5_000, 500_000] {
+        put(&cluster, "other", &vec![b'x'; bytes]);
+    }
+    upload.send(format!("{}0\r\n\r\n", chunk.repeat(49)).as_bytes()).expect("sent");
+    assert_eq!(upload.receive().expect("a response").status, 200);
+    assert_eq!(get(&cluster, "/v1/kv/chunked", "").json()["value"], "x".repeat(500_000));
 }
 
 #[test]

@@ -242,11 +242,12 @@ fn unfinished_bodies_cannot_exceed_their_memory_limit() {
     // The node has 4 MiB for request bodies.
     let mut upload = connect();
     upload.send(&unfinished).expect("sent");
-    wait_until(PATIENCE, || (status(10_000) == 429).then_some(())).expect("the memory is taken");
+    wait_until(PATIENCE, || (status(200_000) == 429).then_some(())).expect("the memory is taken");
     let is_written = |status| (status == 200).then_some(());
-    wait_until(PATIENCE, || is_written(status(1_000))).expect("a small write needs none of it");
+    wait_until(PATIENCE, || is_written(status(10_000)))
+        .expect("a smaller write has memory of its own");
     drop(upload);
-    wait_until(PATIENCE, || is_written(status(10_000))).expect("the memory is free again");
+    wait_until(PATIENCE, || is_written(status(200_000))).expect("the memory is free again");
 }
 
 #[test]

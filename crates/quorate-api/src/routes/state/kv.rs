@@ -22,9 +22,10 @@ use crate::http::body;
 use crate::http::encoding::{
     Encoding, KeyEncoding, bytes_of, item_size, key_of, key_text, one_key,
 };
-use crate::http::meta::{if_room, ok, ok_at};
+use crate::http::meta::{ok, ok_at};
 use crate::http::params;
 use crate::http::problem::Problem;
+use crate::memory_budget::Reserved;
 
 /// The media type of a body that is the value itself, without JSON.
 const RAW: &str = "application/octet-stream";
@@ -413,9 +414,18 @@ pub(crate) async fn compare_and_swap(
     let copies = CopiesBody::of(&ran);
     match ran.reply {
         Reply::Swapped { swapped, current, revision } => {
+            let reserved = match &current {
+                // Nothing has changed, so the response may be withheld.
+                Some(item) if !swapped => app.memory.try_for_response(item_size(&key, &item.value)),
+                _ => Some(Reserved::default()),
+            };
+            let reserved = reserved.ok_or_else(|| Problem::no_memory(&app))?;
             let current = current.as_ref().map(|item| ItemBody::of(&key, item, key_encoding));
-            let response = ok_at(&app, revision.0, SwappedBody { swapped, current, copies });
-            if swapped { Ok(response) } else { if_room(&app, response) }
+            Ok(reserved.until_sent(ok_at(
+                &app,
+                revision.0,
+                SwappedBody { swapped, current, copies },
+            )))
         }
         _ => Err(wrong_reply(&app)),
     }

@@ -112,7 +112,7 @@ impl Events {
         };
         let room = Arc::clone(&self.unsent).acquire_many_owned(size.min(SMALL_BODY) as u32);
         let room = room.await.ok()?;
-        let reserved = timeout(MEMORY_WAIT, self.app.memory.for_response(size)).await.ok()?;
+        let reserved = timeout(MEMORY_WAIT, self.app.memory.for_event(size)).await.ok()?;
         let event = event(self.watch.seen(), &describe(&watched, self.keys));
         Some(guarded(event, (room, reserved)))
     }
