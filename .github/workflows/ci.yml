@@ -14,7 +14,7 @@ permissions:
   contents: read
 
 env:
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   test:
@@ -29,8 +29,8 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends etcd-client etcd-server haproxy libfaketime pgbouncer postgresql prometheus redis-server
-          pipx install mypy==2.5.0 ruff==0.17.8
-      - run: cargo install --locked cargo-nextest@0.9.143
+          pipx install mypy==2.5.0 ruff==0.17.9
+      - run: cargo install --locked cargo-nextest@0.9.155
       - run: cargo xtask lint
       - run: cargo test
       # The tests don't run as root here and lack some servers, so this lists skipped tests. `.ci/run` allows none.
@@ -54,7 +54,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" 1.89 --profile default
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile default
       - if: runner.os == 'Linux'
         run: |
           rustup target add x86_64-pc-windows-gnu
@@ -83,7 +83,7 @@ jobs:
     needs: [test, packages]
     runs-on: ubuntu-latest
     # The programs can need as new a glibc as they were built with.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     permissions:
       contents: write
     steps:

@@ -57,3 +57,7 @@ pub use stable_leader::with_stable_leader;
 pub use stop_flag::SetOnDrop;
 pub use unavailable::Unavailable;
 pub use witness::Witness;
+
+// Only the tests use these, but dev-dependencies cannot be optional.
+#[cfg(feature = "external")]
+use {quorate_etcd as _, quorate_kubernetes as _};

@@ -45,5 +45,5 @@ fn build() -> PathBuf {
 fn profile_directory() -> PathBuf {
     let own = env::current_exe().expect("this program has a path");
     let directory = own.ancestors().skip(1).find(|directory| !directory.ends_with("deps"));
-    directory.map(Path::to_owned).unwrap_or_default()
+    directory.map_or_default(Path::to_owned)
 }

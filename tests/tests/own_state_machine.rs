@@ -9,7 +9,7 @@ use quorate_tests::{Daemon, PATIENCE, free_port, say, wait_until};
 mod harness;
 
 #[path = "../../examples/examples/own_state_machine.rs"]
-#[expect(unreachable_pub, clippy::print_stdout, reason = "it is an example")]
+#[expect(unreachable_pub, reason = "it is an example")]
 mod service;
 
 /// The argument with which this program runs the example.

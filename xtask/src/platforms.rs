@@ -1,4 +1,4 @@
-//! Checks the oldest supported Rust, macOS and Windows from this machine.
+//! Checks macOS and Windows from this machine.
 //!
 //! It installs nothing. A check whose tools are missing is reported as skipped.
 
@@ -13,20 +13,13 @@ use crate::cargo::{command, is_installed, libraries, succeeds, target};
 use crate::parts::all_pass;
 use crate::skips::skip;
 
-/// The `rust-version` of the workspace.
-const MINIMUM: &str = "1.89";
-
-/// The only library with a newer `rust-version`.
-const NEWER: &str = "--package=quorate-kubernetes";
-
 const MACOS: &str = "aarch64-apple-darwin";
 const WINDOWS: &str = "x86_64-pc-windows-gnu";
 const MINGW: &str = "x86_64-w64-mingw32-gcc";
 
 pub(crate) fn run() -> bool {
     let checks = [
-        (format!("the libraries on Rust {MINIMUM}"), minimum as Check),
-        (format!("lints for {MACOS}"), macos),
+        (format!("lints for {MACOS}"), macos as Check),
         (format!("lints for {WINDOWS}"), windows),
         ("the demo under wine".to_owned(), demo_under_wine),
     ];
@@ -42,15 +35,6 @@ pub(crate) fn run() -> bool {
 
 /// Returns the commands of a check, or says what this machine lacks.
 type Check = fn() -> Result<Vec<Command>, String>;
-
-fn minimum() -> Result<Vec<Command>, String> {
-    let packages: Vec<String> = libraries(root()).into_iter().filter(|it| it != NEWER).collect();
-    let packages: Vec<&str> = packages.iter().map(String::as_str).collect();
-    let call = [&["check", "--keep-going", "--all-features"], &packages[..]].concat();
-    let toolchain = Toolchain::minimum()?;
-    let node = ["check", "--package=quorate-node", "--features=etcd,postgres,srv"];
-    Ok(vec![toolchain.cargo(&call), toolchain.cargo(&node)])
-}
 
 fn macos() -> Result<Vec<Command>, String> {
     let toolchain = Toolchain::for_target(MACOS)?;
@@ -132,22 +116,12 @@ struct Toolchain {
 }
 
 impl Toolchain {
-    fn minimum() -> Result<Self, String> {
-        const VARIABLE: &str = "QUORATE_MINIMUM_TOOLCHAIN";
-        let mut rustup = Command::new("rustup");
-        rustup.args(["run", MINIMUM, "rustc"]).env("RUSTUP_AUTO_INSTALL", "0");
-        let found = Self::find(VARIABLE, &mut rustup, "minimum");
-        let is_minimum = |it: &Self| it.version().starts_with(&format!("rustc {MINIMUM}."));
-        found.filter(is_minimum).ok_or_else(|| {
-            format!(
-                "run `rustup toolchain install {MINIMUM}`, or set {VARIABLE} to the directory with its `bin/cargo`"
-            )
-        })
-    }
-
     fn for_target(triple: &str) -> Result<Self, String> {
         const VARIABLE: &str = "QUORATE_CROSS_TOOLCHAIN";
-        let found = Self::find(VARIABLE, &mut Command::new("rustc"), "cross");
+        let named = env::var_os(VARIABLE).map(PathBuf::from);
+        let default = || output(Command::new("rustc").arg("--print=sysroot")).map(PathBuf::from);
+        let build_folder = target().join("platforms/cross");
+        let found = named.or_else(default).map(|sysroot| Self { sysroot, build_folder });
         found.filter(|it| it.sysroot.join("lib/rustlib").join(triple).is_dir()).ok_or_else(|| {
             format!(
                 "run `rustup target add {triple}`, or set {VARIABLE} to the directory of a toolchain with it and clippy"
@@ -155,19 +129,8 @@ impl Toolchain {
         })
     }
 
-    /// The toolchain that `variable` names, or else that of `rustc`.
-    fn find(variable: &str, rustc: &mut Command, folder: &str) -> Option<Self> {
-        let named = env::var_os(variable).map(PathBuf::from);
-        let sysroot = named.or_else(|| output(rustc.arg("--print=sysroot")).map(PathBuf::from))?;
-        Some(Self { sysroot, build_folder: target().join("platforms").join(folder) })
-    }
-
     fn program(&self, name: &str) -> PathBuf {
         self.sysroot.join("bin").join(name).with_extension(EXE_EXTENSION)
-    }
-
-    fn version(&self) -> String {
-        output(Command::new(self.program("rustc")).arg("--version")).unwrap_or_default()
     }
 
     fn cargo(&self, arguments: &[&str]) -> Command {
@@ -185,19 +148,4 @@ impl Toolchain {
 fn output(command: &mut Command) -> Option<String> {
     let output = command.output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_checked_version_is_the_one_that_the_libraries_state() {
-        let manifest = |folder: &str| fs::read_to_string(root().join(folder).join("Cargo.toml"));
-        assert!(manifest("").unwrap().contains(&format!("rust-version = \"{MINIMUM}\"")));
-        for option in libraries(root()) {
-            let text = manifest(&option.replace("--package=", "crates/")).unwrap();
-            assert_eq!(text.contains("rust-version.workspace"), option != NEWER, "{option}");
-        }
-    }
 }

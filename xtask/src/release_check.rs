@@ -39,7 +39,7 @@ const PARTS: &[Part] = &[
     },
     Part {
         name: "platforms",
-        about: "Checks the oldest supported Rust, macOS and Windows, and runs the demo under wine",
+        about: "Checks macOS and Windows, and runs the demo under wine",
         run: platforms::run,
     },
     Part { name: "benches", about: "Lints and tests the benchmarks", run: bench::check },

@@ -201,7 +201,7 @@ mod tests {
     /// The fixes that a new node is told, of those above.
     fn fixes(config: ConfigBuilder, plugged_in: PluggedIn) -> Vec<&'static str> {
         let refused = check_new_node(&config.build().unwrap(), plugged_in).err();
-        let text = refused.map(|error| error.to_string()).unwrap_or_default();
+        let text = refused.map_or_default(|error| error.to_string());
         [NAME, PEERS, DIRECTORY].into_iter().filter(|fix| text.contains(fix)).collect()
     }
 

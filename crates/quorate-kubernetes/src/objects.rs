@@ -133,11 +133,7 @@ fn now() -> Option<MicroTime> {
 }
 
 pub(crate) fn value(record: ConfigMap) -> Vec<u8> {
-    record
-        .binary_data
-        .and_then(|mut data| data.remove(VALUE))
-        .map(|bytes| bytes.0)
-        .unwrap_or_default()
+    record.binary_data.and_then(|mut data| data.remove(VALUE)).map_or_default(|bytes| bytes.0)
 }
 
 pub(crate) fn set_value(record: &mut ConfigMap, value: Vec<u8>, version: u64) {

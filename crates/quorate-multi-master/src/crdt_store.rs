@@ -236,7 +236,7 @@ impl Store {
         let id = self.next_id(actor);
         let old = self.cell(&key);
         // The write replaces the old cell whatever has become of `latest`.
-        let mut time = self.latest.max(old.map(Cell::time).unwrap_or_default()).next(wall);
+        let mut time = self.latest.max(old.map_or_default(Cell::time)).next(wall);
         time.rank = time.rank.max(self.closed_rank.saturating_add(1));
         let cell = Cell::new(id, time, value, old);
         let seen = [id].into_iter().collect();

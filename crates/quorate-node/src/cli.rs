@@ -87,7 +87,7 @@ struct OptionFlags(Vec<(String, String)>);
 impl OptionFlags {
     fn all() -> Vec<ConfigFlag> {
         // The defaults are consistent.
-        Config::builder().build().map(|config| config.flags()).unwrap_or_default()
+        Config::builder().build().map_or_default(|config| config.flags())
     }
 }
 

@@ -259,7 +259,7 @@ fn sole_member(members: &Configuration, identity: &Identity) -> Configuration {
     let member = Member {
         kind: MemberKind::Voter,
         priority: known.map_or(Member::PRIORITY_DEFAULT, |member| member.priority),
-        address: known.map(|member| member.address.clone()).unwrap_or_default(),
+        address: known.map_or_default(|member| member.address.clone()),
         disk: identity.disk,
     };
     let removed = members.removed.iter().filter(|id| *id != me).cloned().collect();

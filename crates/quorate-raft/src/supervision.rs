@@ -59,7 +59,7 @@ impl Supervision {
         code: impl FnOnce() -> T,
     ) -> T {
         let place = || {
-            let index = at.map(|at| format!(" at log index {}", at.0)).unwrap_or_default();
+            let index = at.map_or_default(|at| format!(" at log index {}", at.0));
             format!("`{function}`{index}")
         };
         let timer = if at.is_some() { self.timer.as_ref() } else { None };

@@ -6,5 +6,5 @@ use std::ffi::OsString;
 /// system can't tell.
 pub fn own_launcher() -> Vec<OsString> {
     let own = std::fs::read_link("/proc/self/exe").map(|_| "/proc/self/exe".into());
-    own.or_else(|_| std::env::current_exe()).map(|path| vec![path.into()]).unwrap_or_default()
+    own.or_else(|_| std::env::current_exe()).map_or_default(|path| vec![path.into()])
 }

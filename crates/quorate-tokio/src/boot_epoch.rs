@@ -25,6 +25,6 @@ pub fn boot_by_clock() -> BootEpoch {
         return BootEpoch(quarters);
     }
     let next = |last: u64| Some(quarters.max(last + 1));
-    let last = LAST.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or(0);
+    let last = LAST.try_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or(0);
     BootEpoch(quarters.max(last + 1))
 }

@@ -9,7 +9,7 @@ use quorate_tests::{
 };
 use serde_json::{Value, json};
 
-use crate::common::{single_node, three_nodes, transfer};
+use crate::common::{ready_cluster, single_node, three_nodes, transfer};
 
 fn wire_to(cluster: &Cluster, node: usize) -> RawHttp {
     RawHttp::connect(cluster.api_address(node)).expect("the node listens")
@@ -580,6 +580,18 @@ fn leader_changes_between_two_scrapes_are_counted() {
     }
     let both = wait_until(PATIENCE, || counted().filter(|count| *count >= before + 2));
     assert!(both.is_some(), "{:?} after {before}", counted());
+}
+
+#[test]
+fn the_label_of_a_metric_is_escaped_once() {
+    let name = r#"my "own" a\b"#.into();
+    let (cluster, leader) = ready_cluster(ClusterOptions { name, ..ClusterOptions::of(1) });
+    let mut wire = wire_to(&cluster, leader);
+    for accept in ["", "accept: application/openmetrics-text\r\n"] {
+        let page = wire.call("GET", "/metrics", accept, b"").expect("a response").body;
+        let page = String::from_utf8_lossy(&page);
+        assert!(page.contains(r#"cluster="my \"own\" a\\b""#), "{page}");
+    }
 }
 
 /// Reads the stream at `path` until an event fulfils `enough`. Returns the ids of all events.

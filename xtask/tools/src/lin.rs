@@ -64,7 +64,7 @@ impl Lin {
         let mut late = || now() - begun >= self.budget;
         let mut budget = Budget::steps(self.steps).stop_when(&mut late);
         let report = check_ndjson(&self.model, history, &mut budget).map_err(|error| {
-            let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
+            let cause = error.source().map_or_default(|cause| format!(": {cause}"));
             format!("{}: {error}{cause}", path.display())
         })?;
         say(&report.to_string());

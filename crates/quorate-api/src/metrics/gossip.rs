@@ -9,7 +9,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use quorate::NodeStatus;
 
-use super::labels::{Peer, escaped, gossip_state};
+use super::labels::{Peer, gossip_state};
 use super::metric_set::metric_set;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -170,7 +170,7 @@ impl GossipMetrics {
         self.zone_members.clear();
         self.zone_voters.clear();
         for (zone, (members, voters)) in counts {
-            let zone = Zone { zone: escaped(zone) };
+            let zone = Zone { zone: zone.to_string() };
             self.zone_members.get_or_create(&zone).set(members);
             self.zone_voters.get_or_create(&zone).set(voters);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use prometheus_client::encoding::text::encode;
+use axum::response::Response;
 use prometheus_client::registry::Registry;
 use quorate_core::{BootClock, Clock as _, LockService, millis, since_1970};
 use quorate_lock::Jobs;
@@ -11,61 +11,57 @@ use quorate_lock::internal::JobJudge;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
+use super::format::Format;
 use super::jobs::JobMetrics;
 
 /// Only a scrape makes it list the jobs, and one listing runs at a time.
 pub(crate) struct JobPage {
     scrapes: mpsc::Sender<()>,
-    text: watch::Receiver<String>,
+    registry: watch::Receiver<Registry>,
 }
 
 impl JobPage {
     pub(crate) fn start(store: Arc<dyn LockService>) -> Self {
         let (scrapes, requested) = mpsc::channel(1);
-        let (pages, text) = watch::channel(page(&Registry::default()));
-        tokio::spawn(refresh(Jobs::new(store), requested, pages));
-        Self { scrapes, text }
+        let (registries, registry) = watch::channel(Registry::default());
+        tokio::spawn(refresh(Jobs::new(store), requested, registries));
+        Self { scrapes, registry }
     }
 
     /// The current metrics, or those of the last listing if the store is slow.
-    pub(crate) async fn text(&self) -> String {
-        let mut text = self.text.clone();
-        text.mark_unchanged();
+    pub(crate) async fn response(&self, format: Format) -> Response {
+        let mut registry = self.registry.clone();
+        registry.mark_unchanged();
         // If the queue is full, a listing is due anyway.
         let _ = self.scrapes.try_send(());
-        let _ = timeout(LISTING_WITHIN, text.changed()).await;
-        text.borrow().clone()
+        let _ = timeout(LISTING_WITHIN, registry.changed()).await;
+        format.response(&registry.borrow())
     }
 }
 
 async fn refresh(
     jobs: Jobs<Arc<dyn LockService>>,
     mut scrapes: mpsc::Receiver<()>,
-    pages: watch::Sender<String>,
+    registries: watch::Sender<Registry>,
 ) {
-    let mut registry = Registry::default();
     let metrics = JobMetrics::default();
-    metrics.register(&mut registry);
     let mut judge = JobJudge::default();
     while scrapes.recv().await.is_some() {
         let jobs = jobs.clone();
         // In a task, so that a custom store that panics counts as failing, too.
-        match tokio::spawn(async move { timeout(LISTING_MAX, jobs.list()).await }).await {
-            Ok(Ok(Ok(jobs))) => {
+        let listing = tokio::spawn(async move { timeout(LISTING_MAX, jobs.list()).await }).await;
+        // No scrape sees the metrics while they change, nor before the first listing.
+        registries.send_modify(|registry| {
+            *registry = Registry::default();
+            metrics.register(registry);
+            if let Ok(Ok(Ok(jobs))) = listing {
                 let failing = judge.judge(&jobs, BootClock.now(), millis(since_1970()));
                 metrics.observe(&jobs, &failing);
+            } else {
+                metrics.listing_failed();
             }
-            _ => metrics.listing_failed(),
-        }
-        pages.send_replace(page(&registry));
+        });
     }
-}
-
-fn page(registry: &Registry) -> String {
-    let mut text = String::new();
-    // Writing to a `String` cannot fail.
-    let _ = encode(&mut text, registry);
-    text
 }
 
 /// Well below the 10 s that Prometheus waits by default.

@@ -6,7 +6,6 @@ use prometheus_client::metrics::gauge::Gauge;
 use quorate::jobs::JobStatus;
 use quorate_core::internal::{FailingJob, JobProblem};
 
-use super::labels::escaped;
 use super::metric_set::metric_set;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -55,7 +54,7 @@ impl JobMetrics {
             family.clear();
         }
         for job in jobs {
-            let label = Job { job: escaped(&job.name) };
+            let label = Job { job: job.name.clone() };
             // A paused job is not late.
             let next_ms = if job.is_paused { None } else { job.next_ms };
             for (family, value) in [
@@ -80,7 +79,7 @@ impl JobMetrics {
                 JobProblem::LosingNodes => "losing_nodes",
                 JobProblem::Overdue => "overdue",
             };
-            self.problem.get_or_create(&Problem { job: escaped(job), problem }).set(value);
+            self.problem.get_or_create(&Problem { job: job.to_string(), problem }).set(value);
         };
         self.problem.clear();
         for job in jobs {

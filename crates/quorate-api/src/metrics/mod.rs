@@ -6,12 +6,12 @@
 mod certificates;
 pub(crate) mod event_buffer;
 mod failover;
+pub(crate) mod format;
 mod gossip;
 pub(crate) mod job_page;
 mod jobs;
 pub(crate) mod labels;
 mod latency;
-pub(crate) mod legacy_text_format;
 mod limits;
 pub(crate) mod load_history;
 mod locks;
@@ -22,8 +22,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use axum::response::Response;
 use prometheus_client::encoding::EncodeLabelSet;
-use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -39,9 +39,10 @@ use tokio::sync::broadcast::error::RecvError;
 
 use self::certificates::CertificateMetrics;
 use self::failover::FailoverMetrics;
+use self::format::Format;
 use self::gossip::GossipMetrics;
 use self::jobs::JobMetrics;
-use self::labels::{Peer, escaped};
+use self::labels::Peer;
 use self::limits::LimitMetrics;
 use self::locks::LockMetrics;
 use self::metric_set::metric_set;
@@ -159,7 +160,7 @@ impl Metrics {
         let registry = &mut *registry;
         // There are no common labels: some metrics use the label `node` for a peer, and Prometheus
         // rejects the whole page if a series has a label twice.
-        let cluster = escaped(&node.config().cluster.name);
+        let cluster = node.config().cluster.name.clone();
         let info = Info::new(vec![("node", node.id().to_string()), ("cluster", cluster)]);
         registry.register("quorate_node", "id and cluster name of this node", info);
         self.own.register(registry);
@@ -245,7 +246,7 @@ impl Metrics {
         }
         self.own.health_check_failures.clear();
         for (component, health) in node.health().checked() {
-            let component = Component { component: escaped(&component) };
+            let component = Component { component };
             self.own.health_check_failures.get_or_create(&component).inc_by(health.failures);
         }
         let OperationStats { reads, writes, .. } = node.operation_stats();
@@ -265,8 +266,8 @@ impl Metrics {
         }
     }
 
-    /// All metrics of `node`, in the `OpenMetrics` format.
-    pub(crate) async fn page(&self, node: &Node) -> String {
+    /// All metrics of `node`.
+    pub(crate) async fn page(&self, node: &Node, format: Format) -> Response {
         let summary = node.cluster().verdict_within(Duration::from_secs(1)).await;
         self.own.status_level.set(match summary.level {
             Level::Good => 0,
@@ -292,10 +293,7 @@ impl Metrics {
             Ok(failover) => self.failover.observe(node.id(), failover),
             Err(_) => self.failover.not_running(),
         }
-        let mut text = String::new();
-        // Writing to a `String` cannot fail.
-        let _ = encode(&mut text, &registry);
-        text
+        format.response(&registry)
     }
 }
 

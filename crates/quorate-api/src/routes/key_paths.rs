@@ -32,6 +32,6 @@ pub(super) fn with_encoded_key(uri: &Uri) -> Option<Uri> {
         return None;
     }
     let key = key.replace('/', "%2F");
-    let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let query = uri.query().map_or_default(|query| format!("?{query}"));
     format!("/v1/{route}/{key}{action}{query}").parse().ok()
 }

@@ -28,9 +28,9 @@ use crate::http::meta::Meta;
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
 use crate::memory_budget::MemoryBudget;
+use crate::metrics::format::Format;
 use crate::metrics::job_page::JobPage;
 use crate::routes::access::{Access, AccessByPath, RouteTable};
-use crate::routes::monitoring::metrics::in_accepted_format;
 use crate::routes::state::jobs::JobHost;
 use crate::routes::{job_routes, wrong_method};
 
@@ -177,7 +177,7 @@ impl JobHost for Arc<JobApp> {
 }
 
 async fn scrape(State(app): State<Arc<JobApp>>, headers: HeaderMap) -> Response {
-    in_accepted_format(app.metrics.text().await, &headers)
+    app.metrics.response(Format::accepted(&headers)).await
 }
 
 async fn unknown_path(State(app): State<Arc<JobApp>>) -> Problem {

@@ -33,7 +33,7 @@ impl Locks {
         let mut locks = rows(&page["locks"]).to_vec();
         let mut after = String::new();
         while page["more"] == true {
-            let last = locks.last().map(|lock| cell(&lock["name"])).unwrap_or_default();
+            let last = locks.last().map_or_default(|lock| cell(&lock["name"]));
             // The API shows a binary name as base64, which may sort before the page that it ends.
             if last <= after {
                 let text = "the list cannot continue after a binary name: give a longer prefix";

@@ -62,7 +62,7 @@ impl Agent {
 
     /// How long better candidates may try before this node.
     pub(super) fn rank_delay(&self) -> Duration {
-        let ranking = self.view.as_ref().map(View::ranking).unwrap_or_default();
+        let ranking = self.view.as_ref().map_or_default(View::ranking);
         let better = ranking.iter().take_while(|node| *node != self.me()).count();
         self.step_time() * u32::try_from(better).unwrap_or(u32::MAX)
     }

@@ -55,7 +55,7 @@ fn a_stopping_primary_repeats_a_failed_release() {
         let failures_left = Arc::new(AtomicU32::new(0));
         let left = Arc::clone(&failures_left);
         let store = FaultyStore::new(locks.clone(), move |call| {
-            let count_down = || left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+            let count_down = || left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
             (call == Call::Release && count_down().is_ok()).then(throttled)
         });
         let a = Failover::start(store, id("a"), options(FailoverRole::Primary)).unwrap();

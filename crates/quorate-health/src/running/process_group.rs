@@ -96,7 +96,7 @@ impl Drop for ProcessGroup {
         }
         let Some(guard) = &self.guard else { return };
         // Programs such as `timeout` make a group of their own.
-        let started = self.command.id().map(descendants).unwrap_or_default();
+        let started = self.command.id().map_or_default(descendants);
         // An error means that the processes have ended.
         let _ = self.command.start_kill();
         for process in started {

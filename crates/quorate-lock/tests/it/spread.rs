@@ -41,7 +41,7 @@ impl Running {
         let mut log = shared.lock();
         log.has_overlapped |= log.running.insert(job, instance).is_some();
         log.starts += 1;
-        let gap = log.ended.get(&job).map(Instant::elapsed).unwrap_or_default();
+        let gap = log.ended.get(&job).map_or_default(Instant::elapsed);
         log.longest_gap = log.longest_gap.max(gap);
         Self(Arc::clone(shared), job)
     }

@@ -111,7 +111,7 @@ impl Survey {
         let me = status.neighbours.get(&status.node);
         let mut responses = vec![Response {
             node: status.node.clone(),
-            address: me.map(|me| me.address.clone()).unwrap_or_default(),
+            address: me.map_or_default(|me| me.address.clone()),
             cluster: status.cluster,
             report: Some(Report::new(status, leaderless_for)),
         }];

@@ -67,7 +67,7 @@ fn x20_a_diverged_leader_serves_no_request_and_leads_until_another_voter_can() {
     let mut transferred = false;
     for _ in 0..400 {
         node.run_until(node.now + Duration::from_millis(10), true);
-        let messages: Vec<_> = node.effects.drain(..).collect();
+        let messages: Vec<_> = std::mem::take(&mut node.effects);
         for effect in messages {
             let Effect::Send { to, message, .. } = effect else { continue };
             if to != id("b") {

@@ -109,7 +109,7 @@ impl IndirectPing {
     fn set_timer(&self, own_seq: u32, timeouts: u32, node: &mut Node) {
         let floor = node.config().probe_timeout;
         let ceiling = node.config().probe_interval;
-        let link = node.view.get(&self.target).map(|peer| peer.link).unwrap_or_default();
+        let link = node.view.get(&self.target).map_or_default(|peer| peer.link);
         node.set_timer(Timer::IndirectPing(own_seq), link.timeout(floor, ceiling) * timeouts);
     }
 }

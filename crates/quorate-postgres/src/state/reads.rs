@@ -30,8 +30,7 @@ impl Shared {
                 })
             }
             Query::Locks { prefix, after } => {
-                self.held_locks(&text(prefix), &after.as_ref().map(text).unwrap_or_default())
-                    .await?
+                self.held_locks(&text(prefix), &after.as_ref().map_or_default(text)).await?
             }
         };
         // Locks and records have no revisions.
@@ -70,10 +69,7 @@ impl Shared {
         limit: u32,
     ) -> Result<(Found, Revision), Fault> {
         let limits = limits();
-        let first = after
-            .map(|after| [after, &b"\0"[..]].concat())
-            .unwrap_or_default()
-            .max(prefix.to_vec());
+        let first = after.map_or_default(|after| [after, &b"\0"[..]].concat()).max(prefix.to_vec());
         // No key is long enough to follow this.
         let last = [prefix, &vec![u8::MAX; limits.key_bytes_max as usize][..]].concat();
         let count = bigint(u64::from(limit).clamp(1, limits.page_items_max) + 1);

@@ -269,7 +269,7 @@ impl<'a, W: World> Sim<'a, W> {
             tally: self.context.tally,
             violation: self.violation,
             is_beyond: self.is_beyond,
-            trace: self.recorder.map(|kept| kept.into_events(&self.world)).unwrap_or_default(),
+            trace: self.recorder.map_or_default(|kept| kept.into_events(&self.world)),
         };
         (report, self.world)
     }

@@ -174,7 +174,7 @@ impl Fields {
             let numbers: String =
                 numbers.iter().map(|(name, number)| format!(", {name} {number}")).collect();
             let cancelled = if self.outcome.is_none() { ", cancelled" } else { "" };
-            let value = value.map(|value| format!(" = {value}")).unwrap_or_default();
+            let value = value.map_or_default(|value| format!(" = {value}"));
             let conflict = if self.has_conflict { ", not swapped" } else { "" };
             format!("{}{value}{conflict}{numbers}{cancelled}", format!("{op} {key}").trim_end())
         });

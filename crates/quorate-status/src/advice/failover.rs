@@ -49,8 +49,7 @@ pub(super) fn failed_programs(view: &View<'_>, nodes: &BTreeSet<NodeId>) -> Advi
     let step = |id: &NodeId| {
         let error = failure.filter(|(node, _)| node == id);
         let error = error
-            .map(|(_, error)| format!(" Its last error: {}", sentence(&plain(error))))
-            .unwrap_or_default();
+            .map_or_default(|(_, error)| format!(" Its last error: {}", sentence(&plain(error))));
         format!(
             "{id} takes over only if no other node can.{error} Deploy a fixed release and restart {id}, or try it again with \
              `quoratectl switchover {id}`."

@@ -75,7 +75,7 @@ impl ClientMemory {
     #[must_use]
     pub fn take(&self, bytes: usize) -> bool {
         let more = |held: usize| held.checked_add(bytes).filter(|held| *held <= self.most);
-        self.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).is_ok()
+        self.held.try_update(Ordering::Relaxed, Ordering::Relaxed, more).is_ok()
     }
 
     /// Reserves `bytes` even above the limit, for data that is in memory already and must not be

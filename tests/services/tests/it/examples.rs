@@ -99,7 +99,7 @@ struct Orders {
 
 /// Each process is a client, too. It gives orders at its own desk, and looks for those that were taken.
 async fn order(me: Me<Orders>, node: Node, desk: rolling_update::Desk) {
-    for number in 0.. {
+    for number in 0..u32::MAX {
         let order = format!("{}-{}-{number}", me.index(), me.seed());
         if rolling_update::take(&desk, &order).await == "taken\n" {
             let found = node.state().get(format!("order/{order}")).await;

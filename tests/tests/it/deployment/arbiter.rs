@@ -69,7 +69,7 @@ impl ArbiterTest {
     }
 
     fn logs(&self) -> String {
-        let arbiter = self.arbiter.as_ref().map(Daemon::log).unwrap_or_default();
+        let arbiter = self.arbiter.as_ref().map_or_default(Daemon::log);
         format!("{}\n{}\n{arbiter}", self.other.logs(), self.pair.logs())
     }
 

@@ -12,7 +12,7 @@ pub use meter::{cpu_seconds, memory_mib, node_cpu_seconds, peak_memory_mib, proc
 #[must_use]
 pub fn table(header: &[&str]) -> Table {
     let mut table = Table::new();
-    table.load_preset(UTF8_FULL_CONDENSED).set_header(header);
+    table.load_style(UTF8_FULL_CONDENSED).set_header(header);
     table
 }
 

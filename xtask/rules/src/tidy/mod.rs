@@ -100,7 +100,7 @@ fn default_members(crates: &[PathBuf], broken: &mut Vec<String>) {
 }
 
 fn name_of(folder: &Path) -> String {
-    folder.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
+    folder.file_name().map_or_default(|name| name.to_string_lossy().into_owned())
 }
 
 /// Checks the dependencies between crates.

@@ -159,7 +159,7 @@ impl Sim {
     }
 
     fn mutant_option(&self) -> String {
-        self.mutant.as_ref().map(|name| format!(" --mutant {name}")).unwrap_or_default()
+        self.mutant.as_ref().map_or_default(|name| format!(" --mutant {name}"))
     }
 }
 

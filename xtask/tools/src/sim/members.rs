@@ -87,7 +87,7 @@ fn print_results(
     ended: &[(usize, Result<Figures, InvariantViolation>)],
 ) -> ExitCode {
     let mut table = Table::new();
-    table.load_preset(UTF8_FULL_CONDENSED);
+    table.load_style(UTF8_FULL_CONDENSED);
     table.set_header([
         "scenario",
         "seeds",

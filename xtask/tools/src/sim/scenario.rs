@@ -47,7 +47,7 @@ pub(super) fn nodes(text: &str) -> Result<u8, String> {
 /// Lists all scenarios.
 pub(super) fn list() -> ExitCode {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING);
+    table.load_style(presets::NOTHING);
     for scenario in scenarios() {
         let about = format!("{}\nshows that {}", scenario.story, scenario.shows);
         table.add_row([scenario.name, &about]);

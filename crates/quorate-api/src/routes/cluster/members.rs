@@ -151,7 +151,7 @@ pub(crate) async fn members(State(app): State<App>) -> Response {
                 .filter(|disk| *disk != DiskId::NONE)
                 .map(|disk| disk.to_string()),
             health: None,
-            tags: tags.map(|tags| tags.extra.clone()).unwrap_or_default(),
+            tags: tags.map_or_default(|tags| tags.extra.clone()),
             last_seen_ms: if is_this_node {
                 Some(0)
             } else {

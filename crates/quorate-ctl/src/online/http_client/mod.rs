@@ -168,7 +168,7 @@ impl Api {
         body: Option<&Value>,
         wait: Duration,
     ) -> Result<Value, CommandError> {
-        let body = body.map(Value::to_string).unwrap_or_default();
+        let body = body.map_or_default(Value::to_string);
         read_json(method, self.request(method, path, body.as_bytes(), wait, Some(wait))?)
     }
 

@@ -26,7 +26,7 @@ fn is_listed(uri: &Uri, list: &str) -> bool {
     };
     let hosts = list.split([',', ' ']).map(host).collect::<Vec<_>>().join(",");
     // The matcher intercepts every request that `no` doesn't exclude.
-    Matcher::builder().all("http://proxy").no(hosts).build().intercept(uri).is_none()
+    Matcher::builder().all("http://proxy").no(hosts).build_lossy().intercept(uri).is_none()
 }
 
 /// Whether a URL leads to this machine.

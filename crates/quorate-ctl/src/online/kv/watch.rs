@@ -59,7 +59,7 @@ impl Watch {
     }
 
     fn path(&self, position: Option<&str>) -> String {
-        let after = position.map(|id| format!("&after={}", encode(id))).unwrap_or_default();
+        let after = position.map_or_default(|id| format!("&after={}", encode(id)));
         format!("/v1/watch?prefix={}{after}", encode(&self.prefix))
     }
 }

@@ -125,7 +125,7 @@ impl Operator {
             pods.truncate(1);
         }
         let backup = self.backup.clone();
-        self.permit_cluster(backup.as_ref().map(|(_, totals)| *totals).unwrap_or_default());
+        self.permit_cluster(backup.as_ref().map_or_default(|(_, totals)| *totals));
         let mut calls = JoinSet::new();
         for pod in pods {
             let backup = backup.clone();

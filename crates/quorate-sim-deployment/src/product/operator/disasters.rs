@@ -146,7 +146,7 @@ async fn begin(operator: &mut Operator) {
 
 fn current_totals(operator: &Operator) -> Totals {
     let world = operator.world.lock();
-    world.clusters.current().map(|cluster| world.data.totals(cluster)).unwrap_or_default()
+    world.clusters.current().map_or_default(|cluster| world.data.totals(cluster))
 }
 
 async fn take_backup(operator: &mut Operator) {

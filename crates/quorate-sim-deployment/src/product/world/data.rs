@@ -63,7 +63,7 @@ impl Data {
 
     /// The highest totals that anybody has seen.
     pub(crate) fn totals(&self, cluster: ClusterId) -> Totals {
-        self.ledgers.get(&cluster).map(|ledger| ledger.totals).unwrap_or_default()
+        self.ledgers.get(&cluster).map_or_default(|ledger| ledger.totals)
     }
 
     /// A recovery or restore is about to create a cluster, which must have at least `totals`.

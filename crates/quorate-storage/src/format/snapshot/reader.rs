@@ -86,7 +86,8 @@ impl SnapshotReader {
         let Some(description) = codec::decode(&head[FIXED..sums_at]) else {
             return Err(OpenError::SnapshotDamaged { name });
         };
-        let sums: Vec<u32> = head[sums_at..].chunks_exact(4).map(|sum| u32_at(sum, 0)).collect();
+        let sums: Vec<u32> =
+            head[sums_at..].as_chunks::<4>().0.iter().map(|sum| u32_at(sum, 0)).collect();
         let state_len = u64_at(&head, 16);
         let next = head.len() as u64;
         Ok(Self {

@@ -74,8 +74,7 @@ pub(super) fn rewrite_tail(
             let _ = disk.remove(&name);
         }
     })?;
-    let SegmentEnd { counter, highest, .. } =
-        live.as_ref().map(|live| live.end).unwrap_or_default();
+    let SegmentEnd { counter, highest, .. } = live.as_ref().map_or_default(|live| live.end);
     let (replay, opened, sealed) = match live {
         Some(live) => (live.replay, live.opened, live.sealed),
         None => (Replay::new(Checkpoint::default(), u64::MAX), Opened::default(), VecDeque::new()),

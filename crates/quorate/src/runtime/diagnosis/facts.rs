@@ -52,7 +52,7 @@ pub(super) fn failover_in_use(node: &Node, status: &FailoverStatus) -> Option<Fa
 
 #[cfg(feature = "multi-master")]
 fn silent_masters(node: &Node) -> BTreeMap<NodeId, Option<u64>> {
-    let mut masters = node.merged().map(|data| data.status()).unwrap_or_default();
+    let mut masters = node.merged().map_or_default(|data| data.status());
     masters.retain(|it| !it.reachable);
     masters.into_iter().map(|it| (it.master, it.lag)).collect()
 }

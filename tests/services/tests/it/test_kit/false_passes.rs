@@ -196,7 +196,7 @@ fn the_timeline_shows_the_write_with_the_unknown_outcome_and_folds_polling() {
     let retry = |me: Me<u64>| async move {
         let node = me.node(Config::builder().enable_state().build()?).await?;
         let state = node.state().within(Duration::from_millis(300));
-        for round in 0.. {
+        for round in 0..u32::MAX {
             let key = format!("{}/{round}", me.seed());
             while state.set(&key, "").await.is_err() {
                 sleep(Duration::from_millis(50)).await;

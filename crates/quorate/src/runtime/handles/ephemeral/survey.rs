@@ -23,7 +23,7 @@ pub(crate) fn respond(inner: &Arc<Inner>) {
         let leaderless_for = inner.published.leaderless_for(BootClock.now());
         let report = Report::new(&inner.published.status(), leaderless_for)
             .of_creator(inner.discovery.is_creator());
-        quorate_wire::encode(&report).map(Bytes::from).unwrap_or_default()
+        quorate_wire::encode(&report).map_or_default(Bytes::from)
     });
 }
 
