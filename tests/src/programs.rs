@@ -41,9 +41,9 @@ fn build() -> PathBuf {
     target.join("debug/quorated")
 }
 
-/// Such as `target/debug`.
+/// Such as `target/debug`. Where a test lies below it is up to cargo.
 fn profile_directory() -> PathBuf {
     let own = env::current_exe().expect("this program has a path");
-    let directory = own.ancestors().skip(1).find(|directory| !directory.ends_with("deps"));
+    let directory = own.ancestors().find(|directory| directory.join(".cargo-lock").exists());
     directory.map_or_default(Path::to_owned)
 }
