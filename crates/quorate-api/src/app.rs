@@ -3,8 +3,9 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use quorate::Node;
+use quorate::config::{ApiConfig, Secret};
 use quorate::internal::{request_bytes_max, set_api_served};
-use quorate::{ApiConfig, Node, Secret};
 use tokio::sync::Semaphore;
 
 use crate::http::meta::Meta;

@@ -37,7 +37,7 @@
 //!   documented on [`quorate_dist_state::running::State`]. Use a [`ClientBuilder`] to set the cluster name, a token or
 //!   TLS.
 //! - [`Collection`] stores serde values under a key prefix, and retries its writes safely. A [`Mirror`] is a local
-//!   cache of a collection, and a [`Watch`] reports the raw changes under a prefix.
+//!   cache of a collection, and `changes` reports the raw changes under a prefix.
 //! - [`Lock`] is the guard of a distributed lock. It renews itself and carries a [`FencingToken`].
 //! - [`Session`] makes raw writes idempotent, so that they can be retried after a lost response.
 //! - [`Runner`] runs your servers and background tasks, and shuts them down gracefully.
@@ -78,7 +78,6 @@ pub struct Clients;
 mod builder;
 mod client;
 mod connection;
-mod deprecated;
 mod dial;
 mod error;
 mod locks;
@@ -90,7 +89,6 @@ mod watch;
 
 pub use builder::ClientBuilder;
 pub use client::{Client, Collection, Remote, Runner, Session, Tx};
-pub use deprecated::*;
 pub use error::{DialError, ReadError, Unreachable, WriteError};
 pub use locks::Lock;
 pub use watch::Watch;

@@ -14,7 +14,7 @@ use crate::client::Remote;
 use crate::error::{ReadError, WriteError};
 
 /// The changes of all keys with one prefix. It continues when the client moves to another node.
-/// [`Client::watch`](crate::Client::watch) returns it.
+/// [`Link::watch`](quorate_dist_state::running::Link::watch) returns it.
 pub struct Watch {
     link: Remote,
     prefix: Bytes,

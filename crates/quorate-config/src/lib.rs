@@ -27,7 +27,6 @@
 
 mod builder;
 mod config;
-mod deprecated;
 mod derived;
 mod error;
 pub mod internal;

@@ -54,7 +54,6 @@ mod address;
 mod box_future;
 mod consensus;
 mod coordination;
-mod deprecated;
 #[cfg(feature = "boot-clock")]
 pub mod descriptors;
 mod fault_injection;
@@ -62,7 +61,6 @@ mod id;
 pub mod internal;
 mod panic_message;
 mod release;
-mod renamed;
 mod rng;
 mod sans_io;
 mod storage;
@@ -86,7 +84,6 @@ pub use coordination::lock_lease::{Lease, certain};
 pub use coordination::lock_service::{Asked, Fenced, FencingToken, LockService, Unanswered};
 pub use coordination::master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster};
 pub use coordination::peer_source::{ClusterRecord, DnsPeers, PeerSource};
-pub use deprecated::*;
 pub use fault_injection::buggify::{buggify, should_diverge};
 #[cfg(feature = "rare")]
 pub use fault_injection::buggify::{buggify_counts, enable_buggify, inject_divergence};

@@ -97,7 +97,6 @@ mod bootstrap;
 mod campaign;
 mod check_quorum;
 mod config;
-mod deprecated;
 mod election_timeout;
 mod fingerprint;
 mod heartbeats;
@@ -121,7 +120,6 @@ pub use bootstrap::{
     Candidate, Discovery,
 };
 pub use config::{Config, ConfigError};
-pub use deprecated::*;
 pub use message::Message;
 pub use peer_memory::PeerMemory;
 pub use quorate_core::{NodeId, Term};

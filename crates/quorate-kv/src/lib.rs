@@ -115,7 +115,6 @@
 //! - The etcd 3 data model: revision, create and mod revision, and version.
 
 mod caller;
-mod deprecated;
 mod digest;
 pub mod internal;
 mod protocol;
@@ -126,7 +125,6 @@ pub use caller::into_key::{BorrowedKey, IntoKey, OwnedKey};
 pub use caller::sequence_numbers::SequenceNumbers;
 pub use caller::transaction::{Committed, Transaction};
 pub use caller::{Commands, lock_calls};
-pub use deprecated::*;
 pub use protocol::answer::{Answer, Found, LockInfo, NotDone, TicketState};
 pub use protocol::client_messages::WAITS_MAX;
 pub use protocol::client_messages::{

@@ -41,8 +41,6 @@ pub struct Lock<S> {
     released: oneshot::Receiver<Result<(), Unanswered>>,
     /// Tells the keeper to release the lock although this guard still exists.
     given_up: Arc<Notify>,
-    /// Tells [`lend`] whether this guard still exists.
-    lent: Option<Arc<()>>,
 }
 
 /// Tells the fenced handles when the holder lets go of the lock.
@@ -97,8 +95,7 @@ impl<S> Lock<S> {
             given_up: Arc::clone(&given_up),
             is_shared: false,
         };
-        let lock =
-            Self { service, name, ticket, holding, lease: leased, released, given_up, lent: None };
+        let lock = Self { service, name, ticket, holding, lease: leased, released, given_up };
         (lock, keeper)
     }
 
@@ -185,20 +182,8 @@ impl<S> Lock<S> {
     }
 }
 
-/// Passes the guard to `work`. If that drops it before it returns, the second result holds the lock in its place.
-pub fn lend<S, W>(
-    mut lock: Lock<S>,
-    work: impl FnOnce(Lock<S>) -> W,
-) -> (W, Option<Box<dyn Send>>) {
-    let stand_in: Box<dyn Send> = Box::new((Arc::clone(&lock.holding), lock.lease.clone()));
-    let guard = Arc::downgrade(lock.lent.insert(Arc::new(())));
-    let result = work(lock);
-    let is_dropped = guard.strong_count() == 0;
-    (result, is_dropped.then_some(stand_in))
-}
-
 /// The scope for one piece of work, which consists of `lock` alone.
-pub fn scope_of<S: LockService>(lock: &Lock<S>) -> Scope {
+pub(crate) fn scope_of<S: LockService>(lock: &Lock<S>) -> Scope {
     let fence = lock.service.fence(&lock.name, lock.ticket);
     let scoped = fence.map(|fence| ScopedLock { fence, status: lock.status().for_work().into() });
     scoped.into_iter().collect()

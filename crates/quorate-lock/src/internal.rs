@@ -2,7 +2,6 @@
 #![doc(hidden)]
 
 pub use crate::change_hints::ChangeHints;
-pub use crate::guard::{lend, scope_of};
 pub use crate::job::in_thread;
 pub use crate::job::problems::JobJudge;
 pub use crate::job::spread::{IsHealthy, ProcessJobs, on_this_process};
@@ -11,4 +10,4 @@ pub use crate::paused_time::{check_interval, follow_tokio_clock};
 pub use crate::renewal::extend_lock;
 pub use crate::scope::{Scope, ScopedLock};
 pub use crate::store_id::STORE_ID_PREFIX;
-pub use crate::work::{ERROR_MAX, Ending, FORGIVE_AFTER, described, run_attempt};
+pub use crate::work::{Ending, FORGIVE_AFTER, described, run_attempt};

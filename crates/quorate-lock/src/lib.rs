@@ -70,7 +70,6 @@
 
 mod change_hints;
 mod conformance;
-mod deprecated;
 mod guard;
 pub mod internal;
 mod job;

@@ -85,7 +85,7 @@ async fn share_budget<W: Future>(mut work: Pin<&mut W>) -> W::Output {
 }
 
 /// The records of jobs and of failover keep this many characters of an error.
-pub const ERROR_MAX: usize = 1_000;
+const ERROR_MAX: usize = 1_000;
 
 /// Work that is not meant to end, and has run for this long, starts again with the shortest pause after a failure.
 pub const FORGIVE_AFTER: Duration = Duration::from_secs(60);

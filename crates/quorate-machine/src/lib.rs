@@ -29,7 +29,6 @@
 
 mod applier;
 mod cluster;
-mod deprecated;
 mod effect;
 mod ephemeral;
 mod event;
@@ -50,7 +49,6 @@ mod status;
 
 pub use applier::StateImage;
 pub use applier::background_work::{BackgroundWork, ReplacedState, WorkResult};
-pub use deprecated::*;
 pub use effect::{Effect, NodeInput};
 pub use ephemeral::{Remedy, is_ephemeral, make_ephemeral};
 pub use event::{EventDescription, NodeEvent, TransferReason};

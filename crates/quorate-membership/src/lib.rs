@@ -81,7 +81,6 @@ mod anti_entropy;
 mod config;
 mod coordinate;
 mod counters;
-mod deprecated;
 mod failure_detection;
 mod gossip;
 mod io;
@@ -98,8 +97,6 @@ mod wire;
 pub use config::{Config, ConfigError};
 pub use coordinate::Coordinate;
 pub use counters::Counters;
-#[cfg(feature = "tokio")]
-pub use deprecated::*;
 pub use io::{Channel, Event, Input, Output};
 pub use join_leave::seed_list::Seed;
 pub use membership::Membership;

@@ -6,7 +6,8 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate::{ArbiterConfig, DiskLease, StorageConfig};
+use quorate::config::{ArbiterConfig, StorageConfig};
+use quorate::parts::DiskLease;
 use quorate_client::{
     Client, Command, ConsistencyLevel, DialError, Expected, Op, Reply, Revision, Unreachable,
 };

@@ -2,8 +2,9 @@
 
 use std::io::Write as _;
 
+use quorate::config::ConfigOption;
 use quorate::internal::with_supervised_command;
-use quorate::{ConfigOption, Node, NodeBuilder};
+use quorate::{Node, NodeBuilder};
 use quorate_core::internal::with_causes;
 
 use crate::exit::{End, Exit, Failure};

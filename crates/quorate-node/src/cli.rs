@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
+use quorate::Config;
+use quorate::config::{ConfigError, ConfigFlag, text_of_file};
 use quorate::internal::FILE_BYTES_MAX;
-use quorate::{Config, ConfigError, ConfigFlag, text_of_file};
 
 use crate::logging::LogForm;
 
@@ -152,7 +153,10 @@ mod tests {
         let b = "b={ exec = 'test 1,2' }";
         let checks = config(&["--check", a, "--check", b]).health.checks;
         assert_eq!(checks, [a, b].map(|check| check.to_owned().into()));
-        assert_eq!(config(&["--preset", "Wan"]).election.timing, quorate::Timing::Wan);
-        assert_eq!(config(&["--preset", "full-ha"]).ha.preset, Some(quorate::Preset::FullHa));
+        assert_eq!(config(&["--preset", "Wan"]).election.timing, quorate::config::Timing::Wan);
+        assert_eq!(
+            config(&["--preset", "full-ha"]).ha.preset,
+            Some(quorate::config::Preset::FullHa)
+        );
     }
 }

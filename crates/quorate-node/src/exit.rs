@@ -3,7 +3,9 @@
 use std::io::ErrorKind;
 use std::process::ExitCode;
 
-use quorate::{DataDirError, KeyringError, NodeError, OpenError, StartError, StopReason, merged};
+use quorate::errors::{DataDirError, KeyringError, OpenError, StartError, StopReason};
+use quorate::machine::NodeError;
+use quorate::merged;
 
 /// Why a node stopped without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use quorate::config::StoreUse;
-use quorate::parts::{LockMaster, MemoryLocks, Registry};
-use quorate::{Config, LockService, NodeBuilder};
+use quorate::parts::{LockMaster, LockService, MemoryLocks, Registry};
+use quorate::{Config, NodeBuilder};
 
 /// What the node's builder is needed for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -110,7 +110,7 @@ fn etcd(url: &str) -> Result<Arc<dyn LockService>, String> {
 
 #[cfg(any(feature = "etcd", feature = "kubernetes", feature = "postgres"))]
 fn shared(
-    service: Result<impl LockService + 'static, quorate::Unanswered>,
+    service: Result<impl LockService + 'static, quorate::errors::Unanswered>,
 ) -> Result<Arc<dyn LockService>, String> {
     Ok(Arc::new(service.map_err(|error| error.to_string())?))
 }

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate::{Config, ConfigOption};
+use quorate::Config;
+use quorate::config::ConfigOption;
 
 /// `text`, followed by the flags and variables of the options that it names.
 pub(crate) fn named_in(text: &str) -> String {

@@ -3,8 +3,9 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use quorate::Node;
+use quorate::errors::StopReason;
 use quorate::internal::{failover_stop_max, stop_without_drain};
-use quorate::{Node, StopReason};
 use quorate_tokio::StopSignals;
 
 use crate::exit::{End, Exit, Failure};

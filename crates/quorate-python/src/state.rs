@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pyo3::prelude::*;
-use quorate::{ErrorKind, LockError};
+use quorate::ErrorKind;
+use quorate::errors::LockError;
 use quorate_core::LockService as _;
 use quorate_dist_state::internal::{in_scope_of, swap_with_ttl};
 use quorate_dist_state::running::Link as _;

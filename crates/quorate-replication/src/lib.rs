@@ -125,7 +125,6 @@
 
 mod config;
 mod consensus;
-mod deprecated;
 pub mod internal;
 mod io;
 mod log;

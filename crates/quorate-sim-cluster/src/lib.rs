@@ -9,7 +9,6 @@
 mod campaign;
 mod checks;
 mod clients;
-mod deprecated;
 mod node;
 mod settings;
 mod world;

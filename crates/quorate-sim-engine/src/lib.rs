@@ -37,7 +37,6 @@
 
 mod clock;
 mod context;
-mod deprecated;
 mod effects;
 mod event_queue;
 pub mod exhaust;
@@ -58,9 +57,6 @@ mod swarm;
 mod timeline;
 mod trace;
 mod world;
-
-#[allow(deprecated, reason = "programs written for the old names must compile")]
-pub use deprecated::{CutPoint, Ending, Harm, Shape, Way};
 
 pub use context::{Context, Tally};
 pub use effects::{Copies, Effects};

@@ -35,7 +35,6 @@
 mod beliefs;
 mod checks;
 mod control;
-mod deprecated;
 mod event_queue;
 mod gossiper;
 mod links;

@@ -57,10 +57,6 @@ struct Readme;
 
 #[cfg(feature = "cluster")]
 pub mod cluster;
-#[cfg(feature = "crowd")]
-#[doc(hidden)]
-#[deprecated(note = "renamed to `membership`")]
-pub mod crowd;
 /// Simulates the gossip of thousands of nodes; see [`quorate_sim_gossip`].
 #[cfg(feature = "crowd")]
 pub mod membership {

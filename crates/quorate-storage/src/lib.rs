@@ -80,14 +80,12 @@
 //! - Alagappan et al. 2018, "Protocol-aware recovery for consensus-based storage": telling crashes from corruption.
 //! - Pillai et al. 2014, "All file systems are not created equal": which writes and file names a crash may lose.
 
-mod deprecated;
 mod disk;
 mod error;
 mod format;
 pub mod internal;
 mod journal;
 
-pub use deprecated::*;
 pub use disk::conformance::check_disk;
 pub use disk::data_dir_view::DataDirView;
 pub use disk::diskless::{Cell, CellDisk, CellError};

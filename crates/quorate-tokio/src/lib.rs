@@ -78,7 +78,6 @@
 mod blocking;
 mod boot_epoch;
 mod boxed_future;
-mod deprecated;
 mod driver;
 mod ended;
 mod event_loop;
@@ -109,7 +108,6 @@ mod net {
 pub use blocking::blocking;
 pub use boot_epoch::boot_by_clock;
 pub use boxed_future::BoxedFuture;
-pub use deprecated::*;
 pub use ended::Ended;
 pub use event_loop::{DriveEnd, IDLE_MAX, Perform, Pulse, WithPermit, drive, run};
 pub use keyring::encryption::{OpenError, SealError};

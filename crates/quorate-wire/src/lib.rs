@@ -55,7 +55,6 @@ mod client_handshake;
 mod client_token;
 mod codec;
 mod datagram;
-mod deprecated;
 mod deserializer;
 mod frame;
 mod frame_decoder;
@@ -71,7 +70,6 @@ pub use client_token::ClientToken;
 pub use codec::encoded_len;
 pub use codec::{DecodeError, EncodeError, decode, decode_first, encode, encode_into};
 pub use datagram::{DATAGRAM_HEADER_BYTES, decode_datagram, encode_datagram, encode_datagram_raw};
-pub use deprecated::*;
 pub use frame::{
     ClusterTag, Frame, FrameError, FrameHeader, FrameKind, HEADER_BYTES, decode_frame, encode_frame,
 };

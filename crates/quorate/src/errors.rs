@@ -5,6 +5,8 @@ pub use quorate_core::Unanswered;
 pub use quorate_dist_state::running::RunnerError;
 pub use quorate_dist_state::{Failure, LockError, Rejection, UnknownOutcome};
 pub use quorate_failover::{MoveError as FailoverError, PolicyError};
+pub use quorate_storage::{DataDirError, OpenError};
+pub use quorate_tokio::KeyringError as RingError;
 
 pub use crate::runtime::{
     ApplyError, BackupError, InitError, KeyringError, NotReady, ReadError, RecoverError,

@@ -138,7 +138,6 @@ mod documentation {
 }
 
 pub mod config;
-mod deprecated;
 #[cfg(feature = "tokio")]
 pub mod errors;
 #[cfg(feature = "tokio")]
@@ -196,8 +195,3 @@ pub use runtime::{
     Cluster, Collection, Failover, Lock, Node, NodeBuilder, Runner, State, StateMachineHandle, Tx,
     connect,
 };
-
-// Programs may still use the root paths of the following items. rustdoc ignores `doc(hidden)` on a glob import from a
-// private module, so each item in `deprecated` has that attribute too.
-#[doc(hidden)]
-pub use {config::*, deprecated::*, machine::*, state::*, status::*};

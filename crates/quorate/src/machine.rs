@@ -17,5 +17,3 @@ pub use quorate_machine::{
     WorkResult, is_ephemeral, make_ephemeral,
 };
 pub use quorate_wire::CLIENT_VERSIONS;
-
-pub use crate::deprecated::old_paths::in_machine::*;

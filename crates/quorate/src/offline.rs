@@ -29,5 +29,3 @@ pub use quorate_offline::{
     Aside, Backup, BootstrapAbort, Inspection, InvalidBackup, OfflineError, Recovery, Statement,
     inspect, lock, restore, restore_to, restore_with,
 };
-
-pub use crate::deprecated::in_offline::*;

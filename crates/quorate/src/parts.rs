@@ -20,5 +20,4 @@ pub use quorate_lock::{
 };
 pub use quorate_storage::check_disk;
 
-pub use crate::deprecated::old_paths::in_parts::*;
 pub use crate::runtime::{DiskLease, Local, adopt};

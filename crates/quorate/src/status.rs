@@ -17,8 +17,6 @@ pub use quorate_replication::{
 pub use quorate_tokio::TransportStats;
 
 #[cfg(feature = "tokio")]
-pub use crate::deprecated::old_paths::in_status::*;
-#[cfg(feature = "tokio")]
 pub use crate::runtime::{
     ClusterInfo, KeyStatus, Keyring, LeaderNode, Leadership, Level, LockStats, NodeLag,
     OperationKindStats, OperationStats, Problem, Replication, ReplicationStatus, ReportedProblem,

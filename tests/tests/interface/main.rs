@@ -2,4 +2,3 @@
 
 mod docs;
 mod links;
-mod released_names;

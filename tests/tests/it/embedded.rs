@@ -1,6 +1,5 @@
 //! Nodes in the process of the test, with the API of the crate `quorate-api` on a port of its own and inside of a web
 //! server.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::net::SocketAddr;
 use std::process::{Command, Output};
@@ -8,7 +7,9 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Duration;
 
-use quorate::{Config, ConfigBuilder, Node, Probe, StopReason};
+use quorate::errors::StopReason;
+use quorate::health::Probe;
+use quorate::{Config, ConfigBuilder, Node};
 use quorate_tests::{Client, PATIENCE, binary, free_port, wait_until};
 
 pub(crate) fn address() -> SocketAddr {
@@ -69,8 +70,8 @@ async fn a_web_server_has_the_same_below_a_path() {
     let node = Node::builder(config.build().expect("valid")).start().await.expect("it starts");
     let api = quorate_api::router(&node).expect("it is allowed");
     let app = axum::Router::new().nest_service("/shop/cluster", api);
-    let delay = node.delay_stop(PATIENCE);
-    let serving = axum::serve(listener, app).with_graceful_shutdown(delay.stopping());
+    let delay = node.state().lifecycle().delay_stop(PATIENCE);
+    let serving = axum::serve(listener, app).with_graceful_shutdown(node.stopping());
     let serving = tokio::spawn(serving.into_future());
     check_operation(&path);
 

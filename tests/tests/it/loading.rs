@@ -2,7 +2,8 @@
 
 use std::sync::{Condvar, Mutex};
 
-use quorate::{Applied, Node, StateMachine};
+use quorate::state::Applied;
+use quorate::{Node, StateMachine};
 use quorate_tests::{Client, ClusterOptions, PATIENCE, wait_until};
 use serde::{Deserialize, Serialize};
 

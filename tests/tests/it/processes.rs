@@ -230,7 +230,7 @@ fn wrong_configuration_is_refused_with_the_fix() {
         &[],
         &[("QUORATE__CLUSTER__PAUSE_TOLERANCE", "soon")],
         64,
-        "expected a duration such as `500ms`",
+        "write a duration such as `500ms`",
     );
 
     let (code, message) = refused(&["--seeds", "127.0.0.1:"], &[]);

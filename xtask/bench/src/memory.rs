@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result, bail, ensure};
 use clap::Args;
 use futures_util::future::try_join_all;
-use quorate::{Query, ReadLevel};
+use quorate::parts::{Query, ReadLevel};
 use quorate_bench_report::{align_right, memory_mib, peak_memory_mib, say, table, thousands};
 use quorate_client::{Client, Failure, Rejection, WriteError};
 use quorate_tests::ClusterOptions;

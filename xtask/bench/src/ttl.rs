@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Error, Result, ensure};
 use clap::Args;
 use futures_util::future::try_join_all;
-use quorate::{Found, Query, ReadLevel};
+use quorate::parts::{Found, Query, ReadLevel};
 use quorate_bench_report::{align_right, median, memory_mib, say, spread, table, thousands};
 use quorate_client::Client;
 use quorate_core::Rng;

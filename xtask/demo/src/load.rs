@@ -200,7 +200,7 @@ fn write<T>(
     }
 }
 
-fn read(result: Result<Option<quorate::Item>, ReadError>) -> RequestOutcome {
-    let text = |item: quorate::Item| String::from_utf8_lossy(&item.value).into_owned();
+fn read(result: Result<Option<quorate::state::Item>, ReadError>) -> RequestOutcome {
+    let text = |item: quorate::state::Item| String::from_utf8_lossy(&item.value).into_owned();
     result.map_or(RequestOutcome::Failed, |item| RequestOutcome::Ok(Answer::Value(item.map(text))))
 }

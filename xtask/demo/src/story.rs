@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::LockService as _;
+use quorate::parts::LockService as _;
 use quorate_client::Client;
 use quorate_lin::Verdict;
 use tokio::time::Instant;

@@ -3,7 +3,8 @@
 use axum::Json;
 use axum::body::HttpBody as _;
 use axum::response::{IntoResponse, Response};
-use quorate::{LogId, NodeId};
+use quorate::NodeId;
+use quorate::status::LogId;
 use serde::{Serialize, Serializer};
 
 use super::problem::Problem;

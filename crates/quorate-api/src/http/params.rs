@@ -8,7 +8,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query};
 use axum::http::header::HeaderName;
 use axum::http::{HeaderMap, HeaderValue, Uri};
-use quorate::{SessionId, Tag};
+use quorate::machine::{SessionId, Tag};
 use serde::de::DeserializeOwned;
 
 use super::body;

@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate::{
-    ChangeRefused, ConsistencyLevel, Failure, KeyringError, LockError, LogId, NodeId, ReadError,
-    RingError, UnknownOutcome, WriteError, merged,
+use quorate::errors::{
+    Failure, KeyringError, LockError, ReadError, RingError, UnknownOutcome, WriteError,
 };
+use quorate::machine::ChangeRefused;
+use quorate::state::ConsistencyLevel;
+use quorate::status::LogId;
+use quorate::{NodeId, merged};
 use quorate_dist_state::Rejection;
 use serde::Serialize;
 

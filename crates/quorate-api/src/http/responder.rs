@@ -1,6 +1,6 @@
 //! [`Responder`]: what the checks and error responses need to know about their server.
 
-use quorate::{ApiConfig, Secret};
+use quorate::config::{ApiConfig, Secret};
 
 use super::meta::Meta;
 use crate::memory_budget::MemoryBudget;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use axum::response::sse::Event;
 use parking_lot::Mutex;
+use quorate::Node;
 use quorate::machine::TransferReason;
-use quorate::{MemberEvent, Node, NodeEvent};
+use quorate::status::{MemberEvent, NodeEvent};
 use quorate_core::{millis, since_1970};
 use serde_json::{Value, json};
 use tokio::sync::broadcast::Receiver;

@@ -9,8 +9,9 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use quorate::NodeId;
 use quorate::internal::is_primary_failing;
-use quorate::{FailoverKind, FailoverStatus, NodeId};
+use quorate::status::{FailoverKind, FailoverStatus};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Event {

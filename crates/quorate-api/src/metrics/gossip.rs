@@ -7,7 +7,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use quorate::NodeStatus;
+use quorate::status::NodeStatus;
 
 use super::labels::{Peer, gossip_state};
 use super::metric_set::metric_set;

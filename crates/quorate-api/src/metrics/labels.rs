@@ -1,7 +1,7 @@
 //! Labels of metrics, and the names of states.
 
 use prometheus_client::encoding::EncodeLabelSet;
-use quorate::GossipState;
+use quorate::status::GossipState;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct Peer {

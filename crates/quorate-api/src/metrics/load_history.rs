@@ -5,7 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate::{Instant, Node, NodeId, OperationStats, Revision};
+use quorate::state::Revision;
+use quorate::status::OperationStats;
+use quorate::{Node, NodeId};
+use quorate_core::Instant;
 use quorate_core::{BootClock, Clock as _};
 use serde::Serialize;
 use tokio::time::sleep;

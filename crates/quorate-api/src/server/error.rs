@@ -22,7 +22,7 @@ pub enum StartError {
     Tls(#[from] TlsError),
     /// The options are invalid, or the node did not start.
     #[error(transparent)]
-    Node(#[from] quorate::StartError),
+    Node(#[from] quorate::errors::StartError),
 }
 
 /// No token is configured, so any client that can reach the program's server could change everything.

@@ -12,8 +12,10 @@ use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
+use quorate::Config;
+use quorate::config::{ApiConfig, Secret};
 use quorate::internal::request_bytes_max;
-use quorate::{ApiConfig, Config, LockService, Secret};
+use quorate::parts::LockService;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -59,7 +61,7 @@ pub async fn serve_jobs(
     store: impl LockService + 'static,
     config: &Config,
 ) -> Result<JobServer, StartError> {
-    config.check().map_err(quorate::StartError::from)?;
+    config.check().map_err(quorate::errors::StartError::from)?;
     let (listener, address, tls) = bind(config).await?;
     let api = JobApi::new(Arc::new(store), config);
     let limit = connections_max(config);

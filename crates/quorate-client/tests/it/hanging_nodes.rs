@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorate::{Answer, ClientMessage, Found, NodeMessage, Revision, Written};
+use quorate::machine::{Answer, ClientMessage, NodeMessage};
+use quorate::parts::Found;
+use quorate::state::{Revision, Written};
 use quorate_client::{Client, Failure, WriteError};
 use quorate_wire::ClientRefusal;
 use tokio::runtime::Builder;

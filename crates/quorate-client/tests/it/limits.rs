@@ -1,12 +1,11 @@
 //! The limits on the work that a client can cause in a node.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
-use quorate::{
-    Answer, ClientCall, ClientMessage, Command, ConsistencyLevel, Expected, Failure, Found,
-    LockService, NodeMessage, Op, Query, ReadLevel, Rejection, Reply, Revision, WaitCall,
-};
+use quorate::errors::{Failure, Rejection};
+use quorate::machine::{Answer, ClientCall, ClientMessage, NodeMessage, WaitCall};
+use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
+use quorate::state::{ConsistencyLevel, Expected, Op, Reply, Revision};
 use quorate_client::{ReadError, WriteError};
 use quorate_core::{ClusterTime, LogId};
 
@@ -147,7 +146,7 @@ async fn the_error_and_the_health_summary_name_the_limit_of_watches() {
     let client = client(&node).await;
     let mut watches = tokio::task::JoinSet::new();
     for _ in 0..=768 {
-        let mut watch = client.watch_since("quiet", Revision(0));
+        let mut watch = client.link().watch("quiet".into(), Revision(0).into());
         watches.spawn(async move { watch.next().await });
     }
     let refused = within_limit(watches.join_next()).await.expect("a watch").expect("no panic");

@@ -1,13 +1,11 @@
 //! Locks, transactions and watches of a remote client, with a real node.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use quorate::{
-    Answer, ClientCall, ClientMessage, ClientRequest, LockInfo, LockOp, LockReply, NodeMessage, Op,
-    Reply, TicketState, WaitCall,
-};
+use quorate::machine::{Answer, ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall};
+use quorate::parts::{LockOp, LockReply, TicketState};
+use quorate::state::{LockInfo, Op, Reply};
 use quorate_client::{
     Client, Failure, FencingToken, Found, LockError, Query, ReadLevel, Rejection, Revision,
     Watched, WriteError,
@@ -100,7 +98,10 @@ async fn a_lock_that_was_tried_without_waiting_is_used_and_released() {
     let lock = client.lock("x", TTL).await.expect("it is free");
     lock.state().set("k", "v").await.expect("the lock is held");
     lock.release().await.expect("released");
-    let job = tokio::spawn(client.job("count").run(|lock| async move { lock.lost().await }));
+    let job = tokio::spawn(client.job("count").try_run(|lock| async move {
+        lock.lost().await;
+        Ok(())
+    }));
     until(|| node.lock_stats().held > 0).await;
     job.abort();
 }
@@ -175,7 +176,7 @@ async fn reply(connection: &mut RawConnection, reply: LockReply) -> LockOp {
     let (number, call) = connection.next_call().await.expect("a call");
     connection.answer(number, written(Reply::Lock(reply))).await;
     match call {
-        ClientCall::Write { command: quorate::Command { op: Op::Lock(op), .. }, .. } => op,
+        ClientCall::Write { command: quorate::parts::Command { op: Op::Lock(op), .. }, .. } => op,
         other => panic!("a command on a lock was expected: {other:?}"),
     }
 }
@@ -317,7 +318,7 @@ fn the_release_of_a_shared_call_is_not_repeated() {
         let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
         let releasing = tokio::spawn(lock.release());
         let (number, _) = older.next_call().await.expect("the release");
-        older.answer(number, Answer::Unknown(quorate::UnknownOutcome::Deadline)).await;
+        older.answer(number, Answer::Unknown(quorate::errors::UnknownOutcome::Deadline)).await;
         tokio::select! {
             biased;
             Some(call) = older.next_call() => panic!("the release was repeated: {call:?}"),
@@ -331,7 +332,7 @@ fn a_watch_that_is_cancelled_again_and_again_sends_one_request() {
     without_stalls(async {
         let node = Node::listen().await;
         let (client, mut connection) = connected_pair(&node).await;
-        let mut watch = client.watch_since("k", Revision(1));
+        let mut watch = client.link().watch("k".into(), Revision(1).into());
         for _ in 0..100 {
             assert!(tokio::time::timeout(Duration::ZERO, watch.next()).await.is_err());
         }
@@ -381,10 +382,10 @@ async fn a_watch_continues_after_the_last_change_that_it_returned_not_after_its_
     for key in ["k1", "k2", "k3"] {
         client.set(key, "v").await.expect("written");
     }
-    let mut seen = quorate::Seen::from(first);
+    let mut seen = quorate::state::Seen::from(first);
     for key in ["k1", "k2", "k3"] {
-        let mut watch = client.watch_since("k", seen);
-        let change = within_limit(watch.next()).await.expect("a change");
+        let mut watch = client.changes("k", seen);
+        let change = within_limit(watch.next()).await.expect("it is open").expect("a change");
         assert!(matches!(&change, Watched::Changed(it) if it.key == key), "{change:?}");
         seen = watch.seen();
     }
@@ -394,7 +395,7 @@ async fn a_watch_continues_after_the_last_change_that_it_returned_not_after_its_
 async fn a_client_watches_keys() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
-    let mut watch = client.watch("config/").await.expect("a watch");
+    let mut watch = client.link().watch("config/".into(), client.seen().into());
     for (key, value) in [("config/a", "1"), ("other", "1"), ("config/b", "2")] {
         client.set(key, value).await.expect("a write");
     }

@@ -1,9 +1,9 @@
 //! All client calls, with a single real node in this process.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::{pending, ready};
 use std::time::Duration;
 
+use quorate::parts::Link as _;
 use quorate::{Config, ConfigBuilder, Node};
 use quorate_client::{
     Client, ConsistencyLevel, Expected, Failure, Found, Op, Query, ReadError, ReadLevel, Reply,
@@ -121,7 +121,7 @@ async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
     // A mirror can be started outside of any runtime.
     let mirror = std::thread::spawn(move || prices.mirror()).join().expect("no panic");
     assert_eq!(mirror.get("tea").await.expect("listed"), Some(450));
-    let job = client.job("tick").every(Duration::from_secs(1)).run(|_| async {});
+    let job = client.job("tick").every(Duration::from_secs(1)).try_run(|_| async { Ok(()) });
     let runner = tokio::spawn(client.runner().task("tick", job).run_until(pending::<()>()));
 
     nodes[0].0.clone().shutdown().await;
@@ -157,10 +157,11 @@ async fn a_task_of_the_client_outlives_the_runtime_of_its_caller() {
 async fn watches_that_are_no_longer_polled_do_not_hold_up_another() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
-    let mut active = client.watch("k").await.unwrap();
+    let watch = || client.link().watch("k".into(), client.seen().into());
+    let mut active = watch();
     let mut parked = Vec::new();
     for _ in 0..100 {
-        parked.push(client.watch("k").await.unwrap());
+        parked.push(watch());
     }
     let revision = client.set("k", "1").await.unwrap().mod_revision.unwrap();
     for watch in &mut parked {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::{
-    Answer, ClientCall, ClientMessage, Failure, Found, NodeMessage, Query, ReadLevel, Reply,
-    Revision, UnknownOutcome,
-};
+use quorate::errors::{Failure, UnknownOutcome};
+use quorate::machine::{Answer, ClientCall, ClientMessage, NodeMessage};
+use quorate::parts::{Found, Query, ReadLevel};
+use quorate::state::{Reply, Revision};
 use quorate_client::{Client, Command, Op, ReadError, SessionId, WriteError};
 use quorate_dist_state::Tag;
 
@@ -214,7 +214,7 @@ fn answers_may_arrive_in_any_order() {
                 panic!("{call:?}")
             };
             assert_eq!(level, ReadLevel::Linearizable);
-            let item = quorate::Item {
+            let item = quorate::state::Item {
                 value: prefix.clone(),
                 create_revision: Revision(1),
                 mod_revision: Revision(1),

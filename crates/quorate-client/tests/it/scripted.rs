@@ -3,10 +3,8 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use quorate::{
-    Answer, CLIENT_VERSIONS, ClientCall, ClientRequest, ConsistencyLevel, NodeMessage, Reply,
-    Revision,
-};
+use quorate::machine::{Answer, CLIENT_VERSIONS, ClientCall, ClientRequest, NodeMessage};
+use quorate::state::{ConsistencyLevel, Reply, Revision};
 use quorate_core::{ClusterId, LogId, NodeId};
 use quorate_wire::{
     ClientGreeting, ClientHello, ClientRefusal, ClientToken, ClientWelcome, FrameDecoder,

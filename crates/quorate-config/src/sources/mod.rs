@@ -2,7 +2,7 @@
 //! [`Layers`](layers::Layers). The values are still untyped here.
 
 mod empty_secrets;
-mod environment;
+pub(crate) mod environment;
 pub(crate) mod file;
 mod flags;
 pub(crate) mod host_names;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quorate::OpenError;
+use quorate::errors::OpenError;
 use quorate::offline::{Inspection, inspect};
 use quorate_core::internal::with_causes;
 use quorate_core::{BootstrapProposal, ClusterId, Member, MemberKind, NodeId};

@@ -9,7 +9,7 @@ mod verify_backup;
 use std::io::{self, BufRead as _};
 use std::path::Path;
 
-use quorate::DataDirError;
+use quorate::errors::DataDirError;
 use quorate::offline::{OfflineError, lock};
 use quorate_core::internal::with_causes;
 use quorate_core::{Disk, NodeId};

@@ -4,37 +4,10 @@
 use std::time::Duration;
 
 use quorate_core::{Asked, BoxFuture};
-use quorate_kv::{Failure, IntoKey, NotDone, Query, ReadLevel, Seen};
 
-use super::State;
 use super::lifecycle::{LifecycleHooks, NoHooks};
 use super::link::Link;
 use super::shutdown_steps::ShutdownSteps;
-
-#[doc(hidden)]
-impl<L: Link> State<L> {
-    /// Watches all keys that begin with `prefix`: every change that is committed after this call began. To
-    /// follow keys from their current values on, begin the watch first, then read them.
-    ///
-    /// # Errors
-    ///
-    /// As [`get`](Self::get); [`Behind`](Failure::Behind) on a witness, which never sees a change.
-    #[deprecated(note = "use `Collection::watch`, or `changes` with the revision of a `list`")]
-    pub async fn watch<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<L::Watch, L::ReadError> {
-        if !self.link.sees_changes() {
-            return Err(NotDone::Failed(Failure::Behind).into());
-        }
-        let (_, seen) = self.read_at(Query::Revision, ReadLevel::Linearizable).await?;
-        Ok(self.watch_since(prefix, seen))
-    }
-
-    /// Watches all keys that begin with `prefix`, from the first change after `seen`. `seen` is a revision, or
-    /// the position that a watch returned at any node.
-    #[deprecated(note = "use `changes`, which also reports errors")]
-    pub fn watch_since<M>(&self, prefix: impl IntoKey<M>, seen: impl Into<Seen>) -> L::Watch {
-        self.link.watch(prefix.into_key(), seen.into())
-    }
-}
 
 /// The hooks of a link that may override the deprecated methods of [`Link`]. If it doesn't, their defaults lead to the
 /// hooks in its pools.

@@ -1,8 +1,6 @@
 //! The part of etcd's API that this crate and the benchmarks use. The field numbers are those of the
 //! protocol. Missing fields have their defaults.
 
-mod deprecated;
-
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -3,7 +3,6 @@
 //! The handle sends commands to a `task`, which drives the agent and performs its `lock_service_calls`. The commands of
 //! operators are in `switchover`, and `work_loop` runs the primary's work.
 
-mod deprecated;
 mod host;
 mod lock_service_calls;
 mod move_error;

@@ -80,7 +80,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
     }
 
     /// Waits for the role. Returns `None` after a requested stop, once the role is released.
-    pub(super) async fn next_turn(&self) -> Result<Option<Granted<S>>, Unanswered> {
+    async fn next_turn(&self) -> Result<Option<Granted<S>>, Unanswered> {
         match self.granted().await {
             Err(Unanswered::Stopped) => {
                 self.released().await;
@@ -90,7 +90,7 @@ impl<S: LockService + Clone + 'static> Failover<S> {
         }
     }
 
-    pub(super) async fn pause_until(&self, restart: Instant) {
+    async fn pause_until(&self, restart: Instant) {
         tokio::select! {
             biased;
             () = sleep_until(restart) => {}
@@ -111,7 +111,7 @@ impl<S: LockService + Clone + 'static> Runnable for Failover<S> {
     }
 }
 
-pub(super) async fn record_failure(
+async fn record_failure(
     group: &Group<impl LockService>,
     node: NodeId,
     epoch: FencingToken,
@@ -137,12 +137,12 @@ impl Drop for RevokeOnDrop {
 
 /// Decides when this node competes for the role again. The last primary ranks first, so it must stay away until another
 /// node has had its chance. Work that fails on every node must not keep the role moving either.
-pub(super) struct Pauses {
+struct Pauses {
     backoff: Backoff,
 }
 
 impl Pauses {
-    pub(super) fn new() -> Self {
+    fn new() -> Self {
         Self { backoff: Backoff::new(RESTART_MIN, RESTART_MAX) }
     }
 
@@ -153,7 +153,7 @@ impl Pauses {
         Instant::now() + self.backoff.full_pause()
     }
 
-    pub(super) fn after_return(&mut self, began: Instant, was_asked_to_end: bool) -> Instant {
+    fn after_return(&mut self, began: Instant, was_asked_to_end: bool) -> Instant {
         if !was_asked_to_end && began.elapsed() < RESTART_MIN {
             return self.after_failure(began);
         }

@@ -1,5 +1,4 @@
 //! `Failover` over a lock service in memory, in simulated time.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::pending;
 use std::sync::Arc;
@@ -75,15 +74,16 @@ fn serve(
     let name = name.to_owned();
     let begins = begins.clone();
     tokio::spawn(async move {
-        let work = |primary: Lock<MemoryLocks>| {
+        let work = |primary: Arc<Lock<MemoryLocks>>| {
             let name = name.clone();
             let begins = begins.clone();
             async move {
                 begins.send(name).await.unwrap();
                 primary.ends().await;
+                Ok(())
             }
         };
-        failover.run(work).await.unwrap();
+        failover.try_run(work).await.unwrap();
     })
 }
 
@@ -277,13 +277,14 @@ fn a_node_that_is_cut_off_drops_its_program_and_another_one_begins() {
         let running = a.clone();
         let running = tokio::spawn(async move {
             running
-                .run(|_primary| {
+                .try_run(|_primary| {
                     let alive = Dropped(drops.clone());
                     let begins = begins.clone();
                     async move {
                         begins.send(()).await.unwrap();
                         pending::<()>().await;
                         drop(alive);
+                        Ok(())
                     }
                 })
                 .await
@@ -336,17 +337,17 @@ fn groups_over_one_service_have_a_primary_each() {
 }
 
 #[test]
-fn a_program_that_fails_is_started_less_and_less_often() {
+fn a_program_that_returns_at_once_is_started_less_and_less_often() {
     in_simulated_time(async {
         let a = start(&MemoryLocks::new(), "a", FailoverRole::Primary);
         let (begins, mut begun) = mpsc::channel(8);
         let running = a.clone();
         let running = tokio::spawn(async move {
-            let fail = |_primary| {
+            let work = |_primary| {
                 let begins = begins.clone();
-                async move { begins.send(Instant::now()).await }
+                async move { Ok(begins.send(Instant::now()).await?) }
             };
-            running.run(fail).await
+            running.try_run(work).await
         });
         begun.recv().await.unwrap();
         let second = begun.recv().await.unwrap();
@@ -372,33 +373,6 @@ fn a_caller_that_gives_up_does_not_become_primary() {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-
-#[test]
-fn run_holds_the_role_for_a_closure_that_drops_its_guard() {
-    in_simulated_time(async {
-        let a = start(&MemoryLocks::new(), "a", FailoverRole::Primary);
-        tokio::spawn(a.run(|_| pending::<()>()));
-        sleep(30 * SECOND).await;
-        let status = a.status().await.unwrap();
-        assert!(status.is_primary && status.changes.len() == 1, "{status:?}");
-    });
-}
-
-#[test]
-fn in_run_a_future_that_drops_its_guard_resigns() {
-    in_simulated_time(async {
-        let locks = MemoryLocks::new();
-        let a = start(&locks, "a", FailoverRole::Primary);
-        tokio::spawn(a.run(|primary| async move {
-            sleep(5 * SECOND).await;
-            drop(primary);
-            pending::<()>().await;
-        }));
-        until(&a, |status| status.is_primary).await;
-        let b = start(&locks, "b", FailoverRole::Secondary);
-        assert!(timeout(6 * SECOND, b.primary()).await.is_ok());
-    });
-}
 
 #[test]
 fn the_pauses_after_failures_double_until_the_work_has_run_for_a_minute() {

@@ -6,7 +6,6 @@ mod check_result;
 mod command;
 mod command_output;
 mod conformance;
-mod deprecated;
 mod descendants;
 mod disk_space;
 mod driver;

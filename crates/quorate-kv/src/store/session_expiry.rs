@@ -41,7 +41,7 @@ impl Store {
         (ending, false)
     }
 
-    pub(crate) fn count_keys_of(&self, session: SessionId) -> usize {
+    fn count_keys_of(&self, session: SessionId) -> usize {
         self.session_keys.of(session).count()
     }
 

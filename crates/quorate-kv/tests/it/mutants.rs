@@ -38,10 +38,7 @@ fn each_seeded_bug_is_detected_by_a_scenario() {
             session_keys::a_key_ends_with_its_session_in_one_revision_with_the_others,
         ),
         ("written-key-ends-with-session", session_keys::a_later_write_makes_the_key_permanent),
-        (
-            "sessions-end-after-outage",
-            session_keys::a_new_leader_gives_each_session_its_whole_time_to_live,
-        ),
+        ("sessions-end-after-outage", session_keys::a_leader_can_spare_an_overdue_session),
     ];
     for (name, scenario) in bugs {
         choose_mutant(None);

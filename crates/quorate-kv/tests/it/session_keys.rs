@@ -116,28 +116,10 @@ fn a_session_has_a_limited_number_of_keys() {
 }
 
 #[test]
-#[expect(deprecated)]
-pub(crate) fn a_new_leader_gives_each_session_its_whole_time_to_live() {
+pub(crate) fn a_leader_can_spare_an_overdue_session() {
     let state = with_sessions();
-    let due = |ms| state.store.sessions_to_end(ClusterTime(9_000_000), Duration::from_millis(ms));
-    assert_eq!(due(TTL_MS - 1), (vec![], false));
-    assert_eq!(due(TTL_MS), (vec![FIRST, SECOND], false));
-}
-
-#[test]
-#[expect(deprecated)]
-fn a_nearly_full_store_expires_overdue_sessions_without_keys_under_a_new_leader() {
-    let mut state = Locks::new();
-    state.store = Store::new(Limits { sessions_max: 8, ..Limits::default() });
-    state.store.begin_format(4);
-    for ttl_ms in [TTL_MS, TTL_MS, 60_000, 60_000, 60_000, 60_000] {
-        state.apply(Op::OpenSession { ttl_ms });
-    }
-    state.apply(keep(FIRST, "a"));
-    let due = |state: &Locks| state.store.sessions_to_end(ClusterTime(9_000_000), Duration::ZERO).0;
-    assert_eq!(due(&state), []);
-    state.apply(Op::OpenSession { ttl_ms: 60_000 });
-    assert_eq!(due(&state), [SECOND]);
+    let due = state.store.sessions_to_expire(ClusterTime(9_000_000), |id, _| id != FIRST);
+    assert_eq!(due, (vec![SECOND], false));
 }
 
 fn command(name: &str) -> Op {

@@ -1,5 +1,4 @@
 //! Commands and limits that depend on the holder's loop. The rules behind them have a model test of their own.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::pending;
 use std::time::Duration;
@@ -26,7 +25,7 @@ fn a_command_is_obeyed_even_if_no_wait_reports_it() {
             });
             store.waits_return = Some(7);
             tokio::spawn(
-                Job::new(store.clone(), "import").every(3_600 * SECOND).run(|_| pending()),
+                Job::new(store.clone(), "import").every(3_600 * SECOND).try_run(|_| pending()),
             );
             sleep(5 * SECOND).await;
             let jobs = Jobs::new(store);
@@ -132,9 +131,9 @@ fn a_periodic_job_that_was_forgotten_begins_at_once() {
         for _ in 0..2 {
             let (report, mut runs) = mpsc::unbounded_channel();
             let job = Job::new(store.clone(), "report").every(3_600 * SECOND);
-            let offer = tokio::spawn(job.run(move |_| {
+            let offer = tokio::spawn(job.try_run(move |_| {
                 report.send(()).unwrap();
-                async {}
+                async { Ok(()) }
             }));
             assert_eq!(timeout(60 * SECOND, runs.recv()).await, Ok(Some(())));
             sleep(SECOND).await;

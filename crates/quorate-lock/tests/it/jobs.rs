@@ -1,4 +1,3 @@
-#![allow(deprecated, reason = "superseded calls must keep working")]
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -24,7 +23,7 @@ fn z3_a_job_runs_once_at_a_time_and_moves_to_another_task() {
             let running = running.clone();
             let most = most.clone();
             let job = Job::new(service.clone(), "count").takeover(Duration::from_millis(500));
-            nodes.push(tokio::spawn(job.run(move |lock| {
+            nodes.push(tokio::spawn(job.try_run(move |lock| {
                 let begin = begin.clone();
                 let running = running.clone();
                 let most = most.clone();
@@ -39,6 +38,7 @@ fn z3_a_job_runs_once_at_a_time_and_moves_to_another_task() {
                     let _leaves = Leaves(running);
                     begin.send((node, lock.token())).await.unwrap();
                     std::future::pending::<()>().await;
+                    Ok(())
                 }
             })));
         }
@@ -64,14 +64,16 @@ fn a_clock_that_was_ahead_delays_a_job_by_one_period() {
         assert!(service.compare_and_swap("\0quorate/job/count/last", 0, last).await.unwrap());
         let (begin, mut begun) = mpsc::channel(8);
         let records = service.clone();
-        let job = Job::new(service, "count").every(Duration::from_micros(200_500)).run(move |_| {
-            let begin = begin.clone();
-            let records = records.clone();
-            async move {
-                let record = records.get("\0quorate/job/count/last").await.unwrap();
-                begin.send(record.expect("it was written").0).await.unwrap();
-            }
-        });
+        let job =
+            Job::new(service, "count").every(Duration::from_micros(200_500)).try_run(move |_| {
+                let begin = begin.clone();
+                let records = records.clone();
+                async move {
+                    let record = records.get("\0quorate/job/count/last").await.unwrap();
+                    begin.send(record.expect("it was written").0).await.unwrap();
+                    Ok(())
+                }
+            });
         let job = tokio::spawn(job);
         let mut next = async || tokio::time::timeout(Duration::from_secs(60), begun.recv()).await;
         // Until the first run the record stays: it is right if the clock of this node is behind.
@@ -91,13 +93,14 @@ fn z4_a_finished_run_is_not_repeated_within_its_period() {
             let job = Job::new(service.clone(), "count")
                 .every(Duration::from_secs(3600))
                 .takeover(Duration::from_millis(300));
-            tokio::spawn(job.run(move |_| {
+            tokio::spawn(job.try_run(move |_| {
                 let begin = begin.clone();
                 async move {
                     begin.send(finishes).await.unwrap();
                     if !finishes {
                         std::future::pending::<()>().await;
                     }
+                    Ok(())
                 }
             }))
         };
@@ -131,13 +134,14 @@ fn a_panic_ends_one_run_and_not_the_job() {
             if let Some(period) = period {
                 job = job.every(period);
             }
-            let job = tokio::spawn(job.run(move |_| {
+            let job = tokio::spawn(job.try_run(move |_| {
                 runs += 1;
                 let begin = begin.clone();
                 let run = runs;
                 async move {
                     assert!(run > 1, "a bug");
                     begin.send(run).await.unwrap();
+                    Ok(())
                 }
             }));
             assert_eq!(begun.recv().await, Some(2), "{period:?}");

@@ -1,5 +1,4 @@
 //! Jobs over a store that fails some calls and serves the others.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::cell::{Cell, RefCell};
 use std::future::{pending, ready};
@@ -26,7 +25,7 @@ fn a_standby_takes_over_although_every_wait_fails() {
             let store =
                 FaultyStore::new(locks, move |call| (call == Call::Changed).then(|| fault.clone()));
             let (report, mut runs) = tokio::sync::mpsc::channel(1);
-            tokio::spawn(Job::new(store, "import").run(move |_| {
+            tokio::spawn(Job::new(store, "import").try_run(move |_| {
                 report.try_send(()).unwrap();
                 pending()
             }));
@@ -50,7 +49,7 @@ fn a_job_whose_keys_are_too_long_does_not_hide_the_others() {
         let key_max = reserved_names::job_lock(&long).len();
         let locks = MemoryLocks::new();
         for name in ["import", &long] {
-            tokio::spawn(Job::new(locks.clone(), name).run(|_| pending()));
+            tokio::spawn(Job::new(locks.clone(), name).try_run(|_| pending()));
         }
         sleep(SECOND).await;
         let jobs = Jobs::new(with_short_keys(locks, key_max));
@@ -64,7 +63,7 @@ fn a_job_is_refused_if_its_name_fits_the_lock_but_not_all_keys() {
     in_simulated_time(async {
         let key_max = reserved_names::job_record("import").len();
         let store = with_short_keys(MemoryLocks::new(), key_max);
-        let ended = timeout(60 * SECOND, Job::new(store, "import").run(|_| pending())).await;
+        let ended = timeout(60 * SECOND, Job::new(store, "import").try_run(|_| pending())).await;
         assert!(ended.unwrap().unwrap_err().to_string().contains("too long"));
     });
 }
@@ -77,7 +76,7 @@ fn a_job_that_has_lost_its_lock_stops_at_once_although_it_is_not_registered_yet(
             matches!(call, Call::CompareAndSwap { .. }).then_some(Fault::Hangs)
         });
         let job = Job::new(store, "import").finish_within(600 * SECOND).until(sleep(2 * SECOND));
-        let running = tokio::spawn(job.run(|_| pending()));
+        let running = tokio::spawn(job.try_run(|_| pending()));
         sleep(SECOND).await;
         let lock = reserved_names::job_lock("import");
         let (_, token) = locks.holder(&lock).await.unwrap().unwrap();
@@ -143,7 +142,7 @@ fn a_late_renewal_counts_from_its_request_and_causes_no_extra_ones() {
 fn a_job_without_time_to_renew_its_lock_fails() {
     in_simulated_time(async {
         let job = Job::new(MemoryLocks::new(), "import").takeover(Duration::ZERO);
-        let error = job.run(|_| pending()).await.unwrap_err();
+        let error = job.try_run(|_| pending()).await.unwrap_err();
         assert!(error.to_string().contains("`takeover(0ns)`"), "{error}");
     });
 }

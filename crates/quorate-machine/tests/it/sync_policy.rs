@@ -41,7 +41,7 @@ impl TestNode {
     }
 }
 
-/// Node `a`, which follows `b` in term 1.
+/// Node `a`, which follows `b` in term 1. Its log ends at index 3.
 fn follower(members: Configuration) -> TestNode {
     let mut node = TestNode::with_configuration(members);
     node.connect("b");
@@ -76,35 +76,35 @@ fn with_a_witness_the_only_data_copy_syncs_each_entry() {
     members.members.get_mut(&id("w")).expect("it is one").kind = MemberKind::Witness;
     let alone = members.with_in_sync(|voter| *voter == id("b")).expect("a lags then");
     let mut node = follower(members.clone());
-    node.append(1, LogId::new(0, 1), Payload::Noop);
-    node.append(1, LogId::new(1, 2), Payload::Noop);
-    assert!(!holds(&node.synced_entries(), 3), "both have it, and either may forget it");
-    node.append(1, LogId::new(1, 3), Payload::Configuration(alone));
+    node.append(1, LogId::new(0, 3), Payload::Noop);
     node.append(1, LogId::new(1, 4), Payload::Noop);
-    assert!(holds(&node.synced_entries(), 5));
-    // The commit of the configuration in which both are in sync is not known yet.
-    node.append(1, LogId::new(1, 5), Payload::Configuration(members));
+    assert!(!holds(&node.synced_entries(), 5), "both have it, and either may forget it");
+    node.append(1, LogId::new(1, 5), Payload::Configuration(alone));
     node.append(1, LogId::new(1, 6), Payload::Noop);
-    node.append(1, LogId::new(1, 7), Payload::Noop);
+    assert!(holds(&node.synced_entries(), 7));
+    // The commit of the configuration in which both are in sync is not known yet.
+    node.append(1, LogId::new(1, 7), Payload::Configuration(members));
     node.append(1, LogId::new(1, 8), Payload::Noop);
+    node.append(1, LogId::new(1, 9), Payload::Noop);
+    node.append(1, LogId::new(1, 10), Payload::Noop);
     let kept = node.synced_entries();
-    assert!(holds(&kept, 7) && !holds(&kept, 9));
+    assert!(holds(&kept, 9) && !holds(&kept, 11));
 }
 
 #[test]
 fn configurations_are_synced_before_they_are_acknowledged() {
     let trio = Configuration::of_voters(["a", "b", "c"].map(id));
     let mut node = follower(trio.clone());
-    node.append(1, LogId::new(0, 1), Payload::Noop);
-    node.append(1, LogId::new(1, 2), Payload::Noop);
-    assert!(!holds(&node.synced_entries(), 3));
+    node.append(1, LogId::new(0, 3), Payload::Noop);
+    node.append(1, LogId::new(1, 4), Payload::Noop);
+    assert!(!holds(&node.synced_entries(), 5));
     let pair = Configuration::of_voters(["b", "c"].map(id));
     let joint = Configuration { outgoing: Some(trio.members), ..pair };
-    node.append(1, LogId::new(1, 3), Payload::Configuration(joint));
-    assert!(holds(&node.synced_entries(), 4));
+    node.append(1, LogId::new(1, 5), Payload::Configuration(joint));
+    assert!(holds(&node.synced_entries(), 6));
     // Another leader replaces the entry.
     node.follow("b", Term(2));
-    node.append(2, LogId::new(1, 3), Payload::Noop);
+    node.append(2, LogId::new(1, 5), Payload::Noop);
     let kept = node.synced_entries();
     assert_eq!(kept.last().map(|entry| &entry.payload), Some(&Payload::Noop), "{kept:?}");
 }

@@ -3,8 +3,9 @@
 use std::sync::Once;
 use std::time::Duration;
 
+use quorate::Node;
+use quorate::errors::NotReady;
 use quorate::status::BootstrapStatus;
-use quorate::{Node, NotReady};
 use sd_notify::{NotifyState, notify, watchdog_enabled};
 use tokio::time::{Instant, sleep};
 

@@ -7,7 +7,8 @@ mod failed_stop;
 #[cfg(target_os = "linux")]
 mod supervised;
 
-use quorate::{Node, Unanswered};
+use quorate::Node;
+use quorate::errors::Unanswered;
 #[cfg(target_os = "linux")]
 pub(crate) use supervised::run_supervisor;
 

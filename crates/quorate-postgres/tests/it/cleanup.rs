@@ -1,5 +1,4 @@
 //! Rows that have to go, and tables that are empty.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
@@ -123,7 +122,7 @@ async fn a_copy_of_the_schema_is_an_empty_state() {
     let url = format!("postgresql://postgres@127.0.0.1:{}/test", database.0.port);
     let state = connect(&url).await.unwrap().within(PATIENCE);
     assert!(state.list("").await.unwrap().items.is_empty());
-    let mut changes = state.watch("").await.unwrap();
+    let mut changes = state.changes("", state.seen());
     state.set("b", "").await.unwrap();
     let next = timeout(PATIENCE, changes.next()).await.unwrap();
     assert!(matches!(&next, Some(Ok(Watched::Changed(it))) if it.revision.0 == 1), "{next:?}");

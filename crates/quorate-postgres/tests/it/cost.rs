@@ -1,5 +1,4 @@
 //! What calls and watches cost the database, counted in statements, bytes and rows.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
@@ -118,7 +117,8 @@ async fn a_stalled_watch_delays_no_other_and_catches_up_later() {
 /// Uses each statement that looks up rows.
 async fn use_everything(state: &State) {
     let lock = state.lock("own", HOUR).await.expect("it is free");
-    let mut changes = state.watch("own").await.expect("the server runs");
+    let mut changes =
+        state.changes("own", state.list("own").await.expect("the server runs").revision);
     let counts = lock.state().collection::<u32>("own/");
     counts.update_or_default("count", |count| *count += 1).await.expect("it holds the lock");
     next_change(&mut changes).await;

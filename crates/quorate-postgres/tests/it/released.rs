@@ -1,6 +1,5 @@
 //! Work continues on the tables that releases `5b78d025`, `4ef273a5`, `6bb20eb6` and `a754b90f` wrote.
 //! `crates/quorate/tests/released` describes what they hold.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
@@ -143,7 +142,7 @@ async fn a_paused_job_keeps_its_history_and_adds_to_it() {
     assert_eq!(report.history[0].error.as_deref(), Some("the printer is offline"));
 
     state.jobs().run_now("report").await.unwrap();
-    tokio::spawn(state.job("report").takeover(HOUR).every(HOUR).run(|_| async {}));
+    tokio::spawn(state.job("report").takeover(HOUR).every(HOUR).try_run(|_| async { Ok(()) }));
     let report = after_third_run(&state, "report").await;
     assert_eq!(report.history[0].outcome, Outcome::Succeeded);
     assert_eq!(history(&report)[1..], stored);
@@ -155,7 +154,7 @@ async fn an_interrupted_run_continues_after_its_finished_step() {
     let Some(database) = Database::start() else { return };
     let state = restore(&database, DUMP_5B78D025).await;
     let job = state.job("payroll").takeover(HOUR).attempts(1).cron("0 6 1 * *", "Europe/Berlin");
-    tokio::spawn(job.run(|run| async move {
+    tokio::spawn(job.try_run(|run| async move {
         if run.key("pay") != format!("payroll/{DUE}/pay") {
             // Depending on today's date, another run is due. It must not add to the history.
             std::future::pending::<()>().await;

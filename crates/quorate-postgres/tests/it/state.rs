@@ -1,5 +1,4 @@
 //! The shared state in a healthy database.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
@@ -46,7 +45,7 @@ async fn a_watch_misses_nothing_and_no_process_starves_on_a_hot_key() {
     const EACH: u64 = 40;
     let Some(database) = Database::start() else { return };
     let reader = database.state().await;
-    let mut changes = reader.watch("").await.unwrap();
+    let mut changes = reader.changes("", reader.list("").await.unwrap().revision);
     let mut callers = JoinSet::new();
     for process in 0..4 {
         let state = database.state().await;
@@ -171,7 +170,7 @@ async fn the_keys_of_a_dead_process_expire_and_their_last_owner_learns_it() {
     let Some(database) = Database::start() else { return };
     let living = database.state().await;
     let dying = database.state().await;
-    let mut changes = living.watch("service/").await.unwrap();
+    let mut changes = living.changes("service/", living.list("").await.unwrap().revision);
     let session = living.session(TTL).await.unwrap();
     let stays = session.keep("stays", "").await.unwrap();
     let taken = session.keep("service/1", "old").await.unwrap();
@@ -253,22 +252,24 @@ async fn jobs_registrations_and_the_primary_move_on_when_a_process_stops() {
     let (began, mut beginnings) = mpsc::channel(8);
     let start = |state: &State, name: &'static str| {
         let began = began.clone();
-        let job = state.job("import").run(move |lock| {
+        let job = state.job("import").try_run(move |lock| {
             let began = began.clone();
             async move {
                 lock.state().set("importer", name).await.unwrap();
                 began.send(name).await.unwrap();
                 lock.ends().await;
+                Ok(())
             }
         });
         let failover =
             Failover::start(state.clone(), NodeId::new(name).unwrap(), lasting_primary()).unwrap();
         let primary = async move {
-            let work = |primary: quorate_lock::Lock<State>| async move {
+            let work = |primary: std::sync::Arc<quorate_lock::Lock<State>>| async move {
                 primary.state().set("primary", name).await.unwrap();
                 primary.ends().await;
+                Ok(())
             };
-            failover.run(work).await
+            failover.try_run(work).await
         };
         let registration = state.collection::<u32>("service/").register(name, &1);
         let runner = state
@@ -355,9 +356,9 @@ async fn the_options_of_a_handle_do_not_break_its_locks_and_jobs() {
     assert!(state.extend_lock("l", lock.token()).await.unwrap());
 
     let (report, mut runs) = mpsc::unbounded_channel();
-    let job = state.job("j").every(PATIENCE).run(move |_| {
+    let job = state.job("j").every(PATIENCE).try_run(move |_| {
         report.send(()).unwrap();
-        async {}
+        async { Ok(()) }
     });
     let job = tokio::spawn(job);
     timeout(PATIENCE, runs.recv()).await.unwrap().unwrap();

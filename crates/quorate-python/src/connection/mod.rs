@@ -8,8 +8,8 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use pyo3::prelude::*;
-use quorate::ConsistencyLevel;
 use quorate::internal::{current_config, stop_without_drain};
+use quorate::state::ConsistencyLevel;
 use quorate_core::LockService as _;
 use tokio::sync::watch;
 use tokio::task::JoinSet;

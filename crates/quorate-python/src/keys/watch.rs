@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use pyo3::prelude::*;
-use quorate::{Changes, Watched};
+use quorate::state::{Changes, Watched};
 use tokio::time::timeout;
 
 use crate::bridge::call::Call;

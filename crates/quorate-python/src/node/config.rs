@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use pyo3::prelude::*;
-use quorate::ConfigError;
+use quorate::config::ConfigError;
 use quorate::internal::{
     ProgramDefaults, api_options, check_data_dir, claim_drain_grace, set_api_served,
     with_program_defaults,

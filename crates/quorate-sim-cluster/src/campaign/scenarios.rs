@@ -19,10 +19,6 @@ pub struct Scenario {
     pub story: &'static str,
     /// The result that every run must show, besides that no invariant breaks.
     pub shows: &'static str,
-    /// Always `None`.
-    #[doc(hidden)]
-    #[deprecated(note = "every scenario can run, so this is always `None`")]
-    pub awaits: Option<&'static str>,
     /// The default number of nodes.
     pub nodes: u8,
     kind: Kind,
@@ -104,13 +100,11 @@ impl Scenario {
     }
 }
 
-#[expect(deprecated, reason = "programs of earlier releases still read `awaits`")]
 const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "formation",
         story: "Nodes that know only a list of seeds start at random times, during partitions.",
         shows: "exactly one cluster is created",
-        awaits: None,
         nodes: 5,
         kind: Kind::Scripted { write: formation, fits: finds_others, check: is_bootstrapped },
     },
@@ -118,7 +112,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "leader-crash",
         story: "The leader is killed every five seconds.",
         shows: "a write is acknowledged again within two seconds of each crash",
-        awaits: None,
         nodes: 5,
         kind: Kind::Scripted { write: leader_crash, fits: is_plain, check: fails_over_soon },
     },
@@ -126,7 +119,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "partition",
         story: "Partitions of every shape: the leader alone, one-way, halves, bridge, ring.",
         shows: "every partition happens, and a leader without a majority is replaced",
-        awaits: None,
         nodes: 5,
         kind: Kind::Scripted { write: partition, fits: is_plain, check: is_cut_and_replaced },
     },
@@ -134,7 +126,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "flapping",
         story: "A node's link goes up and down several times a second, for half a minute.",
         shows: "at least 90 % of the operations are answered",
-        awaits: None,
         nodes: 5,
         kind: Kind::Scripted { write: flapping, fits: is_plain, check: mostly_answers },
     },
@@ -142,7 +133,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "rolling-upgrade",
         story: "Nodes of two older releases are upgraded one by one, under load.",
         shows: "every operation succeeds after retries, and format 4 begins with the last upgrade",
-        awaits: None,
         nodes: 3,
         kind: Kind::Scripted { write: rolling_upgrade, fits: is_plain, check: begins_formats },
     },
@@ -150,7 +140,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "zero-downtime-deploy",
         story: "All nodes are restarted within seconds of each other.",
         shows: "every operation succeeds after retries within two seconds",
-        awaits: None,
         nodes: 5,
         kind: Kind::Scripted { write: deploy, fits: is_plain, check: answers_soon },
     },
@@ -158,7 +147,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "two-nodes",
         story: "Two nodes, of which only one votes, are restarted in turn, under load.",
         shows: "every operation succeeds after retries within two seconds",
-        awaits: None,
         nodes: 2,
         kind: Kind::Scripted { write: two_nodes, fits: is_plain, check: answers_soon },
     },
@@ -166,7 +154,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "geo",
         story: "Three zones with 40 to 80 ms latency; one is partitioned for ten seconds.",
         shows: "a write is acknowledged again within six seconds of a leader's loss",
-        awaits: None,
         nodes: 5,
         kind: Kind::Scripted { write: geo, fits: spans_regions, check: fails_over_in_time },
     },
@@ -174,7 +161,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "disaster-recovery",
         story: "All nodes lose power at once; later a majority of them, one after the other.",
         shows: "all acknowledged writes survive, and new writes succeed",
-        awaits: None,
         nodes: 5,
         kind: Kind::Scripted { write: disaster, fits: is_plain, check: recovers },
     },
@@ -182,7 +168,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "disk",
         story: "Disks with torn writes, bit rot, no space, hangs and lost syncs, and process crashes.",
         shows: "data on a majority of the disks is never lost",
-        awaits: None,
         nodes: 5,
         kind: Kind::Random(disk),
     },
@@ -190,7 +175,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "clock",
         story: "Clocks with offset, drift, jumps, freezes, and stops during a suspend.",
         shows: "no invariant depends on a clock, and every timeout ends",
-        awaits: None,
         nodes: 5,
         kind: Kind::Random(clock),
     },
@@ -198,7 +182,6 @@ const SCENARIOS: &[Scenario] = &[
         name: "swarm",
         story: "Any faults, in runs of every length.",
         shows: "every invariant holds",
-        awaits: None,
         nodes: 5,
         kind: Kind::Random(Profile::mixed),
     },

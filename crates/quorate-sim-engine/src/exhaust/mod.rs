@@ -38,7 +38,6 @@
 //! assert_eq!(found.broken.unwrap().actions.len(), 6);
 //! ```
 
-mod deprecated;
 mod explorer;
 mod fingerprint;
 mod report;
@@ -46,8 +45,6 @@ mod transition_cache;
 mod visited_set;
 mod world;
 
-#[allow(deprecated, reason = "programs written for the old names must compile")]
-pub use deprecated::{Broken, Memory};
 pub use explorer::{Limits, explore, replay};
 pub use fingerprint::{Fingerprint, fingerprint};
 pub use report::{Counterexample, Counts, Exploration};

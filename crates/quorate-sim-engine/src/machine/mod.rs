@@ -80,7 +80,6 @@
 //! minimised plan and an HTML page.
 
 mod actions;
-mod deprecated;
 mod live;
 mod node;
 mod start;
@@ -88,8 +87,6 @@ mod workload;
 mod world;
 
 pub use actions::Actions;
-#[allow(deprecated, reason = "programs written for the old names must compile")]
-pub use deprecated::{Happened, Live, Told, Wants};
 pub use live::{ClientAnswer, LiveNodes};
 pub use node::MachineNode;
 pub use start::{MachineEvent, Start};

@@ -18,5 +18,3 @@ pub use replicas::replicas;
 pub use state_machine::state_machine;
 #[cfg(feature = "service")]
 pub use upgrade::{Rollout, upgrade};
-
-quorate_core::renamed!(type Post = Delivery);

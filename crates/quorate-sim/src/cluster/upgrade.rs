@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate::{Applied, Config, Node, StartError, StateMachine, StopReason};
+use quorate::errors::{StartError, StopReason};
+use quorate::state::Applied;
+use quorate::{Config, Node, StateMachine};
 use quorate_raft::internal::{encode_state_and_read_back, with_enough_stack};
 use quorate_raft::{EncodedStateMachine, decode, encode};
 use serde::{Deserialize, Serialize};

@@ -4,10 +4,11 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate::config::StorageConfig;
+use quorate::errors::StartError;
 use quorate::internal::accept_cluster_name;
-use quorate::{
-    ClusterId, Config, Configuration, Node, NodeBuilder, NodeId, StartError, StorageConfig,
-};
+use quorate::status::{ClusterId, Configuration};
+use quorate::{Config, Node, NodeBuilder, NodeId};
 use quorate_sim_engine::Seat;
 use quorate_storage::SimDisk;
 use quorate_tokio::SimulatedHost;
@@ -69,7 +70,7 @@ impl<S> Me<S> {
         self.place(&mut config, id(self.setting.seat));
         // A node that has lost its memory can rejoin only if the members name their disks, as a bootstrap does.
         let bootstraps = self.setting.variant & Variant::Bootstrap as u64 != 0
-            || config.replication.durability == quorate::Durability::Memory;
+            || config.replication.durability == quorate::config::Durability::Memory;
         if bootstraps {
             Log::count(BOOTSTRAPS);
         }

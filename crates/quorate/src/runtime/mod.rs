@@ -1,4 +1,4 @@
-//! A running node: drives the [`NodeMachine`](crate::NodeMachine) with sockets, a storage thread and a clock.
+//! A running node: drives the [`NodeMachine`](crate::machine::NodeMachine) with sockets, a storage thread and a clock.
 //!
 //! Each module uses only those above it in this list, and `cargo xtask tidy` checks that:
 //!

@@ -3,10 +3,12 @@
 use std::sync::{Condvar, Mutex, OnceLock};
 use std::time::Duration;
 
+use quorate::errors::{Failure, StopReason, WriteError};
+use quorate::machine::SessionId;
+use quorate::parts::Command;
+use quorate::state::{Applied, Op, Reply};
 use quorate::status::Level;
-use quorate::{
-    Applied, Command, Failure, Node, Op, Reply, SessionId, StateMachine, StopReason, WriteError,
-};
+use quorate::{Node, StateMachine};
 use quorate_dist_state::StateMachineOp;
 use serde::{Deserialize, Serialize};
 

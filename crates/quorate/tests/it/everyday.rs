@@ -3,7 +3,8 @@
 use std::io::{self, Read as _, Seek as _};
 use std::time::Duration;
 
-use quorate::{ClusterId, Configuration, ErrorKind, Node, NodeId};
+use quorate::status::{ClusterId, Configuration};
+use quorate::{ErrorKind, Node, NodeId};
 use quorate_storage::SimDisk;
 use tokio::time::timeout;
 use tracing_subscriber::fmt::format::FmtSpan;

@@ -1,13 +1,13 @@
 //! Failover of running nodes.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
-use quorate::{
-    ClusterId, Configuration, FailoverRole, FailoverStatus, Lock, Node, NodeId, Timing, Unanswered,
-};
+use quorate::config::{FailoverRole, Timing};
+use quorate::errors::Unanswered;
+use quorate::status::{ClusterId, Configuration, FailoverStatus};
+use quorate::{BoxError, Lock, Node, NodeId};
 
 use crate::common::{PATIENCE, local, with_lasting_leader};
 
@@ -33,13 +33,13 @@ async fn start(directory: &std::path::Path) -> Vec<Node> {
 }
 
 /// Counts in the shared state until the role shall end. No write may fail.
-async fn count(primary: Lock, counted: Arc<AtomicU64>) {
+async fn count(primary: Arc<Lock>, counted: Arc<AtomicU64>) -> Result<(), BoxError> {
     let state = primary.state().within(PATIENCE);
     let mut ends = std::pin::pin!(primary.ends());
     loop {
         tokio::select! {
             biased;
-            () = &mut ends => return,
+            () = &mut ends => return Ok(()),
             () = tokio::task::yield_now() => {}
         }
         let last = state.get("count").await.expect("a read succeeds");
@@ -71,9 +71,9 @@ async fn planned_switchovers_under_load_lose_no_write() {
         .map(|node| {
             let failover = node.failover();
             let counted = counted.clone();
-            tokio::spawn(
-                async move { failover.run(|primary| count(primary, counted.clone())).await },
-            )
+            tokio::spawn(async move {
+                failover.try_run(|primary| count(primary, counted.clone())).await
+            })
         })
         .collect();
     let mut gaps = Vec::new();

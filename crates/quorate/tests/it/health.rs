@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::{HealthDigest, Node};
+use quorate::Node;
+use quorate::status::HealthDigest;
 use quorate_health::{Check, ComponentType, Finding, HealthStatus};
 
 /// Waits until the node publishes `expected`.

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use quorate::offline::{Backup, Recovery, inspect, lock, restore};
-use quorate::{Found, Node, NodeId, Query, ReadLevel};
+use quorate::parts::{Found, Query, ReadLevel};
+use quorate::{Node, NodeId};
 use quorate_core::{BootClock, Clock as _};
 
 use crate::common::{PATIENCE, local, member, started, until, until_advised, with_lasting_leader};

@@ -1,14 +1,14 @@
 //! Locks and transactions of a running node.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate::{
-    Answer, Command, ConsistencyLevel, Failure, FencingToken, Found, LockError, LockService, Node,
-    Op, Query, ReadLevel, Rejection, Request, State, Watched, WriteError, Written,
-};
+use quorate::errors::{Failure, LockError, Rejection, WriteError};
+use quorate::machine::{Answer, Request};
+use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
+use quorate::state::{ConsistencyLevel, Op, Watched, Written};
+use quorate::{FencingToken, Node, State};
 use quorate_dist_state::StateMachineOp;
 
 use crate::common::{PATIENCE, alone, local, started_in_memory};
@@ -176,7 +176,8 @@ async fn a_caller_that_waits_at_a_stopping_node_leaves_the_queue_and_is_told() {
     let waiting = state.clone();
     let waiter = tokio::spawn(async move { waiting.lock("x", TTL).await.map(drop) });
     tokio::time::timeout(PATIENCE, until_waiting(&state, "x", 1)).await.expect("it waits");
-    node.drain().await;
+    let _server = state.lifecycle().delay_stop(PATIENCE);
+    node.stop();
     let stopping = Err(LockError::Failed(Failure::Stopping));
     assert_eq!(waiter.await.expect("no panic"), stopping);
     let query = Query::Locks { prefix: "x".into(), after: None };
@@ -201,11 +202,11 @@ async fn names_of_quorate_itself_are_refused() {
 async fn users_neither_list_watch_nor_write_the_keys_of_quorate_itself() {
     const RECORD: &str = "\0quorate/job/count/last";
     let (node, state) = start().await;
-    let mut changes = state.watch("").await.expect("a watch");
+    let mut changes = state.changes("", state.seen());
     let put = LockService::compare_and_swap(&state, RECORD, 0, b"1".to_vec()).await;
     assert!(put.expect("jobs keep their records there"));
     state.set("\0a", "1").await.expect("a write");
-    let Some(Watched::Changed(change)) = changes.next().await else { panic!("a change") };
+    let Some(Ok(Watched::Changed(change))) = changes.next().await else { panic!("a change") };
     assert_eq!(change.key, "\0a");
 
     let refused = || Err(WriteError::Failed(Failure::Rejected(Rejection::Reserved)));
@@ -274,18 +275,20 @@ async fn the_shared_state_is_a_lock_service() {
 async fn a_job_runs_under_its_lock_and_releases_it_before_its_node_stops() {
     let (node, state) = start().await;
     let (begin, mut begun) = tokio::sync::mpsc::channel(1);
-    let job = node.state().job("count").run(move |lock| {
+    let job = node.state().job("count").try_run(move |lock| {
         let begin = begin.clone();
         async move {
             lock.state().set("counted", "1").await.expect("the lock is held");
             begin.send(()).await.expect("the test waits");
             lock.ends().await;
+            Ok(())
         }
     });
     let job = tokio::spawn(job);
     begun.recv().await.expect("the job runs");
     assert_eq!(state.get("counted").await.expect("an answer").expect("it is there").value, "1");
-    node.drain().await;
+    let _server = state.lifecycle().delay_stop(PATIENCE);
+    node.stop();
     let job = tokio::time::timeout(PATIENCE, job).await.expect("its lock ends");
     assert_eq!(job.expect("no panic"), Ok(()));
     let holder = state.holder("\0quorate/job/count").await.expect("an answer");
@@ -296,7 +299,8 @@ async fn a_job_runs_under_its_lock_and_releases_it_before_its_node_stops() {
 async fn a_job_without_the_shared_state_says_so() {
     let config = local("a").enable_cluster().build().expect("a whole configuration");
     let node = started_in_memory(config).await;
-    let refused = node.state().job("x").run(|_| async {}).await.expect_err("there are no locks");
+    let refused =
+        node.state().job("x").try_run(|_| async { Ok(()) }).await.expect_err("there are no locks");
     assert!(refused.to_string().contains("state.enabled"), "{refused}");
 }
 

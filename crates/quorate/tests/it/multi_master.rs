@@ -40,7 +40,7 @@ async fn a_node_that_was_removed_while_it_was_down_refuses_writes() {
     until("it accepts writes", || c.merged().unwrap().is_ready()).await;
     let id = c.id().clone();
     c.shutdown().await;
-    let removal = quorate::Change::Remove { id: id.clone(), may_return: false };
+    let removal = quorate::status::Change::Remove { id: id.clone(), may_return: false };
     let removed = async {
         while !a.status().committed_configuration().removed.contains(&id) {
             // With only two voters left, a stall of either one deposes the leader.
@@ -93,7 +93,7 @@ async fn a_removed_node_delivers_the_writes_that_only_it_has() {
     // `a` receives nothing while its data is closed.
     reconfigure(&a, config("a", None).build().unwrap()).await.unwrap();
     b.merged().unwrap().within(PATIENCE).add("n", 1).await.unwrap();
-    let removal = quorate::Change::Remove { id: b.id().clone(), may_return: false };
+    let removal = quorate::status::Change::Remove { id: b.id().clone(), may_return: false };
     while !a.status().configuration.removed.contains(b.id()) {
         // The autopilot may be in the middle of a change.
         let _ = a.cluster().change(removal.clone(), PATIENCE).await;

@@ -1,9 +1,9 @@
 //! A new cluster of three nodes, of which the third never starts.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
-use quorate::{ClusterId, ConfigBuilder, Configuration, Node, NodeId};
+use quorate::status::{ClusterId, Configuration};
+use quorate::{ConfigBuilder, Node, NodeId};
 
 use crate::common::{PATIENCE, local, with_lasting_leader};
 
@@ -61,9 +61,9 @@ async fn a_job_repeats_with_strong_consistency() {
     let nodes = start(with_strong_writes).await;
     let (report, mut runs) = tokio::sync::mpsc::unbounded_channel();
     let job = nodes[0].state().job("report").every(Duration::from_millis(100));
-    let job = tokio::spawn(job.run(move |_| {
+    let job = tokio::spawn(job.try_run(move |_| {
         report.send(()).expect("the test listens");
-        std::future::ready(())
+        std::future::ready(Ok(()))
     }));
     for _ in 0..3 {
         let run = tokio::time::timeout(PATIENCE, runs.recv()).await;

@@ -1,6 +1,6 @@
 //! Reads on real threads, beside the node's loop.
 
-use quorate::{Found, Query, ReadLevel};
+use quorate::parts::{Found, Query, ReadLevel};
 use tokio::task::JoinSet;
 
 use crate::common::{PATIENCE, alone, started_in_memory};

@@ -1,15 +1,15 @@
 //! Opens data directories that earlier releases wrote; `tests/released` describes how they were
 //! made.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use quorate::errors::StopReason;
+use quorate::machine::{NodeMachine, SessionId, Tag};
 use quorate::offline::inspect;
-use quorate::{
-    Command, ConfigBuilder, FencingToken, LockOp, LockReply, LockService, Node, NodeMachine, Op,
-    Reply, Revision, SessionId, State, StopReason, Tag,
-};
+use quorate::parts::{Command, LockOp, LockReply, LockService};
+use quorate::state::{Op, Reply, Revision};
+use quorate::{ConfigBuilder, FencingToken, Node, State};
 use quorate_core::{Instant, LogId, LogIndex, Outbox};
 use quorate_storage::{FileDisk, Journal, Options};
 use tempfile::TempDir;
@@ -95,7 +95,8 @@ pub(crate) fn node(directory: &Path, commit: u64) -> NodeMachine {
     let (_, mut recovered) = opened.expect("it is whole");
     // The commit index on the disk is behind the real one.
     recovered.commit = LogIndex(commit);
-    let setup = quorate::NodeSetup { me: id("n2"), ..TestNode::setup_without_cluster(1, &[]) };
+    let setup =
+        quorate::machine::NodeSetup { me: id("n2"), ..TestNode::setup_without_cluster(1, &[]) };
     let now = Instant::from_millis(1);
     NodeMachine::new(setup, &recovered, 1, now, &mut Outbox::new()).expect("it starts")
 }
@@ -182,7 +183,7 @@ async fn a_run_that_fda78c76_began_continues_after_its_finished_step() {
     let copy = directory("fda78c76");
     let node = start(copy.path()).await;
     let (sender, mut runs) = tokio::sync::mpsc::channel(1);
-    tokio::spawn(node.state().job("payroll").cron("* * * * *", "UTC").run(move |run| {
+    tokio::spawn(node.state().job("payroll").cron("* * * * *", "UTC").try_run(move |run| {
         let sender = sender.clone();
         async move {
             let file = run.step("export", || async { Ok::<u32, std::io::Error>(0) }).await?;

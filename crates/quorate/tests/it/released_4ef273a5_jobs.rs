@@ -1,6 +1,5 @@
 //! Continues the four jobs that release `4ef273a5` stored. Its data directory and its PostgreSQL tables
 //! have the same jobs, so the tests of `quorate-postgres` share this file.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use quorate_dist_state::running::{Link, State};
 use quorate_lock::Outcome::{GaveUp, Interrupted, Succeeded};
@@ -58,7 +57,7 @@ async fn a_run_requested_during_a_pause_continues(
     assert!(job.is_paused && !job.is_run_requested, "{job:?}");
     assert_eq!(job.upcoming_ms, Some(open + 3_600_000), "the period is stored");
 
-    tokio::spawn(state.job("report").takeover(HOUR).every(HOUR).run(|_| async {}));
+    tokio::spawn(state.job("report").takeover(HOUR).every(HOUR).try_run(|_| async { Ok(()) }));
     let job = after_third_run(state, "report").await;
     assert_eq!(
         history(&job),
@@ -84,7 +83,7 @@ async fn the_backlog_of_an_earlier_schedule_is_kept(
 /// step `export`, and every other run must execute that step.
 fn offer_cron_job(state: &State<impl Link>, name: &'static str, exported: Option<u64>) {
     let job = state.job(name).takeover(HOUR).attempts(1).cron("0 0 6 1 1 * 2999", "Europe/Berlin");
-    tokio::spawn(job.run(move |run| async move {
+    tokio::spawn(job.try_run(move |run| async move {
         let is_stored = exported.is_some_and(|due| run.key("pay") == format!("{name}/{due}/pay"));
         let file = run.step("export", || async { Ok::<u32, std::io::Error>(0) }).await?;
         assert_eq!(file, if is_stored { 42 } else { 0 });

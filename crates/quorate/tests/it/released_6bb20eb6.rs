@@ -1,8 +1,10 @@
 //! Opens the data directory and the backup that release `6bb20eb6` (0.1.2) wrote; `tests/released` describes how they
 //! were made.
 
+use quorate::FencingToken;
+use quorate::machine::SessionId;
 use quorate::offline::{Backup, restore};
-use quorate::{FencingToken, Revision, SessionId};
+use quorate::state::Revision;
 
 use crate::common::{PATIENCE, started};
 use crate::released::{check_lock, check_session, config, directory, format, node, start, value};

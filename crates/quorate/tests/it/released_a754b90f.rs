@@ -4,8 +4,11 @@
 use std::fs::{self, File};
 use std::path::Path;
 
+use quorate::machine::SessionId;
 use quorate::offline::{Backup, inspect, restore};
-use quorate::{ClusterId, FencingToken, Node, Revision, SessionId};
+use quorate::state::Revision;
+use quorate::status::ClusterId;
+use quorate::{FencingToken, Node};
 use quorate_core::LogId;
 
 use crate::common::{PATIENCE, started, until};

@@ -1,14 +1,15 @@
 //! Opens the data directory that an ephemeral node of release `5b78d025` wrote, with its jobs and its
 //! state machine; `tests/released` describes how it was made.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::path::Path;
 
+use quorate::errors::StartError;
 use quorate::jobs::Outcome;
+use quorate::machine::SessionId;
 use quorate::parts::Registry;
-use quorate::{
-    Applied, ClusterId, FencingToken, Node, Revision, SessionId, StartError, StateMachine,
-};
+use quorate::state::{Applied, Revision};
+use quorate::status::ClusterId;
+use quorate::{FencingToken, Node, StateMachine};
 use quorate_lock::MemoryLocks;
 use serde::{Deserialize, Serialize};
 
@@ -129,7 +130,7 @@ async fn a_paused_job_keeps_its_history_and_adds_to_it() {
     assert_eq!(report.history[0].node, "pod-b");
 
     state.jobs().run_now("report").await.unwrap();
-    tokio::spawn(state.job("report").takeover(HOUR).every(HOUR).run(|_| async {}));
+    tokio::spawn(state.job("report").takeover(HOUR).every(HOUR).try_run(|_| async { Ok(()) }));
     let report = after_third_run(&state, "report").await;
     assert_eq!(report.history[0].outcome, Outcome::Succeeded);
     assert_eq!(history(&report)[1..], stored);
@@ -143,7 +144,7 @@ async fn an_interrupted_run_continues_after_its_finished_step() {
     let node = start::<3>(copy.path()).await.expect("it starts");
     let state = node.state().within(PATIENCE);
     let job = state.job("payroll").takeover(HOUR).attempts(1).cron("0 6 1 * *", "Europe/Berlin");
-    tokio::spawn(job.run(|run| async move {
+    tokio::spawn(job.try_run(|run| async move {
         if run.key("pay") != format!("payroll/{DUE}/pay") {
             // Depending on today's date, another run is due. It must not add to the history.
             std::future::pending::<()>().await;

@@ -1,14 +1,15 @@
 //! Running nodes with sockets, a disk and a clock.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::Future as _;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use quorate::{
-    DiskLease, HealthDigest, Node, NodeState, StartError, StopReason, Timing, WriteError,
-};
+use quorate::Node;
+use quorate::config::Timing;
+use quorate::errors::{StartError, StopReason, WriteError};
+use quorate::parts::DiskLease;
+use quorate::status::{HealthDigest, NodeState};
 use quorate_core::{Clock as _, ClusterId, Configuration, MasterNomination, NamedMaster, NodeId};
 use quorate_storage::{Fault, SimDisk};
 use quorate_tokio::BootClock;
@@ -150,15 +151,15 @@ async fn a_disk_failure_during_a_stop_is_reported() {
 #[tokio::test]
 async fn sigterm_stops_a_node_that_runs_until_a_signal() {
     let node = started_in_memory(alone()).await;
-    let mut running = pin!(node.run_until_signal());
+    let mut running = pin!(node.state().runner().run_until_signal());
     // From the first poll on, the signal no longer ends this process.
     let first = running.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-    assert_eq!(first, Poll::Pending);
+    assert!(first.is_pending());
     let own_id = std::process::id().to_string();
     let sent = std::process::Command::new("kill").args(["-TERM", &own_id]).status();
     assert!(sent.expect("`kill` runs").success());
     let ended = tokio::time::timeout(PATIENCE, running).await;
-    assert_eq!(ended.expect("it stops"), Ok(()));
+    ended.expect("it stops").expect("without an error");
 }
 
 #[tokio::test]
@@ -168,8 +169,9 @@ async fn a_node_whose_disk_fails_does_not_wait_for_a_signal() {
     node.state().within(PATIENCE).set("k", "v").await.expect("a cluster of one takes a write");
     disk.inject(Fault::SyncFails);
     assert!(node.state().set("k", "v").await.is_err());
-    let ended = tokio::time::timeout(PATIENCE, node.run_until_signal()).await;
-    assert!(matches!(ended, Ok(Err(StopReason::Storage(_)))), "{ended:?}");
+    let ended = tokio::time::timeout(PATIENCE, node.state().runner().run_until_signal()).await;
+    let error = ended.expect("it stops").expect_err("its disk has failed");
+    assert!(error.to_string().contains("the journal failed"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

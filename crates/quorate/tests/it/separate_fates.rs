@@ -3,8 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate::errors::StopReason;
 use quorate::parts::{Asked, BoxFuture, MasterNomination, MasterSource, PeerSource};
-use quorate::{Applied, ConfigBuilder, Node, NodeBuilder, NodeId, StateMachine, StopReason};
+use quorate::state::Applied;
+use quorate::{ConfigBuilder, Node, NodeBuilder, NodeId, StateMachine};
 use quorate_core::{BootClock, Clock as _};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Builder;

@@ -1,16 +1,15 @@
 //! Calls to the state machine of the program on running nodes, its backups and its recovery.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
+use quorate::errors::{ApplyError, Failure, Rejection, StartError, WriteError};
+use quorate::machine::{NodeError, SessionId};
 use quorate::offline::{OfflineError, Recovery, lock, restore, restore_with};
-use quorate::parts::{LockService as _, MemoryLocks};
-use quorate::{
-    Applied, ApplyError, Command, ConfigBuilder, Failure, KeyChange, Node, NodeError, NodeId, Op,
-    Rejection, Reply, SessionId, StartError, StateMachine, StateMachineHandle, Watched, WriteError,
-};
+use quorate::parts::{Command, LockService as _, MemoryLocks};
+use quorate::state::{Applied, KeyChange, Op, Reply, Watched};
+use quorate::{ConfigBuilder, Node, NodeId, StateMachine, StateMachineHandle};
 use serde::{Deserialize, Serialize};
 
 use tokio::runtime::Runtime;
@@ -241,12 +240,13 @@ async fn a_caller_learns_at_once_that_a_reply_is_too_large_to_be_sent() {
 async fn commands_between_changes_of_keys_leave_no_gap_in_a_watch() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(directory.path(), "a", None).await;
-    let mut watch = node.state().within(PATIENCE).watch("").await.expect("a watch");
+    let listing = node.state().within(PATIENCE).list("").await.expect("a listing");
+    let mut watch = node.state().changes("", listing.revision);
     for round in ["1", "2"] {
         handle(&node).apply(Order::Restock { amount: 1 }).await.expect("it is applied");
         node.state().set("k", round).await.expect("a write");
         let watched = watch.next().await;
-        let Some(Watched::Changed(KeyChange { value, .. })) = watched else {
+        let Some(Ok(Watched::Changed(KeyChange { value, .. }))) = watched else {
             panic!("{watched:?}")
         };
         assert_eq!(value.as_deref(), Some(round.as_bytes()));

@@ -10,7 +10,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::{Applied, ApplyError, Config, Found, Node, Query, ReadLevel, StateMachine};
+use quorate::errors::ApplyError;
+use quorate::parts::{Found, Query, ReadLevel};
+use quorate::state::Applied;
+use quorate::{Config, Node, StateMachine};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
@@ -296,7 +299,10 @@ async fn writes_that_a_stopping_node_never_takes_fail() {
             writers.spawn(async move {
                 while !is_over.load(SeqCst) {
                     let result = state.set("k", "v").await;
-                    assert!(matches!(result, Err(quorate::WriteError::Failed(_))), "{result:?}");
+                    assert!(
+                        matches!(result, Err(quorate::errors::WriteError::Failed(_))),
+                        "{result:?}"
+                    );
                     tokio::task::yield_now().await;
                 }
             });

@@ -2,7 +2,9 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use quorate::{Applied, ApplyError, Node, StateMachine};
+use quorate::errors::ApplyError;
+use quorate::state::Applied;
+use quorate::{Node, StateMachine};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, member};

@@ -1,14 +1,13 @@
 //! Rolling upgrades and rollbacks of the program's state machine.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use quorate::{
-    Applied, ApplyError, ConfigBuilder, Failure, NamedStateMachine, Node, NodeId, StateMachine,
-    StateMachineHandle,
-};
+use quorate::errors::{ApplyError, Failure};
+use quorate::machine::NamedStateMachine;
+use quorate::state::Applied;
+use quorate::{ConfigBuilder, Node, NodeId, StateMachine, StateMachineHandle};
 use quorate_machine::internal::recode_command;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -537,7 +536,7 @@ async fn no_voter_can_stop_while_another_one_drains() {
         tokio::time::timeout(PATIENCE, wait).await.unwrap();
     };
     until_it_can_stop(true).await;
-    let _request = c.untyped().delay_stop(PATIENCE * 2);
+    let _request = c.state().lifecycle().delay_stop(PATIENCE * 2);
     c.untyped().stop();
     until_it_can_stop(false).await;
     assert_eq!(a.status().connected.len(), 2);

@@ -1,15 +1,16 @@
 //! Watches of a running node.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
-use quorate::{Command, KeyChange, Op, Revision, State, Watch, Watched};
+use quorate::parts::Command;
+use quorate::state::{Changes, KeyChange, Op, Revision, Watched};
+use quorate::{ErrorKind, State};
 
 use crate::common::{local, started_in_memory};
 use crate::locks::start;
 
-async fn next(watch: &mut Watch) -> (String, Option<String>) {
-    let Some(Watched::Changed(KeyChange { key, value, .. })) = watch.next().await else {
+async fn next(watch: &mut Changes) -> (String, Option<String>) {
+    let Some(Ok(Watched::Changed(KeyChange { key, value, .. }))) = watch.next().await else {
         panic!("a change was expected")
     };
     let text = |bytes: bytes::Bytes| String::from_utf8(bytes.into()).expect("text");
@@ -21,22 +22,23 @@ async fn set(state: &State, key: &str, value: &str) {
 }
 
 #[tokio::test]
-async fn a_watch_on_a_witness_ends_instead_of_staying_silent() {
+async fn a_watch_on_a_witness_fails_instead_of_staying_silent() {
     // The seed is a port of this test that never responds.
     let seed = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let config = local("w").seeds([seed.local_addr().expect("it is bound").to_string()]);
     let config =
         config.enable_state().flag("cluster.witness", "true").build().expect("it is valid");
     let node = started_in_memory(config).await;
-    let mut watch = node.state().watch_since("config/", Revision::ZERO);
-    assert_eq!(tokio::time::timeout(Duration::from_secs(60), watch.next()).await, Ok(None));
+    let mut watch = node.state().changes("config/", Revision::ZERO);
+    let next = tokio::time::timeout(Duration::from_secs(60), watch.next()).await;
+    assert!(matches!(&next, Ok(Some(Err(it))) if it.kind() == ErrorKind::Rejected), "{next:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_reports_each_change_once_and_in_order() {
     let (node, state) = start().await;
     set(&state, "config/a", "before").await;
-    let mut watch = state.watch("config/").await.expect("a watch");
+    let mut watch = state.changes("config/", state.seen());
     set(&state, "config/a", "1").await;
     set(&state, "other", "1").await;
     let txn = state.transaction().set("config/b", "2").delete("other").delete("config/a");
@@ -56,7 +58,7 @@ async fn a_watch_reports_each_change_once_and_in_order() {
     assert_eq!(next(&mut watch).await, ("config/a".into(), None));
     assert_eq!(next(&mut watch).await, ("config/b".into(), Some("3".into())));
     node.stop();
-    assert_eq!(watch.next().await, None);
+    assert!(watch.next().await.is_none());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -77,7 +79,7 @@ async fn a_watch_from_a_listing_misses_no_change() {
     while !writing.is_finished() {
         let listing = state.list("k/").await.expect("a listing");
         assert_eq!(listing.items.len(), 1_100);
-        let watch = state.watch_since("k/0000", listing.revision);
+        let watch = state.changes("k/0000", listing.revision);
         read.push((number(&listing.items[0].1.value), watch));
     }
     for (mut last, mut watch) in read {
@@ -96,7 +98,7 @@ async fn a_watch_reports_the_keys_that_end_with_their_session() {
     let ttl = Duration::from_secs(600);
     let closed = state.session(ttl).await.unwrap();
     let open = state.session(ttl).await.unwrap();
-    let mut watch = state.watch("service/").await.expect("a watch");
+    let mut watch = state.changes("service/", state.seen());
     for (session, key) in [(&closed, "a"), (&closed, "b"), (&open, "c")] {
         let key = format!("service/{key}").into();
         let op = Op::Keep { session: session.id(), key, value: "here".into() };
@@ -114,7 +116,7 @@ async fn a_watch_reports_the_keys_that_end_with_their_session() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_reader_gets_an_explicit_gap() {
     let (_node, state) = start().await;
-    let mut watch = state.watch("").await.expect("a watch");
+    let mut watch = state.changes("", state.seen());
     let from = state.seen();
     let mut writes = tokio::task::JoinSet::new();
     for _ in 0..16 {
@@ -129,14 +131,14 @@ async fn a_slow_reader_gets_an_explicit_gap() {
     let last = state.seen();
     assert_eq!(last, Revision(from.0 + 4_800));
     let to = Revision(last.0 - 4_096);
-    assert_eq!(watch.next().await, Some(Watched::Gap { from, to }));
+    assert_eq!(watch.next().await.and_then(Result::ok), Some(Watched::Gap { from, to }));
     for revision in to.0 + 1..=last.0 {
-        let Some(Watched::Changed(change)) = watch.next().await else { panic!("a change") };
+        let Some(Ok(Watched::Changed(change))) = watch.next().await else { panic!("a change") };
         assert_eq!(change.revision.0, revision);
     }
     // A reader that continues at another node begins after the last change that it has seen.
-    let mut again = state.watch_since("", Revision(last.0 - 1));
-    let Some(Watched::Changed(change)) = again.next().await else { panic!("a change") };
+    let mut again = state.changes("", Revision(last.0 - 1));
+    let Some(Ok(Watched::Changed(change))) = again.next().await else { panic!("a change") };
     assert_eq!(change.revision, last);
 }
 
@@ -144,9 +146,9 @@ async fn a_slow_reader_gets_an_explicit_gap() {
 async fn a_watch_from_a_revision_of_an_earlier_cluster_reports_a_gap() {
     let (_node, state) = start().await;
     let newest = state.seen();
-    let mut watch = state.watch_since("", Revision(newest.0 + 1_000));
+    let mut watch = state.changes("", Revision(newest.0 + 1_000));
     let gap = Watched::Gap { from: Revision(newest.0 + 1_000), to: newest };
-    assert_eq!(watch.next().await, Some(gap));
+    assert_eq!(watch.next().await.and_then(Result::ok), Some(gap));
     set(&state, "k", "after").await;
     assert_eq!(next(&mut watch).await, ("k".into(), Some("after".into())));
 }

@@ -1,16 +1,15 @@
 //! Everyday events of a Deployment, with the real transport: reused addresses, registries, `init` and recovery.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 mod creation;
 mod recovery;
 
 use std::time::Duration;
 
+use quorate::errors::{InitError, NotReady, RecoverError, StopReason, WriteError};
 use quorate::internal::stop_without_drain;
 use quorate::offline::{Backup, restore_to};
 use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource, Registry};
-use quorate::{Config, ConfigBuilder, InitError, Node, NodeBuilder, NodeId, NotReady};
-use quorate::{RecoverError, StopReason, WriteError};
+use quorate::{Config, ConfigBuilder, Node, NodeBuilder, NodeId};
 use quorate_core::{Asked, BootEpoch, ClusterId, Identity, Record, Unanswered, choose_mutant};
 use quorate_sim::{Direction, Fault, Latency, Seat};
 use quorate_storage::{Journal, Options, SimDisk};
@@ -578,7 +577,7 @@ fn the_only_voter_hands_over_even_if_it_skips_its_drain() {
         }
         let node = install_with_seeds(&me, pod(&me, "pod", 7001)).await?;
         if me.index() == 0 {
-            let _stuck = node.delay_stop(FOREVER);
+            let _stuck = node.state().lifecycle().delay_stop(FOREVER);
             stop_without_drain(&node);
             node.stopped().await;
             note(&me, "stopped");

@@ -1,5 +1,4 @@
 //! What requests, watches and locks see of a shutdown, over each kind of link.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
@@ -90,7 +89,7 @@ fn without_a_runner_requests_get_their_locks_in_the_grace_period() {
         let node = node_with(&me, Config::builder().enable_state().drain_grace(2 * SECOND)).await?;
         if me.index() == 1 {
             let other = adopt(client_of(&me, 0).await?);
-            let _server = node.delay_stop(10 * SECOND);
+            let _server = node.state().lifecycle().delay_stop(10 * SECOND);
             at(5_000).await;
             node.stop();
             take_busy_lock(&node.state(), &other).await?;
@@ -200,27 +199,6 @@ fn a_runner_waits_for_the_release_of_the_primary_role() {
             Ok(())
         });
     }
-}
-
-#[test]
-fn a_node_that_was_drained_earlier_still_waits_for_releases() {
-    let notes = play((1, 20), &[], |me| async move {
-        let node = node(&me).await?;
-        if me.index() == 1 {
-            node.drain().await;
-            at(5_000).await;
-            let lock = node.state().lock("late", TTL).await?;
-            tokio::spawn(async move {
-                at(5_800).await;
-                drop(lock);
-            });
-            node.shutdown().await;
-            assert_eq!(client_of(&me, 0).await?.holder("late").await?, None);
-            note(&me, "done");
-        }
-        Ok(())
-    });
-    notes.time("done");
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! How locks and sessions are renewed and expire. In real time, any stall of the machine would change the outcome.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
-use quorate::{Command, Found, Lock, LockError, Op, Query, ReadLevel, State, Watch, Watched};
+use quorate::errors::LockError;
+use quorate::parts::{Command, Found, Query, ReadLevel};
+use quorate::state::{Changes, Op, Watched};
+use quorate::{Lock, State};
 use quorate_sim::Direction;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -33,10 +35,10 @@ fn left(lock: &Lock) -> Duration {
 }
 
 /// Waits for the next change, which must be the deletion of `key`.
-async fn expect_deletion(watch: &mut Watch, key: &str) {
+async fn expect_deletion(watch: &mut Changes, key: &str) {
     let next = watch.next().await;
     let is_deleted =
-        matches!(&next, Some(Watched::Changed(it)) if it.key == key && it.value.is_none());
+        matches!(&next, Some(Ok(Watched::Changed(it))) if it.key == key && it.value.is_none());
     assert!(is_deleted, "{next:?}");
 }
 
@@ -125,7 +127,7 @@ fn a_kept_key_outlives_its_ttl_and_ends_with_its_session() {
         let other = session.keep("service/2", "there").await?;
         state.set("service/2", "for ever").await?;
         drop(other);
-        let mut watch = state.watch("service/").await?;
+        let mut watch = state.changes("service/", state.seen());
         // The session is renewed meanwhile, although nothing uses it.
         let changed = timeout(SESSION_TTL * 5, watch.next()).await;
         assert!(changed.is_err(), "{changed:?}");
@@ -144,7 +146,7 @@ fn a_key_ends_soon_after_nothing_needs_its_session() {
         let session = state.session(SESSION_TTL).await?;
         let entry = session.keep("service/1", "here").await?;
         drop(session);
-        let mut watch = state.watch("service/").await?;
+        let mut watch = state.changes("service/", state.seen());
         let changed = timeout(SESSION_TTL * 5, watch.next()).await;
         assert!(changed.is_err(), "its entry still exists: {changed:?}");
         drop(entry);
@@ -160,7 +162,7 @@ fn a_watch_reports_the_key_of_a_session_that_expires() {
         let session = state.session(SESSION_TTL).await?;
         let op = Op::Keep { session: session.id(), key: "service/1".into(), value: "here".into() };
         state.write(Command { tag: None, op }).await?;
-        let mut watch = state.watch("service/").await?;
+        let mut watch = state.changes("service/", state.seen());
         expect_deletion(&mut watch, "service/1").await;
         Ok(())
     });

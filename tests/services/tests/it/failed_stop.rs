@@ -1,8 +1,10 @@
 //! How long a primary that can't stop its program keeps the role.
 
+use quorate::config::FailoverRole;
+use quorate::errors::FailoverError;
 use quorate::internal::{prolong_handover, record_failed_stop};
 use quorate::status::FailoverState;
-use quorate::{Config, FailoverError, FailoverRole, Node};
+use quorate::{Config, Node};
 use quorate_sim::Direction;
 
 use crate::support::scene::{Actor, Notes, at, node_with, note, partition, play};

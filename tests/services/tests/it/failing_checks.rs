@@ -3,10 +3,12 @@
 use std::future::ready;
 use std::time::Duration;
 
+use quorate::config::FailoverRole;
+use quorate::errors::FailoverError;
 use quorate::health::HealthStatus::{self, Degraded, Healthy, Unhealthy};
 use quorate::health::{Check, ComponentType, Finding, Recovery};
 use quorate::status::{Problem, StopGuard};
-use quorate::{Config, ConfigBuilder, FailoverError, FailoverRole, Node, NodeId};
+use quorate::{Config, ConfigBuilder, Node, NodeId};
 use tokio::time::sleep;
 
 use crate::support::scene::{Actor, Notes, at, node_with, note, now, play};

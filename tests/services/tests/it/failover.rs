@@ -1,10 +1,12 @@
 //! When the role of the primary moves, when it stays, and how a program learns that its node has failed.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use quorate::Config;
+use quorate::config::FailoverRole;
+use quorate::errors::Unanswered;
 use quorate::health::{Check, ComponentType};
-use quorate::{Config, FailoverRole, Unanswered};
 use quorate_sim::{Direction, Fault};
 use tokio::time::sleep;
 
@@ -38,9 +40,12 @@ fn a_node_that_has_caught_up_does_not_overrule_a_program_that_is_warming_up() {
             sleep(Duration::from_secs(10)).await;
             failover.set_healthy(true).await;
         };
-        let program = failover.run(|primary| {
+        let program = failover.try_run(|primary| {
             note(&me, "begins");
-            async move { primary.ends().await }
+            async move {
+                primary.ends().await;
+                Ok(())
+            }
         });
         Ok(tokio::join!(warm_up, program).1?)
     });
@@ -55,11 +60,16 @@ fn another_node_takes_over_from_a_program_that_returns_after_a_while() {
         config.failover.role = role;
         let node = me.node(config).await?;
         let me = &me;
-        let program = |primary: quorate::Lock| async move {
+        let program = |primary: Arc<quorate::Lock>| async move {
             note(me, "begins");
-            if me.index() == 0 { sleep(Duration::from_secs(3)).await } else { primary.ends().await }
+            if me.index() == 0 {
+                sleep(Duration::from_secs(3)).await;
+            } else {
+                primary.ends().await;
+            }
+            Ok(())
         };
-        Ok(node.failover().run(program).await?)
+        Ok(node.failover().try_run(program).await?)
     });
     let begins = notes.all("begins");
     let [(first, 0), (second, 1 | 2)] = begins[..] else { panic!("{notes:?}") };
@@ -80,9 +90,26 @@ fn jobs_and_failover_end_with_the_cause_if_the_disk_fails_and_with_ok_after_a_st
         let job = node.state().job("j");
         let failover = node.failover();
         tokio::join!(
-            async { report("job", job.run(|lock| async move { lock.ends().await }).await) },
             async {
-                report("primary", failover.run(|lock| async move { lock.ends().await }).await);
+                report(
+                    "job",
+                    job.try_run(|lock| async move {
+                        lock.ends().await;
+                        Ok(())
+                    })
+                    .await,
+                );
+            },
+            async {
+                report(
+                    "primary",
+                    failover
+                        .try_run(|lock| async move {
+                            lock.ends().await;
+                            Ok(())
+                        })
+                        .await,
+                );
             },
             async {
                 at(10_000).await;

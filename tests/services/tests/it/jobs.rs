@@ -1,11 +1,11 @@
 //! Jobs while their nodes crash, pause, stop and are partitioned.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate::jobs::{Missed, Run};
-use quorate::{Config, LockService, State};
+use quorate::parts::LockService;
+use quorate::{Config, State};
 use quorate_sim::service::{Me, Outside, Simulation};
 use quorate_sim::{Plan, service};
 use quorate_testnet::seeds;
@@ -218,9 +218,10 @@ fn a_stopping_node_lets_a_run_finish_or_hands_it_over_without_a_failure() {
         let notes = play((1, 60), &[], move |me| async move {
             let node = node(&me).await?;
             at([3_000, 4_000, 1_000_000][me.index()]).await;
-            let job = node.state().job("report").every(FOREVER).attempts(1).run(|_| async {
+            let job = node.state().job("report").every(FOREVER).attempts(1).try_run(|_| async {
                 sleep(Duration::from_secs(takes)).await;
                 note(&me, "finished");
+                Ok(())
             });
             let stop = async {
                 at([5_000, 1_000_000][me.index()]).await;

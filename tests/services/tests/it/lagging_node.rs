@@ -1,10 +1,12 @@
 //! Jobs and locks on a node that doesn't see the cluster's changes, although its requests still reach the leader.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
+use quorate::config::ReplicationMode;
+use quorate::errors::NotReady;
 use quorate::internal::failing_jobs;
-use quorate::{Config, ConsistencyLevel, NotReady, ReplicationMode, State};
+use quorate::state::ConsistencyLevel;
+use quorate::{Config, State};
 use quorate_sim::service::SimDisk;
 use quorate_sim::{Direction, Fault};
 
@@ -20,9 +22,10 @@ async fn run_or_pause(me: &Actor, state: State) -> anyhow::Result<()> {
         at(PAUSED_AT).await;
         state.jobs().pause("feed").await?;
     } else if me.index() == 2 {
-        let job = state.job("feed").run(|lock| async move {
+        let job = state.job("feed").try_run(|lock| async move {
             lock.ends().await;
             note(me, "told to end");
+            Ok(())
         });
         job.await?;
     }
@@ -107,7 +110,11 @@ fn a_node_with_a_hanging_disk_reports_no_healthy_job() {
     check(85, |me| async move {
         let node = node(&me).await?;
         if me.index() == 0 {
-            node.state().job("poll").every(Duration::from_secs(10)).run(|_| async {}).await?;
+            node.state()
+                .job("poll")
+                .every(Duration::from_secs(10))
+                .try_run(|_| async { Ok(()) })
+                .await?;
         } else if me.index() == 2 {
             at(82_000).await;
             if failing_jobs(&node.cluster()).is_empty() {

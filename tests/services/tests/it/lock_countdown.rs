@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::{Answer, Found, LockService, Query, ReadLevel, Request};
+use quorate::machine::{Answer, Request};
+use quorate::parts::{Found, LockService, Query, ReadLevel};
 
 use crate::support::scene::{FOREVER, at, node, note, play};
 

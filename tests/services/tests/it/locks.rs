@@ -1,9 +1,10 @@
 //! What `docs/guides/locks.md` promises to holders and waiters, with literal times.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
-use quorate::{Config, LockError, LockService as _};
+use quorate::Config;
+use quorate::errors::LockError;
+use quorate::parts::LockService as _;
 use quorate_core::{BootClock, Clock as _, simulate_newest_format};
 use quorate_dist_state::running::{Link, State};
 use quorate_lock::MemoryLocks;
@@ -312,12 +313,12 @@ fn a_remote_watch_that_nobody_polled_past_its_deadline_waits_again_for_its_node(
         let node = node(&me).await?;
         if me.index() == 1 {
             let client = client_of(&me, 0).await?;
-            let mut watch = client.watch_since("k", node.status().revision);
+            let mut watch = client.changes("k", node.status().revision);
             at(8_000).await;
             assert!(timeout(SECOND, watch.next()).await.is_err(), "it is still connecting");
             at(60_000).await;
             node.state().set("k", "v").await?;
-            assert!(matches!(watch.next().await?, quorate::Watched::Changed(_)));
+            assert!(matches!(watch.next().await, Some(Ok(quorate::state::Watched::Changed(_)))));
             note(&me, "done");
         }
         Ok(())

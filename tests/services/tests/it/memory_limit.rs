@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use quorate::errors::WriteError;
 use quorate::status::Problem;
-use quorate::{Config, Node, WriteError};
+use quorate::{Config, Node};
 use quorate_dist_state::{Failure, Rejection};
 
 use crate::support::scene::{FOREVER, at, crash, node_with, note, now, play};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::{Applied, Config, StateMachine};
+use quorate::state::Applied;
+use quorate::{Config, StateMachine};
 use quorate_sim::service;
 use quorate_sim::service::{Me, Simulation};
 use quorate_testnet::seeds;

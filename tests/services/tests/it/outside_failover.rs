@@ -1,12 +1,11 @@
 //! Failover over an outside store: mixed stores, fencing of the shared state, and no quorum.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use quorate::parts::MemoryLocks;
-use quorate::{Config, ErrorKind, LockService, Node};
+use quorate::parts::{LockService, MemoryLocks};
+use quorate::{Config, ErrorKind, Node};
 use quorate_dist_state::internal::with_locks_in;
 use quorate_sim::Direction;
 
@@ -260,11 +259,12 @@ fn a_primary_that_is_partitioned_from_the_quorum_hands_the_role_over() {
         async move {
             let node = start(&me, Some(store)).await?;
             at(3_000 + 3_000 * me.index() as u64).await;
-            let work = async |primary: quorate::Lock| {
+            let work = async |primary: Arc<quorate::Lock>| {
                 note(&me, "primary");
                 primary.ends().await;
+                Ok(())
             };
-            Ok(node.failover().run(work).await?)
+            Ok(node.failover().try_run(work).await?)
         }
     });
     assert!(matches!(notes.all("primary")[..], [(_, 0), (10_000..20_000, 1 | 2)]), "{notes:?}");
@@ -289,11 +289,12 @@ fn without_any_quorum_the_role_stays_until_the_primary_is_unhealthy() {
                     failover.set_healthy(true).await;
                 });
             }
-            let work = async |primary: quorate::Lock| {
+            let work = async |primary: Arc<quorate::Lock>| {
                 note(&me, "primary");
                 primary.ends().await;
+                Ok(())
             };
-            Ok(node.failover().run(work).await?)
+            Ok(node.failover().try_run(work).await?)
         }
     });
     assert!(matches!(notes.all("primary")[..], [(_, 0), (30_000..35_000, 1 | 2)]), "{notes:?}");

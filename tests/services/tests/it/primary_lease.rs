@@ -1,8 +1,9 @@
 //! What the primary's lease outlasts, with the default timing of an embedded primary and of `failover.command`.
 
+use quorate::config::FailoverRole;
 use quorate::internal::with_supervised_command;
 use quorate::status::Problem;
-use quorate::{Config, ConfigBuilder, FailoverRole, Node, NodeId};
+use quorate::{Config, ConfigBuilder, Node, NodeId};
 use quorate_sim::{Direction, Fault};
 use quorate_storage::SimDisk;
 use tokio::time::sleep;

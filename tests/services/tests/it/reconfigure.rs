@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::config::ReplicationMode;
+use quorate::config::{FailoverRole, ReplicationMode};
 use quorate::internal::{current_config, reconfigure};
-use quorate::{Config, FailoverRole, Node};
+use quorate::{Config, Node};
 use quorate_sim::Direction;
 use tokio::time::sleep;
 

@@ -1,16 +1,17 @@
 //! The order of a shutdown, and the cause that a runner reports.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::io;
 use std::time::Duration;
 
-use quorate::{Config, LockService as _, RunnerError};
+use quorate::Config;
+use quorate::errors::RunnerError;
+use quorate::parts::LockService as _;
 use quorate_dist_state::running::{Link, State};
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use tokio::time::{sleep, timeout};
 
 use crate::support::scene::{Actor, FOREVER, at, client_of, node, node_with, note, play};
-use crate::support::tricky_link::{Trick, Tricky};
+use crate::support::tricky_link::Tricky;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -23,15 +24,6 @@ async fn serve(me: &Actor, state: State<impl Link>) -> anyhow::Result<()> {
     let job = me.clone();
     let primary = me.clone();
     let writer = state.clone();
-    let ends = |me: Actor, text| {
-        move |lock: quorate_lock::Lock<_>| {
-            let me = me.clone();
-            async move {
-                lock.ends().await;
-                note(&me, text);
-            }
-        }
-    };
     state
         .runner()
         .drain_grace(3 * SECOND)
@@ -43,15 +35,26 @@ async fn serve(me: &Actor, state: State<impl Link>) -> anyhow::Result<()> {
         })
         .task(
             "job",
-            state.job("job").run(move |lock| {
+            state.job("job").try_run(move |lock| {
                 let me = job.clone();
                 async move {
                     lock.ends().await;
                     note(&me, "job ends");
+                    Ok(())
                 }
             }),
         )
-        .task("primary", failover.run(ends(primary, "primary ends")))
+        .task(
+            "primary",
+            failover.try_run(move |lock| {
+                let me = primary.clone();
+                async move {
+                    lock.ends().await;
+                    note(&me, "primary ends");
+                    Ok(())
+                }
+            }),
+        )
         .task("registration", state.collection("service/").register("a", &1))
         .task("migration", async { io::Result::Ok(()) })
         .run_until(at(10_000))
@@ -75,7 +78,7 @@ fn a_shutdown_withdraws_then_waits_then_drains_then_stops_the_node() {
                     tokio::join!(serve(&me, node.state()), probe).0?;
                     assert_eq!(
                         timeout(Duration::ZERO, node.stopped()).await?,
-                        quorate::StopReason::Asked
+                        quorate::errors::StopReason::Asked
                     );
                 }
                 0 => {
@@ -132,7 +135,7 @@ fn every_other_end_is_an_error_that_names_its_cause() {
 fn a_second_signal_ends_the_shutdown_and_hides_no_earlier_error() {
     for (result, cause) in [(Ok(()), "a second signal"), (Err("no database"), "`task` failed")] {
         let notes = play((1, 10), &[], move |me| async move {
-            let link = Tricky::new(node(&me).await?.state().link().clone(), Trick::LoseResponse);
+            let link = Tricky::with_signals(node(&me).await?.state().link().clone());
             let runner = State::over(link).runner().task("task", async move { result });
             let runner = runner.task("stuck", std::future::pending::<io::Result<()>>());
             let error = runner.run_until_signal().await.expect_err("it is no clean shutdown");
@@ -214,7 +217,10 @@ fn the_runner_of_a_client_returns_only_after_its_job_has_released_its_lock() {
         let node = node(&me).await?;
         if me.index() == 1 {
             let client = client_of(&me, 0).await?;
-            let job = client.job("job").run(|lock| async move { lock.ends().await });
+            let job = client.job("job").try_run(|lock| async move {
+                lock.ends().await;
+                Ok(())
+            });
             client.runner().task("job", job).run_until(at(5_000)).await?;
             // The release takes a round trip to the leader, and one from there to a follower.
             assert!((5_003..5_100).contains(&crate::support::scene::now()));
@@ -232,7 +238,10 @@ fn a_runner_reports_the_failure_of_its_node() {
         [(5_000, quorate_sim::Fault::SyncFails { target: crate::support::scene::seat(1) })];
     let notes = play((1, 20), &faults, |me| async move {
         let node = node(&me).await?;
-        let job = node.state().job("job").run(|lock| async move { lock.ends().await });
+        let job = node.state().job("job").try_run(|lock| async move {
+            lock.ends().await;
+            Ok(())
+        });
         let runner = node.state().runner().task("job", job).server("server", |stop| async {
             stop.await;
             io::Result::Ok(())

@@ -1,11 +1,11 @@
 //! The health summary covers the jobs and the primary of the service, at every node.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::pending;
 use std::time::Duration;
 
+use quorate::parts::LockService;
 use quorate::status::{Level, Verdict};
-use quorate::{Config, LockService, Node};
+use quorate::{Config, Node};
 use tokio::time::sleep;
 
 use crate::support::scene::{FOREVER, at, crash, node, node_with, note, now, play, wall_clock};
@@ -67,8 +67,8 @@ fn a_job_that_no_process_offers_is_overdue_after_a_minute() {
         let offer = |name| node.state().job(name).until(sleep(2 * SECOND));
         let ended = tokio::join!(
             biased;
-            offer("feed").run(|_| pending()),
-            offer("poll").every(10 * SECOND).run(|_| async {}),
+            offer("feed").try_run(|_| pending()),
+            offer("poll").every(10 * SECOND).try_run(|_| async { Ok(()) }),
             offer("yearly").cron("0 0 1 7 *", "UTC").try_run(|_| async { Ok(()) }),
         );
         assert_eq!(ended, (Ok(()), Ok(()), Ok(())));
@@ -124,7 +124,7 @@ fn a_run_is_overdue_only_when_it_has_held_up_the_next_one_for_an_hour() {
             let key = quorate_core::internal::reserved_names::job_record(name);
             LockService::compare_and_swap(&node.state(), &key, 0, record).await?;
             tokio::spawn(
-                node.state().job(name).every((hours * 3_600 + 10) * SECOND).run(|_| pending()),
+                node.state().job(name).every((hours * 3_600 + 10) * SECOND).try_run(|_| pending()),
             );
         }
         let summary = summary_at(15_000, &node).await;
@@ -138,30 +138,23 @@ fn a_run_is_overdue_only_when_it_has_held_up_the_next_one_for_an_hour() {
 
 #[test]
 fn a_primary_that_keeps_failing_is_reported_whether_or_not_a_node_has_the_role() {
-    for is_old_call in [false, true] {
-        let notes = play((1, 200), &[], move |me| async move {
-            let node = node_with(&me, Config::builder().enable_failover()).await?;
-            let work = || async {
-                sleep(2 * SECOND).await;
-                if now() < 40_000 { Err("our key is refused") } else { pending().await }
-            };
-            let failover = node.failover();
-            if is_old_call {
-                tokio::spawn(failover.run(move |_| work()));
-            } else {
-                tokio::spawn(failover.try_run(move |_| async move { Ok(work().await?) }));
-            }
-            for millis in (25_000..40_000).step_by(250) {
-                let summary = summary_at(millis, &node).await;
-                assert_eq!(summary.title, "The work of the primary keeps failing", "{summary:?}");
-                assert!(summary.next[0].contains("our key is refused"), "{summary:?}");
-            }
-            assert_eq!(summary_at(190_000, &node).await.level, Level::Good);
-            note(&me, "done");
-            Ok(())
-        });
-        assert_eq!(notes.all("done").len(), 3);
-    }
+    let notes = play((1, 200), &[], |me| async move {
+        let node = node_with(&me, Config::builder().enable_failover()).await?;
+        let work = || async {
+            sleep(2 * SECOND).await;
+            if now() < 40_000 { Err("our key is refused") } else { pending().await }
+        };
+        tokio::spawn(node.failover().try_run(move |_| async move { Ok(work().await?) }));
+        for millis in (25_000..40_000).step_by(250) {
+            let summary = summary_at(millis, &node).await;
+            assert_eq!(summary.title, "The work of the primary keeps failing", "{summary:?}");
+            assert!(summary.next[0].contains("our key is refused"), "{summary:?}");
+        }
+        assert_eq!(summary_at(190_000, &node).await.level, Level::Good);
+        note(&me, "done");
+        Ok(())
+    });
+    assert_eq!(notes.all("done").len(), 3);
 }
 
 #[test]
@@ -195,7 +188,7 @@ fn a_job_that_has_only_lost_its_nodes_is_not_called_failing() {
     let notes = play((1, 45), &crashes, |me| async move {
         let node = node(&me).await?;
         if me.index() == 1 {
-            node.state().job("feed").takeover(2 * SECOND).run(|_| pending()).await?;
+            node.state().job("feed").takeover(2 * SECOND).try_run(|_| pending()).await?;
         }
         let summary = summary_at(40_000, &node).await;
         assert_warns(&summary, "The job feed keeps losing its node", "continues by itself");

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use quorate::errors::Unanswered;
 use quorate::parts::{
     Asked, ClusterRecord, DiskId, DnsPeers, MasterNomination, MemoryLocks, NamedMaster, PeerSource,
-    Registry, Unanswered,
+    Registry,
 };
 use quorate::{Config, Node, NodeId};
 use quorate_core::ClusterId;

@@ -1,6 +1,5 @@
 //! The verdict of each node beside the truth, in each fault that the simulator can make. The truth is the fault
 //! itself, and whether writes succeed at each node.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -64,7 +63,7 @@ async fn observe(me: Me<Observer>) -> anyhow::Result<()> {
     };
     tokio::select! {
         biased;
-        ended = node.run_until_signal() => Ok(ended?),
+        ended = node.state().runner().run_until_signal() => Ok(ended?),
         never = look => never,
     }
 }

@@ -77,7 +77,7 @@ fn a_backup_under_load_restores_a_state_that_existed() {
     let data = cluster.data_dir(0).display().to_string();
     let to = ["--node-id", "n1", "--data-dir", &data];
     let (code, text) = ctl(&[&["restore", &file], &to[..]].concat());
-    assert!(code == 64 && text.contains("new directory"), "{text}");
+    assert!(code == 3 && text.contains("new directory"), "{text}");
     for node in 0..3 {
         fs::remove_dir_all(cluster.data_dir(node)).expect("the directory exists");
     }

@@ -362,22 +362,18 @@ fn one_node_shows_its_health_and_events_and_warns_of_a_pause() {
 }
 
 #[test]
-fn failover_trigger_moves_the_primary_and_so_does_its_old_name() {
+fn failover_trigger_moves_the_primary() {
     let (cluster, leader) = three_nodes(&["--enable", "failover"]);
     let operator = Operator { api: cluster.api_address(leader).to_owned() };
-    // Failover is paused below, so that no automatic failback comes between the two moves.
+    // Failover is paused below, so that no automatic failback undoes the move.
     let status = || cluster.client(leader).call("GET", "/v1/failover", None).map(|it| it.1);
     let next = || Some(status()?["secondary_nodes"][0].as_str()?.to_owned());
     cluster.until(|| status()?["primary_node"].as_str().map(drop));
     assert_eq!(operator.ask(&["pause"]).1, Some(0));
-    for action in ["trigger", "failover"] {
-        let to = cluster.until(next);
-        let (text, code) = operator.ask(&["failover", action, "--to", &to]);
-        assert_eq!(code, Some(0), "{action}: {text}");
-        cluster.until(|| (status()?["primary_node"] == to.as_str()).then_some(()));
-    }
-    let help = operator.ask(&["failover", "--help"]).0;
-    assert!(help.contains("- trigger:") && !help.contains("- failover:"), "{help}");
+    let to = cluster.until(next);
+    let (text, code) = operator.ask(&["failover", "trigger", "--to", &to]);
+    assert_eq!(code, Some(0), "{text}");
+    cluster.until(|| (status()?["primary_node"] == to.as_str()).then_some(()));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The scenes of jobs over PostgreSQL and etcd.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
-use quorate::{LockService as _, Unanswered};
+use quorate::errors::Unanswered;
+use quorate::parts::LockService as _;
 use quorate_lock::Job;
 use quorate_tests::{etcd, postgres, start_postgres};
 
@@ -26,7 +26,7 @@ async fn over_etcd() {
         Err(Unanswered::Refused(why)) => why,
         other => panic!("{other:?}"),
     };
-    let clash = Job::new(store.clone(), "an outage/runs").run(|_| async {}).await;
+    let clash = Job::new(store.clone(), "an outage/runs").try_run(|_| async { Ok(()) }).await;
     assert!(refusal(clash).contains("holds a record"));
     for size in [2 << 20, 5 << 20] {
         let large = store.compare_and_swap("large", 0, vec![0; size]).await;

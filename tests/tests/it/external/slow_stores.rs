@@ -6,7 +6,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::{BoxError, LockService, NodeId};
+use quorate::parts::LockService;
+use quorate::{BoxError, NodeId};
 use quorate_etcd::EtcdLocks;
 use quorate_failover::{Failover, FailoverOptions, FailoverPolicy, FailoverRole};
 use quorate_kubernetes::{KubernetesLocks, RBAC};
@@ -110,7 +111,7 @@ fn offer(
     node: &'static str,
     role: FailoverRole,
     log: &Log,
-) -> JoinSet<Result<(), quorate::Unanswered>> {
+) -> JoinSet<Result<(), quorate::errors::Unanswered>> {
     let policy = FailoverPolicy { health_check_interval: TTL / 3, ..FailoverPolicy::default() };
     let options = FailoverOptions { role, policy, ..FailoverOptions::default() };
     let failover = Failover::start(store.clone(), NodeId::new(node).unwrap(), options).unwrap();

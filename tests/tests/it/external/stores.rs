@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate::parts::{
-    LockMaster, MasterSource as _, Registry, check_master_source, check_peer_source,
+    LockMaster, LockService, MasterSource as _, Registry, check_master_source, check_peer_source,
 };
-use quorate::{Config, LockService, Node, NodeId};
+use quorate::{Config, Node, NodeId};
 use quorate_etcd::EtcdLocks;
 use quorate_kubernetes::KubernetesLocks;
 use quorate_postgres::PostgresLocks;

@@ -1,5 +1,4 @@
 //! Limits, shutdown and the commands of operators.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
@@ -51,9 +50,9 @@ fn limits_and_commands() -> Scenes {
         },
         "a pause after a request that a continuous job did not need" => {
             let (begin, mut begun) = mpsc::channel(10);
-            scene.offers.spawn(scene.job().run(move |_| {
+            scene.offers.spawn(scene.job().try_run(move |_| {
                 let _ = begin.try_send(());
-                std::future::pending::<()>()
+                std::future::pending()
             }));
             begun.recv().await;
             scene.run_now().await;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI32;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate::Unanswered;
+use quorate::errors::Unanswered;
 
 use super::{EACH_SECOND, FAR_AWAY, Scene, Scenes, hang, scenes, succeed};
 use crate::faulty_store::{Call, Fault, FaultyStore};

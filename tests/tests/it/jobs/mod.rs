@@ -14,7 +14,9 @@ mod without_node;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate::{Config, LockService, Node, Unanswered};
+use quorate::errors::Unanswered;
+use quorate::parts::LockService;
+use quorate::{Config, Node};
 use quorate_core::{BoxFuture, millis, since_1970};
 use quorate_lock::{Job, JobStatus, Jobs, Run, RunError, Scheduled};
 use quorate_tests::{PATIENCE, free_port};

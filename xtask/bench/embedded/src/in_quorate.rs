@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use quorate::{
-    Applied, Collection, Config, Found, Node, NodeBuilder, Query, ReadLevel, State, StateMachine,
-};
+use quorate::parts::{Found, Query, ReadLevel};
+use quorate::state::Applied;
+use quorate::{Collection, Config, Node, NodeBuilder, State, StateMachine};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 

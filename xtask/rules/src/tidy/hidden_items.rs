@@ -7,13 +7,7 @@ use super::rust_files;
 
 /// The beginnings of the items that Rust lets us neither move nor deprecate: methods of public traits, a field, an
 /// exported macro, and re-exports.
-const EXCEPTIONS: &[&str] = &[
-    "fn is_vacant(",
-    "fn under_guard(",
-    "macro_rules! renamed",
-    "pub detached:",
-    "pub use {config::*, deprecated::*,",
-];
+const EXCEPTIONS: &[&str] = &["fn is_vacant(", "fn under_guard(", "pub detached:"];
 
 /// The violations in the `src` directory of a library.
 pub(super) fn violations(src: &Path) -> Vec<String> {

@@ -22,8 +22,7 @@ pub(super) fn violations(src: &Path) -> Vec<String> {
     let mut importers = BTreeMap::new();
     for file in &files {
         let module = module_of(file.strip_prefix(src).unwrap_or(file));
-        // Old names are aliases of public paths, so they may use those.
-        if module == ["lib"] || module == ["deprecated"] {
+        if module == ["lib"] {
             continue;
         }
         let source = fs::read_to_string(file).unwrap_or_default();

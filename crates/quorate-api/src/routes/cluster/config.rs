@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
-use quorate::ConfigOption;
+use quorate::config::ConfigOption;
 use quorate::internal::current_config;
 use serde::Serialize;
 

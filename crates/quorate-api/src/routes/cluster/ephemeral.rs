@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::InitError;
+use quorate::errors::InitError;
 use quorate::offline::Backup;
 use quorate_core::ClusterId;
 use serde_json::json;

@@ -3,7 +3,9 @@
 use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{FailoverError, FailoverKind, NodeId, Unanswered};
+use quorate::NodeId;
+use quorate::errors::{FailoverError, Unanswered};
+use quorate::status::FailoverKind;
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;

@@ -3,7 +3,9 @@
 use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{KeyStatus, Keyring, KeyringError, PlainGossip};
+use quorate::config::PlainGossip;
+use quorate::errors::KeyringError;
+use quorate::status::{KeyStatus, Keyring};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;

@@ -4,7 +4,8 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{NodeId, TransferError};
+use quorate::NodeId;
+use quorate::errors::TransferError;
 use quorate_core::{BootClock, Clock as _, millis};
 use serde::{Deserialize, Serialize};
 

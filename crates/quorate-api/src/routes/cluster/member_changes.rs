@@ -5,7 +5,10 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{Change, Configuration, DiskId, Member, MemberKind, NodeId, WriteError};
+use quorate::NodeId;
+use quorate::errors::WriteError;
+use quorate::parts::DiskId;
+use quorate::status::{Change, Configuration, Member, MemberKind};
 use serde::{Deserialize, Serialize};
 
 use super::member_fields::{kind, split_address, strip_brackets};

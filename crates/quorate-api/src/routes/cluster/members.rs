@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
-use quorate::{DiskId, GossipStatus, PeerStatus};
+use quorate::machine::GossipStatus;
+use quorate::parts::DiskId;
+use quorate::status::PeerStatus;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
 use serde::Serialize;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use quorate::Overall;
+use quorate::health::Overall;
 use serde::Serialize;
 
 use crate::app::App;

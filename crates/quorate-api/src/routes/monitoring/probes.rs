@@ -6,7 +6,8 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
-use quorate::{MemberKind, NotReady};
+use quorate::errors::NotReady;
+use quorate::status::MemberKind;
 use serde::Deserialize;
 
 use crate::app::App;

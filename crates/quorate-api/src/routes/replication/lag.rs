@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use quorate::{NodeLag, PeerState, Position};
+use quorate::status::{NodeLag, PeerState, Position};
 use quorate_core::millis;
 use serde::Serialize;
 

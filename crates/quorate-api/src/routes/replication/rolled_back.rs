@@ -6,10 +6,11 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{
-    Command, Expected, KeyWrite, LogId, Op, Resubmitted, RolledBackBatch, RolledBackWrite,
-    WriteError,
-};
+use quorate::errors::WriteError;
+use quorate::machine::KeyWrite;
+use quorate::parts::Command;
+use quorate::state::{Expected, Op};
+use quorate::status::{LogId, Resubmitted, RolledBackBatch, RolledBackWrite};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
@@ -240,7 +241,7 @@ pub(crate) async fn discard(
 
 #[cfg(test)]
 mod tests {
-    use quorate::{SessionId, Tag};
+    use quorate::machine::{SessionId, Tag};
 
     use super::*;
 

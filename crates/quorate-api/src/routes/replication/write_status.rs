@@ -6,7 +6,9 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
-use quorate::{ConsistencyLevel, LogId, WriteError, WriteState, WriteStatus};
+use quorate::errors::WriteError;
+use quorate::state::ConsistencyLevel;
+use quorate::status::{LogId, WriteState, WriteStatus};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures_util::stream;
-use quorate::BackupError;
+use quorate::errors::BackupError;
 use quorate::internal::backup_file;
 use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;

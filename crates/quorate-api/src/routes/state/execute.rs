@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use axum::http::HeaderMap;
-use quorate::{
-    Command, ConsistencyLevel, Failure, Found, Op, Query, Ran, ReadLevel, Revision, WriteError,
-};
+use quorate::errors::{Failure, WriteError};
+use quorate::parts::{Command, Found, Query, Ran, ReadLevel};
+use quorate::state::{ConsistencyLevel, Op, Revision};
 use quorate_dist_state::internal::as_relay;
 use tokio::time::{Instant, timeout_at};
 

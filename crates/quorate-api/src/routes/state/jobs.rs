@@ -8,8 +8,9 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
+use quorate::errors::Unanswered;
 use quorate::jobs::{JobError, JobStatus, Jobs};
-use quorate::{LockService, Unanswered};
+use quorate::parts::LockService;
 use quorate_core::internal::reserved_names::JOB_PREFIX;
 use serde::Serialize;
 

@@ -7,9 +7,9 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use quorate::{
-    ConsistencyLevel, Expected, Found, Item, Op, Query, ReadLevel, Reply, Revision, SessionId,
-};
+use quorate::machine::SessionId;
+use quorate::parts::{Found, Query, ReadLevel};
+use quorate::state::{ConsistencyLevel, Expected, Item, Op, Reply, Revision};
 use quorate_dist_state::internal::swap_op;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

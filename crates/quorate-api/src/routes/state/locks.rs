@@ -7,9 +7,9 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{
-    Command, FencingToken, Found, LockInfo, LockOp, LockReply, Op, Query, ReadLevel, Reply,
-};
+use quorate::FencingToken;
+use quorate::parts::{Command, Found, LockOp, LockReply, Query, ReadLevel};
+use quorate::state::{LockInfo, Op, Reply};
 use quorate_core::millis;
 use serde::{Deserialize, Serialize};
 

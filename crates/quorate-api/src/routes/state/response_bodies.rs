@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use quorate::{ConsistencyLevel, Item, NodeId, Ran};
+use quorate::NodeId;
+use quorate::parts::Ran;
+use quorate::state::{ConsistencyLevel, Item};
 use serde::Serialize;
 
 use crate::http::encoding::{Encoding, KeyEncoding, key_text, text_of};

@@ -7,7 +7,8 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{Op, Reply, SessionId};
+use quorate::machine::SessionId;
+use quorate::state::{Op, Reply};
 use serde::{Deserialize, Serialize};
 
 use super::execute::{write, wrong_reply};

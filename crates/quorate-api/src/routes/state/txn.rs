@@ -4,7 +4,8 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::{Condition, Expected, FencingToken, Op, Reply, Revision};
+use quorate::FencingToken;
+use quorate::state::{Condition, Expected, Op, Reply, Revision};
 use serde::{Deserialize, Serialize};
 
 use super::execute::{write, wrong_reply};

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use quorate::{Revision, offline};
+use quorate::offline;
+use quorate::state::Revision;
 
 use self::series::Series;
 use super::Api;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate::{InitError, RecoverError};
+use quorate::errors::{InitError, RecoverError};
 
 use super::{Checked, FailedCheck, Operator, REPLICAS};
 use crate::product::world::pods::{Kind, PodId, Template};

@@ -187,7 +187,7 @@ impl Cluster {
     }
 
     /// Sends a payload of up to 512 bytes to all other nodes by gossip. Each receives it once, as a
-    /// [`Member`](crate::NodeEvent::Member) event. Nodes that are partitioned, or join later, may miss it.
+    /// [`Member`](crate::status::NodeEvent::Member) event. Nodes that are partitioned, or join later, may miss it.
     /// `false` if the payload is too long, or the node is busy or stopping.
     #[must_use]
     pub fn broadcast(&self, payload: impl Into<Vec<u8>>) -> bool {

@@ -82,7 +82,7 @@ impl Replication {
     ///
     /// # Errors
     ///
-    /// [`Indeterminate`](crate::UnknownOutcome::Indeterminate) if the level is not reached in time: keep
+    /// [`Indeterminate`](crate::errors::UnknownOutcome::Indeterminate) if the level is not reached in time: keep
     /// waiting. `Failed` is about this call only, not about the write.
     pub async fn await_level(
         &self,

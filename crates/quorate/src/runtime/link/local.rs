@@ -215,7 +215,7 @@ impl fmt::Debug for Local {
     }
 }
 
-/// The changes of all keys with one prefix, from `State::watch`. Unlike [`Changes`], it cannot report an error.
+/// The changes of all keys with one prefix, from [`Link::watch`]. Unlike [`Changes`], it cannot report an error.
 #[derive(Debug)]
 pub struct Watch(BackendWatch);
 

@@ -1,7 +1,6 @@
 //! Every public `async fn` of the state, its collections, locks, watches, sessions and failover, over both links:
 //! dropped at each await point and at each moment in between, repeated after each lost response, and always in a
 //! spawned task. Afterwards nothing may be left waiting, held or skipped.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 mod collections;
 mod lossy;
@@ -15,7 +14,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::Poll;
 use std::time::Duration;
 
-use quorate::{Node, Watched};
+use quorate::Node;
+use quorate::parts::Link as _;
+use quorate::state::Watched;
 use quorate_client::{Client, Remote};
 use quorate_dist_state::running::{LockQueue, State};
 use tokio::task::JoinSet;
@@ -86,18 +87,25 @@ impl<L: LockQueue> Trial<L> {
     }
 }
 
+impl<L: TestLink> Trial<L> {
+    async fn watch(&self) -> L::Watch {
+        let listing = self.state.list(self.key()).await.unwrap();
+        self.state.link().watch(self.key().into(), listing.revision.into())
+    }
+}
+
 /// The two links differ in the result of `Watch::next`.
 trait TestLink: LockQueue<Watch: Send> {
     fn next(watch: &mut Self::Watch) -> impl Future<Output = Option<Watched>> + Send;
-    fn seen_by(watch: &Self::Watch) -> quorate::Seen;
+    fn seen_by(watch: &Self::Watch) -> quorate::state::Seen;
 }
 
-impl TestLink for quorate::Local {
+impl TestLink for quorate::parts::Local {
     fn next(watch: &mut Self::Watch) -> impl Future<Output = Option<Watched>> + Send {
         watch.next()
     }
 
-    fn seen_by(watch: &Self::Watch) -> quorate::Seen {
+    fn seen_by(watch: &Self::Watch) -> quorate::state::Seen {
         watch.seen()
     }
 }
@@ -107,7 +115,7 @@ impl TestLink for Remote {
         watch.next().await.ok()
     }
 
-    fn seen_by(watch: &Self::Watch) -> quorate::Seen {
+    fn seen_by(watch: &Self::Watch) -> quorate::state::Seen {
         watch.seen()
     }
 }
@@ -153,10 +161,10 @@ async fn run_table<L: TestLink>(link: L, node: &Node, client: &Client, address: 
 }
 
 /// A node accepts 768 waits of one client, so it refuses one of these if another is still open.
-async fn has_no_open_wait(client: &Client, now: quorate::Revision) -> bool {
+async fn has_no_open_wait(client: &Client, now: quorate::state::Revision) -> bool {
     let mut watches = JoinSet::new();
     for _ in 0..768 {
-        let mut watch = client.watch_since("quiet", now);
+        let mut watch = client.link().watch("quiet".into(), now.into());
         watches.spawn(async move { timeout(Duration::from_millis(100), watch.next()).await });
     }
     watches.join_all().await.iter().all(Result::is_err)
@@ -226,8 +234,7 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         let methods = source.lines().filter_map(|line| line.strip_prefix("    pub async fn "));
         let names: Vec<_> = methods.filter_map(|rest| rest.split(['(', '<']).next()).collect();
         assert!(!names.is_empty(), "{file}");
-        // The deprecated `Transaction::run` only calls `commit`.
-        for name in names.into_iter().filter(|name| (owner, *name) != ("Transaction", "run")) {
+        for name in names {
             let row = format!("{owner}::{name}");
             assert!(rows.iter().any(|it| it.split(' ').next() == Some(&row)), "no row for {row}");
         }

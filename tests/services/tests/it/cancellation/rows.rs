@@ -1,13 +1,14 @@
 //! The table of calls. Each row sets the scene, makes its call, and checks the result.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 #![allow(clippy::unwrap_used, reason = "a failed trial reports its row and its mishap")]
 
 use std::time::Duration;
 
-use quorate::{
-    Command, ConsistencyLevel, Expected, FailoverKind, FailoverRole, Found, LockOp, LockService,
-    NodeId, Op, Query, ReadLevel, Reply, Watched,
-};
+use quorate::NodeId;
+use quorate::config::FailoverRole;
+use quorate::parts::Link as _;
+use quorate::parts::{Command, Found, LockOp, LockService, Query, ReadLevel};
+use quorate::state::{ConsistencyLevel, Expected, Op, Reply, Watched};
+use quorate::status::FailoverKind;
 use quorate_client::Client;
 use quorate_core::{BoxFuture, WriteState};
 use quorate_dist_state::running::State;
@@ -203,7 +204,7 @@ fn locks<L: TestLink>() -> Vec<Row<L>> {
             t.attempt(timeout(SOON, t.state.changed(&t.name, seen, TTL))).await;
         },
         "Job::run" => {
-            let job = t.state.job(t.key()).takeover(TTL).run(|_| std::future::pending());
+            let job = t.state.job(t.key()).takeover(TTL).try_run(|_| std::future::pending());
             t.attempt(timeout(SOON, job)).await;
         },
     }
@@ -242,13 +243,8 @@ fn guards<L: TestLink>() -> Vec<Row<L>> {
 
 fn watches<L: TestLink>() -> Vec<Row<L>> {
     rows! { t:
-        "State::watch" => {
-            let mut watch = call!(t, t.state.watch(t.key()));
-            t.put().await;
-            assert_eq!(key_of(L::next(&mut watch).await), t.key());
-        },
         "Watch::next" => {
-            let mut watch = t.state.watch(t.key()).await.unwrap();
+            let mut watch = t.watch().await;
             let keys = t.write_soon();
             for key in keys {
                 let change = match t.attempt(L::next(&mut watch)).await {
@@ -259,19 +255,19 @@ fn watches<L: TestLink>() -> Vec<Row<L>> {
             }
         },
         "Watch::next of a watch that is replaced after each change" => {
-            let mut watch = t.state.watch(t.key()).await.unwrap();
+            let mut watch = t.watch().await;
             let keys = t.write_soon();
             let first = t.attempt(L::next(&mut watch)).await;
             let mut found: Vec<String> = first.map(key_of).into_iter().collect();
             sleep(SOON * 3).await;
             while found.len() < keys.len() {
-                watch = t.state.watch_since(t.key(), L::seen_by(&watch));
+                watch = t.state.link().watch(t.key().into(), L::seen_by(&watch));
                 found.push(key_of(L::next(&mut watch).await));
             }
             assert_eq!(found, keys);
         },
         "Watch::next of a quiet watch that is dropped" => {
-            let mut watch = t.state.watch(t.key()).await.unwrap();
+            let mut watch = t.watch().await;
             t.attempt(timeout(SOON, L::next(&mut watch))).await;
         },
     }
@@ -341,9 +337,9 @@ fn failover<L: TestLink>() -> Vec<Row<L>> {
             a.primary().await.unwrap().release().await.unwrap();
             a.stop().await;
         },
-        "Failover::run" => {
+        "Failover::try_run" => {
             let a = t.failover("a", FailoverRole::Primary);
-            t.attempt(timeout(SOON * 5, a.run(|role| async move { role.ends().await }))).await;
+            t.attempt(timeout(SOON * 5, a.try_run(|role| async move { role.ends().await; Ok(()) }))).await;
             a.primary().await.unwrap().release().await.unwrap();
             a.stop().await;
         },

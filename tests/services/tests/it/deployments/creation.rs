@@ -95,7 +95,8 @@ fn the_runner_of_a_client_fails_once_another_cluster_has_replaced_its_own() {
         } else if me.index() == 1 {
             at(2_000).await;
             let client = Client::connect([address(0, 7001)]).await?;
-            let job = client.job("tick").every(Duration::from_secs(1)).run(|_| async {});
+            let job =
+                client.job("tick").every(Duration::from_secs(1)).try_run(|_| async { Ok(()) });
             let ended = client.runner().task("tick", job).run_until(pending::<()>()).await;
             let error = ended.expect_err("nobody has stopped the runner").to_string();
             assert!(error.contains("restart the client"), "{error}");

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate::{NodeId, RecoverError};
+use quorate::NodeId;
+use quorate::errors::RecoverError;
 use quorate_sim::{Direction, Fault, PartitionShape, Seat};
 use tokio::time::sleep;
 

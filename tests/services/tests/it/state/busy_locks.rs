@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::{Command, FencingToken, LockError, Op};
+use quorate::FencingToken;
+use quorate::errors::LockError;
+use quorate::parts::Command;
+use quorate::state::Op;
 use quorate_dist_state::running::{Link, LockQueue, State, TakeLock, TakenLock, take_lock};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;

@@ -334,12 +334,13 @@ fn a_raw_stream_continues_from_its_position() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         let state = state.with_retries();
         let mut keys = Vec::new();
-        let mut seen = quorate::Seen::from(state.list("k/").await?.revision);
+        let mut seen = quorate::state::Seen::from(state.list("k/").await?.revision);
         assert!(state.transaction().set("k/a", "").set("k/b", "").commit().await?.succeeded);
         state.delete("k/a").await?;
         for _ in 0..3 {
             let mut changes = state.changes("k/", seen);
-            let quorate::Watched::Changed(change) = changes.next().await.expect("the node runs")?
+            let quorate::state::Watched::Changed(change) =
+                changes.next().await.expect("the node runs")?
             else {
                 panic!("a gap")
             };
@@ -398,7 +399,8 @@ fn without_the_shared_state_each_call_says_so_at_once() {
         assert_eq!(kind(numbers.set("a", &1).await), ErrorKind::Rejected);
         assert_eq!(kind(numbers.mirror().get("a").await), ErrorKind::Rejected);
         assert_eq!(kind(numbers.register("a", &1).await), ErrorKind::Rejected);
-        let error = state.changes("n/", quorate::Revision::ZERO).next().await.expect("an item");
+        let error =
+            state.changes("n/", quorate::state::Revision::ZERO).next().await.expect("an item");
         assert!(error.is_err_and(|error| error.to_string().contains("state.enabled")));
         note(&me, "done");
         Ok(())

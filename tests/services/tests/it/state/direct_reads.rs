@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use quorate::{Config, Item, ReadLevel};
+use quorate::Config;
+use quorate::parts::ReadLevel;
+use quorate::state::Item;
 use quorate_core::{Rng, choose_mutant, chosen_mutant, entropy};
 use quorate_dist_state::{Found, Query};
 use quorate_sim::service::Me;

@@ -1,9 +1,8 @@
 //! A mirror or a watch is current, or says that it isn't.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 
-use futures_util::stream::{self, StreamExt as _};
+use futures_util::stream::StreamExt as _;
 use quorate::{ErrorKind, Event};
 use quorate_dist_state::running::{Link, State};
 use quorate_sim::{Direction, Fault};
@@ -70,14 +69,11 @@ fn a_reader_with_a_backlog_lets_other_tasks_run() {
         let numbers = state.collection::<usize>("n/");
         let mut events = numbers.watch();
         events.next().await;
-        let watch = state.watch("n/").await?;
         let changes = state.changes("n/", state.seen());
         for number in 0..BACKLOG {
             numbers.set(&number.to_string(), &number).await?;
         }
         at(40_000).await;
-        let watch = stream::unfold(watch, |mut watch| async { Some((watch.next().await?, watch)) });
-        assert!(yields(watch.take(BACKLOG).count()).await);
         assert!(yields(changes.take(BACKLOG).count()).await);
         assert!(yields(events.take(BACKLOG).count()).await);
         note(&me, "done");

@@ -1,6 +1,8 @@
 //! Backups and reads of the program's state machine run in the node's loop, and must wake it.
 
-use quorate::{Applied, Config, StateMachine, Timing};
+use quorate::config::Timing;
+use quorate::state::Applied;
+use quorate::{Config, StateMachine};
 use serde::{Deserialize, Serialize};
 
 use crate::support::scene::{at, note, play};

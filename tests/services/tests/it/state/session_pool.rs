@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::errors::{Failure, WriteError};
-use quorate::status::Local;
+use quorate::parts::Local;
 use quorate_dist_state::running::State;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};

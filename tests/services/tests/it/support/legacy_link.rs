@@ -1,5 +1,4 @@
 //! [`Legacy`]: a wrapper that forwards the deprecated methods of `Link` instead of `pools`.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::time::Duration;
 

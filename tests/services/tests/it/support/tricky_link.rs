@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::ConsistencyLevel;
-use quorate_dist_state::running::{Link, LockQueue, QueuePlace, Turn};
+use quorate_core::{BoxFuture, ConsistencyLevel};
+use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps, new_pools};
+use quorate_dist_state::running::{Link, LockQueue, Pools, QueuePlace, Turn};
 use quorate_dist_state::{
     Command, Condition, Failure, Found, LockError, LockOp, NotDone, Op, Query, Ran, ReadLevel,
     Rejection, Revision, UnknownOutcome,
@@ -48,11 +49,29 @@ pub(crate) struct Tricky<L> {
     link: L,
     trick: Arc<Mutex<Option<Trick>>>,
     has_had_turn: Arc<AtomicBool>,
+    pools: Option<Pools>,
 }
 
 impl<L> Tricky<L> {
     pub(crate) fn new(link: L, trick: Trick) -> Self {
-        Self { link, trick: Arc::new(Mutex::new(Some(trick))), has_had_turn: Arc::default() }
+        Self {
+            link,
+            trick: Arc::new(Mutex::new(Some(trick))),
+            has_had_turn: Arc::default(),
+            pools: None,
+        }
+    }
+
+    /// A link whose process gets a signal every two seconds.
+    pub(crate) fn with_signals(link: L) -> Self {
+        struct Signals;
+        impl LifecycleHooks for Signals {
+            fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
+                Ok(Box::pin(sleep(Duration::from_secs(2))))
+            }
+        }
+        let pools = new_pools(ShutdownSteps::default(), Arc::new(Signals), None);
+        Self { link, trick: Arc::default(), has_had_turn: Arc::default(), pools: Some(pools) }
     }
 
     fn take_trick(&self) -> Option<Trick> {
@@ -81,7 +100,11 @@ impl<L: LockQueue> LockQueue for Tricky<L> {
 }
 
 impl<L: Link> Link for Tricky<L> {
-    forward!(types, take_lock, watch, changed, seen, spawn, node_here, pools);
+    forward!(types, take_lock, watch, changed, seen, spawn, node_here);
+
+    fn pools(&self) -> Option<&Pools> {
+        self.pools.as_ref().or_else(|| self.link.pools())
+    }
 
     async fn write(
         &self,
@@ -171,11 +194,6 @@ impl<L: Link> Link for Tricky<L> {
             sleep(DELAY).await;
         }
         found
-    }
-
-    /// A signal arrives every two seconds.
-    fn stop_signal(&self) -> std::io::Result<quorate_core::BoxFuture<'static, ()>> {
-        Ok(Box::pin(sleep(Duration::from_secs(2))))
     }
 }
 

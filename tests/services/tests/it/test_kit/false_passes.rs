@@ -1,5 +1,4 @@
 //! A hunt passes only if the service ran, and its report says what happened.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::future::pending;
 use std::time::{Duration, UNIX_EPOCH};
@@ -79,7 +78,7 @@ fn a_service_that_does_nothing_fails_unless_it_is_allowed() {
     let simulation = || {
         service(3, u32::default, |me| async move {
             let node = me.node(Config::builder().enable_state().build()?).await?;
-            anyhow::Ok(node.run_until_signal().await?)
+            anyhow::Ok(node.state().runner().run_until_signal().await?)
         })
     };
     assert!(failure(simulation()).contains("`allow_idle`"));

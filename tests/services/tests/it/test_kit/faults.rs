@@ -1,10 +1,11 @@
 //! The faults that the manual promises really happen.
-#![allow(deprecated, reason = "superseded calls must keep working")]
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate::{Config, ConsistencyLevel, ReplicationMode};
+use quorate::Config;
+use quorate::config::ReplicationMode;
+use quorate::state::ConsistencyLevel;
 use quorate_core::{choose_mutant, since_1970};
 use quorate_sim::service::Me;
 use quorate_sim::{FaultKind, Hunt, service};
@@ -103,9 +104,9 @@ fn multi_master_data_converges_and_health_checks_are_deterministic() {
             .replication(ReplicationMode::MultiMaster, ConsistencyLevel::Eventual);
         let node = me.node(config.build()?).await?;
         let outside = me.outside();
-        node.health().add(quorate::Check::from_fn(
+        node.health().add(quorate::health::Check::from_fn(
             "database",
-            quorate::parts::ComponentType::Database,
+            quorate::health::ComponentType::Database,
             move || {
                 let called = outside.call(|_| ());
                 async {
@@ -196,7 +197,7 @@ fn tasks_that_wait_for_the_same_connection_or_stop_continue_in_a_repeatable_orde
                 outside.tell(move |order| order.push(task));
             });
         }
-        anyhow::Ok(node.run_until_signal().await?)
+        anyhow::Ok(node.state().runner().run_until_signal().await?)
     };
     let orders = || {
         let (sender, orders) = std::sync::mpsc::channel();

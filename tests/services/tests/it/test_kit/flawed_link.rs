@@ -7,7 +7,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate::parts::{Link, NotDone, Pools, TicketState, Unanswered, WriteFailure};
+use quorate::errors::Unanswered;
+use quorate::parts::{Link, NotDone, Pools, TicketState, WriteFailure};
 use quorate::{Error, ErrorKind};
 use quorate_core::ConsistencyLevel;
 use quorate_dist_state::running::{ChangeSource, Changes, State, TakeLock, TakenLock};

@@ -1,6 +1,7 @@
 //! `cluster::upgrade` passes safe changes to a state machine, and reports the others.
 
-use quorate::{Applied, StateMachine};
+use quorate::StateMachine;
+use quorate::state::Applied;
 use quorate_sim::cluster::upgrade;
 use quorate_testnet::seeds;
 use serde::{Deserialize, Serialize};

@@ -41,7 +41,7 @@ impl<S> Node<S> {
     /// Recovers a cluster of [ephemeral](crate::ConfigBuilder::ephemeral) nodes whose majority is permanently gone. The node
     /// first queries every address that it knows. Silent nodes count as missing, and writes that only they had are lost.
     ///
-    /// The node stops with [`StopReason::Recovered`](crate::StopReason::Recovered). Start it again on the same data
+    /// The node stops with [`StopReason::Recovered`](crate::errors::StopReason::Recovered). Start it again on the same data
     /// directory, and it is a new cluster with the old data. Then replace the other old nodes.
     ///
     /// # Errors
@@ -72,7 +72,7 @@ async fn survey_all(inner: Arc<Inner>) -> Result<Survey, String> {
     survey(&inner).await
 }
 
-pub(crate) fn begin(inner: &Inner, survey: &Survey) -> Result<(), RecoverError> {
+fn begin(inner: &Inner, survey: &Survey) -> Result<(), RecoverError> {
     if inner.stop.has_begun() {
         return Err(RecoverError::TooEarly);
     }
