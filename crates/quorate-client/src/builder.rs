@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::ClusterId;
-use quorate_dist_state::internal::{ShutdownSteps, new_pools, over_own_link};
+use quorate_dist_state::internal::{ShutdownSteps, new_pools};
 use quorate_wire::{CLIENT_VERSIONS, ClientHello, ClientToken};
 use tokio::time::Instant;
 
@@ -86,7 +86,7 @@ impl ClientBuilder {
         let reconnector = Reconnector::new(addresses, hello, self.tls_ca, shutdown.clone());
         let pools = Arc::new(new_pools(shutdown, reconnector.clone(), None));
         reconnector.connection(Instant::now() + self.wait).await?;
-        Ok(over_own_link(Remote::new(reconnector, pools)))
+        Ok(Client::over(Remote::new(reconnector, pools)))
     }
 }
 

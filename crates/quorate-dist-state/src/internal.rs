@@ -17,7 +17,6 @@ pub use crate::running::{
     locks::failover_fencing::with_locks_in,
     locks::fenced_calls::fence_off_predecessors,
     locks::fencing::{in_current_scope, in_scope_of, under_lock},
-    over_own_link,
     pools::new_pools,
     pools_of,
     registered_keys::{Registered, as_relay},

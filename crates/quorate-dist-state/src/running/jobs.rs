@@ -7,10 +7,8 @@ use quorate_lock::internal::on_this_process;
 use quorate_lock::{Job, Jobs, Spread};
 
 use super::State;
-use super::deprecated::LinkHooks;
 use super::lifecycle::Lifecycle;
 use super::link::Link;
-use super::pools::PoolSource;
 use super::runner::Runner;
 
 /// # Jobs and shutdown
@@ -56,13 +54,7 @@ impl<L: Link> State<L> {
     /// The health and the shutdown of this process, and of its node or connection.
     #[must_use]
     pub fn lifecycle(&self) -> Lifecycle {
-        match self.pools {
-            PoolSource::OwnLink | PoolSource::Mapped(_) => self.pools().lifecycle().clone(),
-            PoolSource::AnyLink(_) => Lifecycle::new(
-                self.shutdown_steps().clone(),
-                Arc::new(LinkHooks(self.link.clone())),
-            ),
-        }
+        self.pools().lifecycle().clone()
     }
 }
 

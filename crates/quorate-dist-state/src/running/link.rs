@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    Asked, BoxFuture, ConsistencyLevel, FencingToken, Instant, LogId, NodeId, Unanswered,
-    WriteStatus,
+    ConsistencyLevel, FencingToken, Instant, LogId, NodeId, Unanswered, WriteStatus,
 };
 use quorate_kv::{
     Command, ErrorKind, Failure, Found, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen,
@@ -16,7 +15,6 @@ use quorate_kv::{
 };
 
 use super::State;
-use super::deprecated::hooks_of;
 use super::error::{Error, without_effect};
 use super::pools::Pools;
 use super::watch::Changes;
@@ -135,89 +133,6 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
     /// the newest revision, it yields a gap. By default it only yields errors, and collections poll instead.
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
         Changes::unsupported("this link cannot stream changes", &prefix, since)
-    }
-
-    // The remaining methods have moved to `Lifecycle`. `LinkHooks` still calls them, because a link may override them.
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Lifecycle::is_healthy`")]
-    fn is_healthy(&self) -> bool {
-        hooks_of(self).is_healthy()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Runner::drain_grace`")]
-    fn drain_grace(&self) -> Duration {
-        hooks_of(self).claim_drain_grace()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Runner::run_until_signal`")]
-    fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
-        hooks_of(self).stop_signal()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Lifecycle::begin_stop`")]
-    fn begin_stop(&self) {
-        if let Some(pools) = self.pools() {
-            pools.lifecycle().begin_stop();
-        }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Lifecycle::is_stopping`")]
-    fn is_stopping(&self) -> bool {
-        self.pools().is_some_and(|pools| pools.lifecycle().is_stopping())
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Lifecycle::stopping`")]
-    fn stopping(&self) -> BoxFuture<'_, ()> {
-        match self.pools() {
-            Some(pools) => Box::pin(pools.lifecycle().stopping()),
-            None => Box::pin(std::future::pending()),
-        }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Lifecycle::delay_stop`")]
-    fn delay_stop(&self, max: Duration) -> Box<dyn Send> {
-        hooks_of(self).delay_stop(max)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `State::runner`")]
-    fn leave_timeout(&self) -> Duration {
-        hooks_of(self).leave_timeout()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Lifecycle::stop`")]
-    fn stop(&self) -> Asked<'_, ()> {
-        match self.pools() {
-            Some(pools) => pools.lifecycle().stop(),
-            None => Box::pin(async { Ok(()) }),
-        }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `Lifecycle::has_stopped`")]
-    fn has_stopped(&self) -> bool {
-        hooks_of(self).has_stopped()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `LockService::stopped`")]
-    fn stopped(&self) -> Asked<'_, ()> {
-        hooks_of(self).stopped()
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "use `State::map_link`, or forward `pools`")]
-    #[must_use]
-    fn delaying_stop(&self, _delays: bool) -> Self {
-        self.clone()
     }
 }
 

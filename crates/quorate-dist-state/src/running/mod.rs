@@ -21,7 +21,6 @@ mod watch;
 
 mod conformance;
 mod contention;
-mod deprecated;
 pub(crate) mod error;
 mod feed;
 pub(crate) mod lifecycle;
@@ -65,7 +64,6 @@ pub use self::locks::take_lock::{
 };
 pub use self::memory::{MemoryLink, MemoryStore, MemoryWatch};
 pub use self::pools::Pools;
-use self::pools::{PoolSource, SparePools};
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};
 pub use self::sessions::Session;
 pub use self::sessions::ephemeral_keys::Entry;
@@ -91,7 +89,8 @@ pub use self::watch::{ChangeSource, Changes};
 #[derive(Clone)]
 pub struct State<L> {
     link: L,
-    pools: PoolSource,
+    /// `None` if this handle uses the pools of its link. Creating and cloning it then allocates nothing.
+    own_pools: Option<Arc<Pools>>,
     /// Set if this handle serves a lock or a registration, whose release a shutdown waits for.
     in_use: Option<InUse>,
     wait: Duration,
@@ -127,10 +126,10 @@ impl<L: fmt::Debug> fmt::Debug for State<L> {
 /// Collections take care of these.
 impl<L: Link> State<L> {
     /// A handle over `link`. To wrap the link of an existing handle, use [`map_link`](Self::map_link).
-    pub const fn over(link: L) -> Self {
+    pub fn over(link: L) -> Self {
         Self {
+            own_pools: link.pools().is_none().then(|| Arc::new(Pools::spare())),
             link,
-            pools: PoolSource::AnyLink(SparePools::new()),
             in_use: None,
             wait: WAIT,
             level: None,
@@ -149,15 +148,14 @@ impl<L: Link> State<L> {
     /// The same handle over a link that wraps this one, for example to count or trace its calls. It keeps its settings
     /// and its [`lifecycle`](Self::lifecycle), so health checks and the shutdown work whatever the wrapper forwards.
     ///
-    /// The handles also share their sessions and their queues of updates if the wrapper forwards [`Link::pools`]. Its
-    /// own versions of the deprecated methods for health and shutdown are not called.
+    /// The handles also share their sessions and their queues of updates if the wrapper forwards [`Link::pools`].
     pub fn map_link<M: Link>(self, wrap: impl FnOnce(L) -> M) -> State<M> {
         let wrapped = pools_of(&self);
         let link = wrap(self.link);
         let pools = link.pools().cloned().unwrap_or_default().with_lifecycle_of(wrapped);
         State {
             link,
-            pools: PoolSource::Mapped(Arc::new(pools)),
+            own_pools: Some(Arc::new(pools)),
             in_use: self.in_use,
             wait: self.wait,
             level: self.level,
@@ -174,11 +172,7 @@ impl<L: Link> State<L> {
     }
 
     fn pools(&self) -> &Pools {
-        match &self.pools {
-            PoolSource::OwnLink => self.link.pools().expect("quorate's own links have pools"),
-            PoolSource::AnyLink(spare) => self.link.pools().unwrap_or_else(|| spare.get()),
-            PoolSource::Mapped(pools) => pools,
-        }
+        self.own_pools.as_deref().or_else(|| self.link.pools()).expect("a link keeps its pools")
     }
 
     fn shutdown_steps(&self) -> &ShutdownSteps {
@@ -186,10 +180,9 @@ impl<L: Link> State<L> {
     }
 
     /// A copy of this handle. If it `delays` the stop, a shutdown waits a moment until the copy is dropped.
-    #[expect(deprecated, reason = "a link may override it")]
     fn delaying_stop(&self, delays: bool) -> Self {
         let in_use = delays.then(|| self.shutdown_steps().delay_close());
-        Self { link: self.link.delaying_stop(delays), in_use, ..self.clone() }
+        Self { in_use, ..self.clone() }
     }
 
     /// The link through which this handle reaches the cluster.
@@ -234,14 +227,9 @@ impl<L: Link> State<L> {
     }
 }
 
-/// As [`State::over`], for a link that has pools and leaves the lifecycle to them.
-pub fn over_own_link<L: Link>(link: L) -> State<L> {
-    State { pools: PoolSource::OwnLink, ..State::over(link) }
-}
-
 /// The pools and the lifecycle of `state`, for a link that wraps its link.
 pub fn pools_of<L: Link>(state: &State<L>) -> Pools {
-    state.pools().clone().with_lifecycle(state.lifecycle())
+    state.pools().clone()
 }
 
 /// # Backups

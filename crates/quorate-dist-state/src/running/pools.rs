@@ -1,7 +1,7 @@
 //! [`Pools`]: the state that all handles of one link share.
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 
 use quorate_lock::internal::ProcessJobs;
 
@@ -56,8 +56,9 @@ impl Pools {
         &self.lifecycle
     }
 
-    pub(super) fn with_lifecycle(self, lifecycle: Lifecycle) -> Self {
-        Self { lifecycle, ..self }
+    /// The pools of a handle whose link has none.
+    pub(super) fn spare() -> Self {
+        Self { are_spare: true, ..Self::default() }
     }
 
     pub(super) fn with_lifecycle_of(self, wrapped: Self) -> Self {
@@ -131,35 +132,4 @@ pub fn new_pools(
         registered_keys: Arc::default(),
     };
     Pools { lifecycle: Lifecycle::new(steps, hooks), shared: Arc::new(shared), are_spare: false }
-}
-
-/// Where a handle finds its pools.
-#[derive(Clone)]
-pub(super) enum PoolSource {
-    /// In its link, which is one of quorate's own. Creating and cloning such a handle allocates nothing.
-    OwnLink,
-    /// In its link if that has any, and otherwise here.
-    AnyLink(SparePools),
-    /// Here, with the lifecycle of the link that this handle's link wraps.
-    Mapped(Arc<Pools>),
-}
-
-/// The pools of a link that has none. They are created on first use, because `State::over` is `const`.
-pub(super) struct SparePools(OnceLock<Arc<Pools>>);
-
-impl SparePools {
-    pub(super) const fn new() -> Self {
-        Self(OnceLock::new())
-    }
-
-    pub(super) fn get(&self) -> &Arc<Pools> {
-        self.0.get_or_init(|| Arc::new(Pools { are_spare: true, ..Pools::default() }))
-    }
-}
-
-/// Creates the pools if necessary, so that the clone shares them.
-impl Clone for SparePools {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(self.get()).into())
-    }
 }

@@ -36,7 +36,7 @@ struct Steps {
 
 /// Counts a job, a failover agent, a lock, a registration or a runner until all its clones are dropped.
 #[derive(Debug, Clone)]
-pub struct InUse {
+pub(super) struct InUse {
     _counted: watch::Receiver<()>,
 }
 
@@ -113,7 +113,7 @@ impl ShutdownSteps {
     }
 
     /// Ends all waits for locks, and waits up to a second until all locks and registrations are released.
-    pub async fn wait_for_releases(&self) {
+    async fn wait_for_releases(&self) {
         self.end_lock_waits();
         // After a timeout, the locks of the holders that have not finished expire.
         let _ = timeout(RELEASE_MAX, self.0.unreleased.closed()).await;
@@ -129,7 +129,7 @@ impl ShutdownSteps {
 
     /// Makes [`close`](Self::close) wait until the result is dropped.
     #[must_use]
-    pub fn delay_close(&self) -> InUse {
+    pub(super) fn delay_close(&self) -> InUse {
         InUse { _counted: self.0.unreleased.subscribe() }
     }
 

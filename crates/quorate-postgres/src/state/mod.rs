@@ -19,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
-use quorate_dist_state::internal::{new_pools, over_own_link, ttl_subject};
+use quorate_dist_state::internal::{new_pools, ttl_subject};
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
 use quorate_dist_state::{
     Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Reply, Revision, Seen,
@@ -83,7 +83,7 @@ impl Postgres {
         // Connects, and reports a missing privilege now rather than in the first request.
         shared.revision().await?;
         tasks.spawn("expiring sessions", expiry_sweeper::run(Arc::downgrade(&shared)));
-        Ok(over_own_link(Self(shared)))
+        Ok(State::over(Self(shared)))
     }
 
     /// Begins the shutdown of this process: jobs finish their runs, the primary steps down, and registrations are

@@ -8,7 +8,6 @@ use quorate::status::HealthDigest;
 use quorate::{Config, Node, State};
 
 use crate::support::bare_link::Bare;
-use crate::support::legacy_link::Legacy;
 use crate::support::scene::{at, node_with, note, now, play};
 use crate::support::tricky_link::{Trick, Tricky};
 
@@ -16,7 +15,6 @@ use crate::support::tricky_link::{Trick, Tricky};
 enum Wrapper {
     Mapped,
     ForwardsPools,
-    ForwardsDeprecatedMethods,
 }
 
 impl Wrapper {
@@ -27,7 +25,6 @@ impl Wrapper {
             Self::ForwardsPools => {
                 adopt(parts::State::over(Tricky::new(link, Trick::LoseResponse)))
             }
-            Self::ForwardsDeprecatedMethods => adopt(parts::State::over(Legacy { link })),
         }
     }
 }
@@ -37,12 +34,8 @@ fn check<F>(service: fn(Node, State) -> F)
 where
     F: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
-    let stacks: [&[Wrapper]; 4] = [
-        &[Wrapper::Mapped],
-        &[Wrapper::ForwardsPools],
-        &[Wrapper::ForwardsDeprecatedMethods],
-        &[Wrapper::ForwardsDeprecatedMethods, Wrapper::ForwardsPools],
-    ];
+    let stacks: [&[Wrapper]; 3] =
+        [&[Wrapper::Mapped], &[Wrapper::ForwardsPools], &[Wrapper::Mapped, Wrapper::ForwardsPools]];
     for stack in stacks {
         let notes = play((1, 15), &[], move |me| async move {
             let config = Config::builder().enable_state().drain_grace(Duration::from_secs(3));

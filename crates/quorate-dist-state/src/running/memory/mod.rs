@@ -15,8 +15,8 @@ use quorate_lock::internal::follow_tokio_clock;
 
 pub use self::link::MemoryLink;
 pub use self::watch::MemoryWatch;
+use super::State;
 use super::watch_buffer::{Reading, WatchBuffer};
-use super::{State, over_own_link};
 
 /// The shared state in memory, for tests. It is the store that every node runs, with the same limits, but it needs no port,
 /// file or thread, and **stores nothing permanently**. Clones share it.
@@ -79,7 +79,7 @@ impl MemoryStore {
     /// Outside of a tokio runtime.
     #[must_use]
     pub fn connect(&self) -> State<MemoryLink> {
-        over_own_link(MemoryLink::new(self.clone()))
+        State::over(MemoryLink::new(self.clone()))
     }
 
     /// The log at the present time. No task runs in the background, so this is where everything expires.

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{NodeId, Unanswered};
-use quorate_dist_state::internal::InUse;
 use quorate_dist_state::running::{
     self, Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
 };
@@ -24,8 +23,6 @@ use crate::runtime::inner::Inner;
 #[derive(Clone)]
 pub(super) struct Embedded {
     pub(super) inner: Arc<Inner>,
-    /// Lets a stopping node wait for the lock that needs this link, even behind a wrapper that hides its pools.
-    _in_use: Option<InUse>,
 }
 
 impl fmt::Debug for Embedded {
@@ -36,7 +33,7 @@ impl fmt::Debug for Embedded {
 
 impl Embedded {
     pub(super) fn new(inner: &Arc<Inner>) -> Self {
-        Self { inner: inner.clone(), _in_use: None }
+        Self { inner: inner.clone() }
     }
 }
 
@@ -109,11 +106,6 @@ impl Link for Embedded {
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.inner.calls.runtime().spawn(task);
-    }
-
-    fn delaying_stop(&self, delays: bool) -> Self {
-        let in_use = delays.then(|| self.inner.stop.steps().delay_close());
-        Self { inner: self.inner.clone(), _in_use: in_use }
     }
 
     fn node_here(&self) -> Option<&NodeId> {

@@ -38,7 +38,6 @@ pub(super) trait ErasedLink: fmt::Debug + Send + Sync {
     fn election_max(&self) -> Duration;
     fn pools(&self) -> Option<&Pools>;
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes;
-    fn delaying_stop(&self, delays: bool) -> Arc<dyn ErasedLink>;
 }
 
 pub(super) fn erase(link: impl Link, pools: Pools) -> Arc<dyn ErasedLink> {
@@ -109,11 +108,6 @@ impl<L: Link> ErasedLink for Adopted<L> {
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
         self.link.changes(prefix, since)
-    }
-
-    #[expect(deprecated, reason = "a link may override it")]
-    fn delaying_stop(&self, delays: bool) -> Arc<dyn ErasedLink> {
-        erase(self.link.delaying_stop(delays), self.pools.clone())
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::Either;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, NodeId, Unanswered};
-use quorate_dist_state::internal::{over_own_link, pools_of};
+use quorate_dist_state::internal::pools_of;
 use quorate_dist_state::running::{
     self, ChangeSource, Changes, CopyState, Error, ErrorKind, Link, LockQueue, Pools, QueuePlace,
     TakeLock, TakenLock, Turn, poll_turn,
@@ -47,7 +47,7 @@ enum Backend {
 
 impl Local {
     pub(crate) fn state(inner: &Arc<Inner>) -> State {
-        over_own_link(Self(Backend::Node(Embedded::new(inner))))
+        running::State::over(Self(Backend::Node(Embedded::new(inner))))
     }
 }
 
@@ -161,14 +161,6 @@ impl Link for Local {
             Backend::Node(node) => node.changes(prefix, since),
             Backend::Other(link) => link.changes(prefix, since),
         }
-    }
-
-    #[expect(deprecated, reason = "a wrapper without pools may forward it")]
-    fn delaying_stop(&self, delays: bool) -> Self {
-        Self(match &self.0 {
-            Backend::Node(node) => Backend::Node(node.delaying_stop(delays)),
-            Backend::Other(link) => Backend::Other(link.delaying_stop(delays)),
-        })
     }
 }
 

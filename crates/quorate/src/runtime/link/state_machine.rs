@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_dist_state::internal::{
-    fence_off_predecessors, in_current_scope, open_command_session, over_own_link, under_lock,
+    fence_off_predecessors, in_current_scope, open_command_session, under_lock,
 };
 use quorate_dist_state::running::{State, unexpected};
 use quorate_dist_state::{Command, Failure, Op, Rejection, Reply, StateMachineOp, UnknownOutcome};
@@ -77,7 +77,7 @@ impl<S> fmt::Debug for StateMachineHandle<S> {
 
 impl<S> StateMachineHandle<S> {
     pub(crate) fn new(inner: &Arc<Inner>) -> Self {
-        let state = over_own_link(Embedded::new(inner)).with_retries();
+        let state = State::over(Embedded::new(inner)).with_retries();
         Self { state, of: PhantomData }
     }
 

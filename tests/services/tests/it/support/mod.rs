@@ -2,6 +2,5 @@
 
 pub(crate) mod bare_link;
 pub(crate) mod forward;
-pub(crate) mod legacy_link;
 pub(crate) mod scene;
 pub(crate) mod tricky_link;

@@ -6,11 +6,10 @@ use quorate::parts::{State, check_link};
 
 use super::flawed_link::{AllFailed, AllUnknown, Conversion, Defect, Flawed};
 use crate::support::bare_link::Bare;
-use crate::support::legacy_link::Legacy;
 use crate::support::scene::{client_of, node, note, now, play};
 
 #[test]
-fn the_node_the_client_and_a_wrapper_of_an_earlier_release_pass() {
+fn the_node_and_the_client_pass() {
     let notes = play((1, 60), &[], |me| async move {
         let node = node(&me).await?;
         match me.index() {
@@ -19,15 +18,12 @@ fn the_node_the_client_and_a_wrapper_of_an_earlier_release_pass() {
                 Ok(())
             ),
             1 => assert_eq!(check_link(&node.state(), &node.state(), "node").await, Ok(())),
-            _ => {
-                let legacy = State::over(Legacy { link: node.state().link().clone() });
-                assert_eq!(check_link(&legacy, &legacy, "legacy").await, Ok(()));
-            }
+            _ => return Ok(()),
         }
         note(&me, "passed");
         Ok(())
     });
-    assert_eq!(notes.all("passed").len(), 3);
+    assert_eq!(notes.all("passed").len(), 2);
 }
 
 #[test]
