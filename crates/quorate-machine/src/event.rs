@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_core::{ClusterId, DiskId, LogId, LogIndex, NodeId, Term};
+use quorate_core::{BootEpoch, ClusterId, DiskId, LogId, LogIndex, NodeId, Term};
 use quorate_membership::Event as MemberEvent;
+use quorate_wire::TOO_OLD;
 use tracing::Level;
 
 /// Events of a node, for logs and listeners.
@@ -43,6 +44,13 @@ pub enum NodeEvent {
         ours: ClusterId,
         /// The other cluster.
         theirs: ClusterId,
+    },
+    /// Gossip shows a process whose release is too old to run beside this one. The driver must refuse its connections.
+    OlderRelease {
+        /// The node.
+        peer: NodeId,
+        /// Its process.
+        boot: BootEpoch,
     },
     /// A change of a gossip member, or a problem that gossip found.
     Member(MemberEvent),
@@ -215,6 +223,7 @@ impl NodeEvent {
                 | MemberEvent::SeedListsDiffer { id, .. }
                 | MemberEvent::ForeignCluster { id, .. },
             )
+            | Self::OlderRelease { peer: id, .. }
             | Self::AnotherDisk { peer: id, .. }
             | Self::StatesDiffer { peer: id, .. }
             | Self::Distrusted { peer: id, .. }
@@ -279,6 +288,9 @@ impl NodeEvent {
                      nodes are refused"
                 );
                 (ERROR, "two_clusters", text)
+            }
+            Self::OlderRelease { peer, .. } => {
+                (ERROR, "older_release", format!("{peer} is refused, because {TOO_OLD}"))
             }
             Self::AnotherDisk { peer, .. } => describe_another_disk(peer),
             Self::SetBack { witness, leaves } => describe_set_back(witness, *leaves),

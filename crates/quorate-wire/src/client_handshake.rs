@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::client_token::ClientToken;
 use crate::node_handshake::shorten;
-use crate::versions::{HANDSHAKE_VERSION, Versions};
+use crate::versions::{HANDSHAKE_VERSION, TOO_OLD, Versions};
 
 /// The first message of a client, in a frame of kind [`Client`](crate::FrameKind::Client) and
 /// version 0. The encoding never changes; later versions can add data in `more`.
@@ -57,9 +57,7 @@ pub enum ClientRefusal {
     #[error("wrong client token: give the client the value of the node's cluster.client_token")]
     WrongToken,
     /// The node and the client support no common version.
-    #[error(
-        "the client supports protocol versions {theirs}, the node {ours}: upgrade the older side"
-    )]
+    #[error("the client supports protocol versions {theirs}, the node {ours}; {TOO_OLD}")]
     NoCommonVersion {
         /// The versions that the node supports.
         ours: Versions,

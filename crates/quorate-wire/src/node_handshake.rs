@@ -51,7 +51,7 @@ impl Hello {
         Self { more: [WANTED, node.as_str().as_bytes()].concat().into(), ..self }
     }
 
-    /// The node that the sender wants to reach. Older releases name none.
+    /// The node that the sender wants to reach. A query names none.
     #[must_use]
     pub fn wanted(&self) -> Option<NodeId> {
         let name = self.more.strip_prefix(WANTED)?;

@@ -46,8 +46,9 @@ impl fmt::Display for Versions {
     }
 }
 
-/// The versions of the client protocol that this build supports. The encoding of the messages never
-/// changes. Version 2 adds locks, transactions and watches. Version 3 adds keys that end with their session, and
-/// several calls of one owner for a lock. Version 4 lets a client cancel a wait, and wait for its turn in the queue
-/// of a lock. Version 5 adds keys with a TTL.
-pub const CLIENT_VERSIONS: Versions = Versions { min: 1, max: 5 };
+/// The versions of the client protocol that this build supports. The encoding of the messages never changes.
+pub const CLIENT_VERSIONS: Versions = Versions { min: 5, max: 5 };
+
+/// Why a node or client is refused that is too old to run beside this release, and what to do.
+pub const TOO_OLD: &str = "a release before 0.1.2 can't run beside this one: upgrade all nodes and clients to 0.1.3 \
+                           first, or stop them all before you start the new release";

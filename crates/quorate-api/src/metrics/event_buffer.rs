@@ -136,6 +136,7 @@ fn fields(event: &NodeEvent) -> Option<Value> {
         NodeEvent::TwoClusters { ours, theirs } => {
             json!({ "ours": ours.to_string(), "theirs": theirs.to_string() })
         }
+        NodeEvent::OlderRelease { peer, .. } => json!({ "node_id": peer }),
         NodeEvent::AnotherDisk { peer, named, disk } => {
             let disks = json!({ "named": named.to_string(), "disk": disk.to_string() });
             json!({ "node_id": peer, "disks": disks })

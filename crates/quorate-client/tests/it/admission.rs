@@ -2,8 +2,10 @@
 
 use quorate::Config;
 use quorate_client::{Client, ClientRefusal, DialError};
+use quorate_wire::ClientGreeting;
 
 use crate::real_nodes::node;
+use crate::scripted::greet;
 
 const TOKEN: &str = "correct horse battery staple";
 
@@ -73,4 +75,14 @@ async fn a_wrong_cluster_name_is_reported_at_once() {
     let foreign = ClientRefusal::ForeignName { ours, theirs };
     assert_eq!(refused.why, DialError::Refused(foreign));
     node.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_client_below_version_5_is_told_how_to_upgrade() {
+    let (node, _data_dir) = node(|config| config).await;
+    let (_, greeting) = greet(node.address(), quorate_wire::Versions { min: 1, max: 4 }).await;
+    let ClientGreeting::Refused(ClientRefusal::Other { text }) = greeting else {
+        panic!("{greeting:?}")
+    };
+    assert!(text.contains("to 0.1.3 first, or stop them all"), "{text}");
 }

@@ -181,11 +181,6 @@ async fn reply(connection: &mut RawConnection, reply: LockReply) -> LockOp {
     }
 }
 
-async fn respond(connection: &mut RawConnection, found: Found) {
-    let (number, _) = connection.next_call().await.expect("a call");
-    connection.answer(number, Answer::Found { found, revision: Revision(1) }).await;
-}
-
 /// A partitioned node releases the call that the client has left there, so the client must not rely on it.
 #[test]
 fn a_client_that_leaves_a_node_ends_its_wait_there_and_continues_under_a_new_number() {
@@ -213,66 +208,6 @@ fn a_client_that_leaves_a_node_ends_its_wait_there_and_continues_under_a_new_num
     });
 }
 
-/// Nodes of an older release also give an owner a lock that lasts for less than it asks for.
-#[test]
-fn a_client_that_moves_to_an_earlier_release_asks_how_long_its_lock_lasts() {
-    without_stalls(async {
-        let node = Node::listen().await;
-        let ticket = FencingToken(3);
-        let (client, mut lost) = connected_pair(&node).await;
-        let locking =
-            tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
-        lost.next_call().await.expect("a call");
-        drop(lost);
-        let mut older = node.welcome_in(2, CLUSTER).await;
-        let acquire = reply(&mut older, LockReply::Acquired { ticket, holds: false }).await;
-        assert!(matches!(acquire, LockOp::Acquire { .. }), "{acquire:?}");
-        respond(&mut older, Found::Ticket(TicketState::Holds)).await;
-        reply(&mut older, LockReply::Extended { extended: true }).await;
-        let name = "x".into();
-        let owner = "job-7".into();
-        let lock = LockInfo { name, owner, ticket, expires_in_ms: 60_000, waiters: 0 };
-        respond(&mut older, Found::Locks { locks: vec![lock], more: false }).await;
-        reply(&mut older, LockReply::Extended { extended: true }).await;
-        let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
-        let left = lock.until().duration_since(tokio::time::Instant::now());
-        assert!(left <= Duration::from_secs(48), "{left:?}");
-    });
-}
-
-#[tokio::test]
-async fn a_node_waits_for_a_lock_on_behalf_of_clients_of_version_3() {
-    let (node, _data_dir) = node(|config| config).await;
-    let holder = client(&node).await.lock("x", TTL).await.expect("it is free");
-    let wait = async |owner: &str, call: u64, ahead: usize| {
-        let name = "x".to_owned();
-        let owner = owner.to_owned();
-        let lock = WaitCall::LockCall { name, owner, call, ttl_ms: 600_000, wait_ms: 60_000 };
-        let mut connection = connect_raw(node.address()).await;
-        let call = ClientCall::Wait(lock);
-        connection.send(&ClientMessage::Ask { number: 1, wait_ms: 60_000, call }).await;
-        until(|| node.lock_stats().waiters == ahead + 1).await;
-        connection
-    };
-    // The first one gets its turn after its connection has closed.
-    let lost = wait("lost", 0, 0).await;
-    let mut second = wait("second", 256, 1).await;
-    drop(lost);
-    until(|| node.transport_stats().clients <= 2).await;
-    node.state().set("k", "v").await.expect("the node has ended the wait by now");
-    holder.release().await.expect("released");
-    let Some(NodeMessage::Answer { answer: Answer::Found { found, .. }, .. }) =
-        second.receive().await
-    else {
-        panic!("a response was expected")
-    };
-    let Found::LockCall { ticket, call: 256 } = found else { panic!("{found:?}") };
-    let query = Query::Locks { prefix: "x".into(), after: None };
-    let found = node.state().read(query, ReadLevel::Linearizable).await;
-    let Ok(Found::Locks { locks, .. }) = found else { panic!("{found:?}") };
-    assert!(locks[0].ticket == ticket && locks[0].expires_in_ms > 500_000, "{locks:?}");
-}
-
 #[tokio::test]
 async fn the_longest_timeout_is_no_error() {
     let (node, _data_dir) = node(|config| config).await;
@@ -284,49 +219,6 @@ async fn the_longest_timeout_is_no_error() {
 }
 
 /// A loop that also serves other events cancels `next` at each of them.
-/// In a cluster before format 4, a node of version 3 holds a numbered call until its deadline, and only then refuses it.
-#[test]
-fn a_node_of_version_3_gets_two_seconds_for_a_numbered_call() {
-    without_stalls(async {
-        let node = Node::listen().await;
-        let (client, mut lost) = connected_pair(&node).await;
-        tokio::spawn(async move { client.within(WAIT_MAX).lock("x", TTL).await });
-        lost.next_call().await.expect("a call");
-        drop(lost);
-        let mut older = node.welcome_in(3, CLUSTER).await;
-        let wait_ms = loop {
-            if let ClientRequest::Ask { wait_ms, .. } = older.receive().await.expect("a request") {
-                break wait_ms;
-            }
-        };
-        assert!(wait_ms <= 2_000, "{wait_ms}");
-    });
-}
-
-/// Before format 4 all guards of an owner are one call, so a late release could free the lock of the next guard.
-#[test]
-fn the_release_of_a_shared_call_is_not_repeated() {
-    without_stalls(async {
-        let node = Node::listen().await;
-        let (client, mut lost) = connected_pair(&node).await;
-        let locking =
-            tokio::spawn(async move { client.owner("job-7").lock("x", WAIT_MAX * 60).await });
-        lost.next_call().await.expect("a call");
-        drop(lost);
-        let mut older = node.welcome_in(2, CLUSTER).await;
-        reply(&mut older, LockReply::Acquired { ticket: FencingToken(3), holds: true }).await;
-        let lock = within_limit(locking).await.expect("no panic").expect("the lock is held");
-        let releasing = tokio::spawn(lock.release());
-        let (number, _) = older.next_call().await.expect("the release");
-        older.answer(number, Answer::Unknown(quorate::errors::UnknownOutcome::Deadline)).await;
-        tokio::select! {
-            biased;
-            Some(call) = older.next_call() => panic!("the release was repeated: {call:?}"),
-            released = releasing => assert!(released.expect("no panic").is_err()),
-        }
-    });
-}
-
 #[test]
 fn a_watch_that_is_cancelled_again_and_again_sends_one_request() {
     without_stalls(async {

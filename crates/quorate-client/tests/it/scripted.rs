@@ -85,21 +85,31 @@ impl RawConnection {
 
 /// Connects to a node, including the handshake.
 pub(crate) async fn connect_raw(address: SocketAddr) -> RawConnection {
+    let (mut connection, greeting) = greet(address, CLIENT_VERSIONS).await;
+    match greeting {
+        ClientGreeting::Welcome(welcome) => connection.open(welcome.version, welcome.cluster),
+        ClientGreeting::Refused(refusal) => panic!("{refusal}"),
+    }
+    connection
+}
+
+/// Sends the hello of a client that speaks `versions`, and reads the response.
+pub(crate) async fn greet(
+    address: SocketAddr,
+    versions: quorate_wire::Versions,
+) -> (RawConnection, ClientGreeting) {
     let mut connection = RawConnection::new(TcpStream::connect(address).await.expect("it listens"));
     connection
         .send(&ClientHello {
-            versions: CLIENT_VERSIONS,
+            versions,
             cluster_name: "quorate".to_owned(),
             cluster: ClusterId::NONE,
             token: ClientToken::default(),
             more: Bytes::new(),
         })
         .await;
-    match connection.receive().await.expect("a greeting") {
-        ClientGreeting::Welcome(welcome) => connection.open(welcome.version, welcome.cluster),
-        ClientGreeting::Refused(refusal) => panic!("{refusal}"),
-    }
-    connection
+    let greeting = connection.receive().await.expect("a greeting");
+    (connection, greeting)
 }
 
 pub(crate) struct Node(TcpListener);
@@ -115,11 +125,7 @@ impl Node {
 
     /// Accepts the next client, as a node of `cluster`.
     pub(crate) async fn welcome(&self, cluster: ClusterId) -> RawConnection {
-        self.welcome_in(CLIENT_VERSIONS.max, cluster).await
-    }
-
-    /// As [`welcome`](Self::welcome), in a given version of the protocol.
-    pub(crate) async fn welcome_in(&self, version: u8, cluster: ClusterId) -> RawConnection {
+        let version = CLIENT_VERSIONS.max;
         let mut connection =
             RawConnection::new(within_limit(self.0.accept()).await.expect("a client").0);
         let _: ClientHello = connection.receive().await.expect("a hello");

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{ClusterId, Configuration, Instant, Machine as _, MemberKind, NodeId, Outbox};
+use quorate_core::{
+    BootEpoch, ClusterId, Configuration, Instant, Machine as _, MemberKind, NodeId, Outbox,
+};
 use quorate_election::{Candidate, Discovery};
 use quorate_membership::{self as membership, HealthDigest, MemberView, Membership, State, Tags};
 
@@ -51,6 +53,8 @@ pub(crate) struct Peers {
     stream_since: BTreeMap<NodeId, StreamSince>,
     /// Peers that became reachable since the connections were last updated.
     revived: BTreeSet<NodeId>,
+    /// The last process of each peer that was reported as too old.
+    too_old: BTreeMap<NodeId, BootEpoch>,
     /// The configuration last announced to gossip, and the number of that change in the log.
     announced: Configuration,
     announced_change: Option<u64>,
@@ -81,6 +85,7 @@ impl Peers {
             streams: BTreeMap::new(),
             stream_since: BTreeMap::new(),
             revived: BTreeSet::new(),
+            too_old: BTreeMap::new(),
             announced: Configuration::default(),
             announced_change: None,
             log_sender: None,
@@ -157,6 +162,13 @@ impl Peers {
                     match &event {
                         membership::Event::Reachable { id } => {
                             self.revived.insert(id.clone());
+                            self.check_release(id, out);
+                        }
+                        membership::Event::Joined { id }
+                        | membership::Event::Updated { id }
+                        | membership::Event::Restarted { id } => self.check_release(id, out),
+                        membership::Event::Collected { id } => {
+                            self.too_old.remove(id);
                         }
                         // The next start must have a higher boot epoch, too.
                         membership::Event::ClockBehind { boot, .. } => {
@@ -169,6 +181,17 @@ impl Peers {
             }
         }
         self.outputs = outputs;
+    }
+
+    /// Reports each process of `peer` that lacks a required feature, once.
+    fn check_release(&mut self, peer: &NodeId, out: &mut Outbox<Effect>) {
+        let Some(member) = self.membership.member(peer) else { return };
+        let boot = member.info.incarnation.boot;
+        if !member.info.protocol.has(membership::Protocol::REQUIRED)
+            && self.too_old.insert(peer.clone(), boot) != Some(boot)
+        {
+            out.push(Effect::Event(NodeEvent::OlderRelease { peer: peer.clone(), boot }));
+        }
     }
 
     pub(crate) fn connected(&mut self, now: Instant, peer: &NodeId) {

@@ -22,9 +22,11 @@ impl Protocol {
     /// The process can apply writes of keys with a TTL.
     pub const KEY_TTL: u8 = 4;
 
+    /// The features without which a node can't run beside this release. 0.1.3 checks each of them.
+    pub const REQUIRED: u8 = Self::FORMAT_3 | Self::FORMAT_4 | Self::KEY_TTL;
+
     /// The versions and features of this build.
-    pub const SUPPORTED: Self =
-        Self { min: 1, max: 1, features: Self::FORMAT_3 | Self::FORMAT_4 | Self::KEY_TTL };
+    pub const SUPPORTED: Self = Self { min: 1, max: 1, features: Self::REQUIRED };
 
     /// The versions and features that this node advertises.
     pub(crate) fn advertised() -> Self {

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, ClusterId, DiskId, NodeId};
+use quorate_core::{BootClock, BootEpoch, Clock as _, ClusterId, DiskId, NodeId};
 use quorate_tls::Stream;
-use quorate_wire::{Hello, Refusal, Welcome, negotiate};
+use quorate_wire::{Hello, Refusal, TOO_OLD, Welcome, negotiate};
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
 use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
@@ -20,6 +19,7 @@ use super::framing::{self, End, FrameReader, Handshake, Opening};
 use super::gossip::tcp_streams::InboundStream;
 use super::peers::inbound_registry::{NameTaken, RegistrationId};
 use super::peers::query::is_query;
+use super::peers::too_old::OLDER_RELEASE;
 use super::stats::{Live, count};
 use super::tls::send;
 use super::{Shared, TransportEvent, socket};
@@ -106,13 +106,6 @@ async fn serve(
             is_established.store(true, Ordering::Relaxed);
             read_messages(&shared, peer).await
         }
-        Ok(Ok(Accepted::UnconfirmedPeer(peer))) => match peer.confirm(&shared).await {
-            Ok(peer) => {
-                is_established.store(true, Ordering::Relaxed);
-                read_messages(&shared, peer).await
-            }
-            Err(end) => end,
-        },
         Ok(Ok(Accepted::Client(client))) => {
             is_established.store(true, Ordering::Relaxed);
             // An error means that the node has stopped; the connection closes, too.
@@ -135,8 +128,6 @@ async fn serve(
 enum Accepted<'a> {
     /// A node that sends messages.
     InboundPeer(InboundPeer<'a>),
-    /// A node that may have dialled this address for another node.
-    UnconfirmedPeer(Box<UnconfirmedPeer>),
     /// A client that was accepted.
     Client(Box<ClientStream>),
     /// A node that sends packets.
@@ -147,32 +138,10 @@ enum Accepted<'a> {
 struct InboundPeer<'a> {
     registration: Registration<'a>,
     reader: FrameReader,
-    /// A message that was already read.
-    first: Option<Bytes>,
+    boot: BootEpoch,
     replaced: oneshot::Receiver<()>,
     /// Nothing more is written. Dropping it would look like a closed connection to the peer.
     _write: WriteHalf<Stream>,
-}
-
-/// A second connection of a peer that doesn't say which node it wants, because it runs an older
-/// release. It may be meant for a node that had our address before, so it must not replace the
-/// first connection yet.
-struct UnconfirmedPeer {
-    hello: Hello,
-    reader: FrameReader,
-    write: WriteHalf<Stream>,
-}
-
-impl UnconfirmedPeer {
-    /// Registers the connection once the peer uses it or keeps it open. A peer that wanted another
-    /// node closes it as soon as it has read our welcome.
-    async fn confirm(self, shared: &Shared) -> Result<InboundPeer<'_>, End> {
-        let Self { hello, mut reader, write } = self;
-        let first = timeout(shared.limits.handshake_max, reader.next_message(shared)).await;
-        let first = first.ok().transpose()?;
-        let (registration, replaced) = register(shared, &hello).map_err(|_| End::Closed)?;
-        Ok(InboundPeer { registration, reader, first, replaced, _write: write })
-    }
 }
 
 /// The entry of a connection in the registry. Dropping it removes the entry.
@@ -223,13 +192,14 @@ async fn handshake(
             reader.open(welcome.version);
             match admission {
                 Admission::Query => Err(End::Closed),
-                Admission::Unconfirmed => {
-                    let peer = UnconfirmedPeer { hello, reader, write };
-                    Ok(Accepted::UnconfirmedPeer(Box::new(peer)))
-                }
                 Admission::Registered(registration, replaced) => {
-                    let peer =
-                        InboundPeer { registration, reader, first: None, replaced, _write: write };
+                    let peer = InboundPeer {
+                        registration,
+                        reader,
+                        boot: hello.boot,
+                        replaced,
+                        _write: write,
+                    };
                     Ok(Accepted::InboundPeer(peer))
                 }
             }
@@ -243,6 +213,9 @@ async fn handshake(
             }
             if !is_peer {
                 return Err(End::Broken(NO_CERTIFICATE));
+            }
+            if refusal == too_old() {
+                return Err(End::Broken(OLDER_RELEASE));
             }
             let ours = matches!(refusal, Refusal::DuplicateId { .. }) && hello.node == shared.me;
             if !ours {
@@ -286,12 +259,14 @@ fn no_certificate() -> Refusal {
     Refusal::Other { text: text.to_owned() }
 }
 
+fn too_old() -> Refusal {
+    Refusal::Other { text: TOO_OLD.to_owned() }
+}
+
 /// What follows the welcome.
 enum Admission<'a> {
     /// Nothing, because the hello was a query.
     Query,
-    /// See [`UnconfirmedPeer`].
-    Unconfirmed,
     /// Messages, until the receiver reports that another connection has replaced this one.
     Registered(Registration<'a>, oneshot::Receiver<()>),
 }
@@ -310,15 +285,14 @@ async fn admit<'a>(shared: &'a Shared, hello: &Hello) -> Result<(Welcome, Admiss
         let text = "this handshake is for nodes: use the client protocol".to_owned();
         return Err(Refusal::Other { text });
     }
+    if shared.too_old.has_sent(hello) {
+        return Err(too_old());
+    }
     if !shared.joinable().allows(hello.cluster) {
         let text = format!("its registry doesn't name the cluster {}", hello.cluster);
         return Err(Refusal::Other { text });
     }
     shared.check_duplicate(hello).await?;
-    let is_unconfirmed = hello.wanted().is_none() && shared.inbound.lock().has_process_of(hello);
-    if is_unconfirmed {
-        return Ok((welcome, Admission::Unconfirmed));
-    }
     let (registration, replaced) = register(shared, hello)?;
     Ok((welcome, Admission::Registered(registration, replaced)))
 }
@@ -353,15 +327,11 @@ fn register<'a>(
 
 /// Reads messages until the connection ends.
 async fn read_messages(shared: &Shared, peer: InboundPeer<'_>) -> End {
-    let InboundPeer { registration, mut reader, mut first, replaced, _write } = peer;
+    let InboundPeer { registration, mut reader, boot, replaced, _write } = peer;
     shared.notify_peer_alive(&registration.node);
     let messages = async {
         loop {
-            let next = match first.take() {
-                Some(bytes) => Ok(bytes),
-                None => reader.next_message(shared).await,
-            };
-            let bytes = match next {
+            let bytes = match reader.next_message(shared).await {
                 Ok(bytes) => bytes,
                 Err(end) => return end,
             };
@@ -382,6 +352,7 @@ async fn read_messages(shared: &Shared, peer: InboundPeer<'_>) -> End {
         biased;
         // Another connection of the same peer replaces this one.
         _ = replaced => End::Closed,
+        () = shared.too_old.gets(&registration.node, boot) => End::Broken(OLDER_RELEASE),
         end = messages => end,
     }
 }

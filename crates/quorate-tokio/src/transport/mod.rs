@@ -44,6 +44,7 @@ use peers::duplicate_id::{DuplicateChecks, ProcessIdentity};
 use peers::inbound_registry::Registry;
 use peers::lanes::Lanes;
 use peers::query::Reporter;
+use peers::too_old::TooOld;
 use quorate_core::internal::Supervisor;
 use stats::{Counters, count};
 
@@ -375,6 +376,7 @@ pub(crate) struct Shared {
     seed: u64,
     cluster: Mutex<ClusterId>,
     joinable: Mutex<Joinable>,
+    too_old: TooOld,
     reporter: Reporter,
     events: mpsc::Sender<TransportEvent>,
     /// The free memory for received messages, in bytes.
@@ -439,6 +441,7 @@ impl Shared {
             seed: config.seed,
             cluster: Mutex::new(config.cluster),
             joinable: Mutex::new(Joinable::Any),
+            too_old: TooOld::default(),
             reporter: Reporter::default(),
             events,
             room: Arc::new(Semaphore::new(room)),

@@ -78,7 +78,7 @@ fn a_restarted_peer_replaces_the_connection_of_its_earlier_process() {
         let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let advertised = nobody.local_addr().unwrap().to_string();
         let mut old = TcpStream::connect(hub.transport.local_addr()).await.unwrap();
-        let hello = Hello { advertised, ..hello("a") };
+        let hello = Hello { advertised, ..hello("a") }.wanting(&hub.name);
         old.write_all(&frame(FrameKind::Hello, &hello)).await.unwrap();
         assert!(old.read(&mut [0; 200]).await.unwrap() > 0, "the node is accepted");
         // A host that accepts the connection and closes it counts as no answer.

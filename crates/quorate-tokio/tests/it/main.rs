@@ -13,6 +13,7 @@ mod resolver;
 mod reused_address;
 mod storage;
 mod tls;
+mod too_old;
 mod transport;
 
 #[path = "../../../quorate-core/tests/support/clocks.rs"]

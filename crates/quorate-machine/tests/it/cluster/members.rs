@@ -412,3 +412,19 @@ fn the_last_member_with_the_multi_master_data_is_not_removed() {
     assert_eq!(scene.replies[0], (1, Answer::Failed(Failure::Change(refused))));
     scene.has(&voters[..2]);
 }
+
+#[test]
+fn each_process_that_lacks_a_required_feature_is_reported() {
+    let mut scene = Scene::new(&[("a", MemberKind::Voter)], AutopilotConfig::default());
+    for format in [2, 3, 4, 5] {
+        scene.older = ("b", format);
+        scene.start("b", FIRST, MemberKind::Voter);
+        scene.run(3);
+        scene.kill("b");
+    }
+    let reported = scene.events.iter().filter_map(|event| match event {
+        NodeEvent::OlderRelease { peer, boot } => Some((peer.as_str(), boot.0)),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(reported), [("b", 1), ("b", 2), ("b", 3)]);
+}

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 
 use super::duplicate_id::ProcessIdentity;
 use super::lanes::Lanes;
+use super::too_old::OLDER_RELEASE;
 use crate::net::TcpStream;
 use crate::transport::framing::{self, End, FrameReader, Handshake, WRONG_NODE};
 use crate::transport::stats::{Live, count};
@@ -50,21 +51,8 @@ enum DialError {
     NobodyListens,
     /// The node at this address refused us in the handshake.
     Refused(SocketAddr, Refusal),
-    /// A node of an older release has the peer's address now, and has welcomed us.
-    OlderNode,
     /// Another reason: no route, no answer, or an invalid handshake.
     Other,
-}
-
-/// What earlier attempts to connect have found.
-#[derive(Default)]
-struct DialHistory {
-    /// Where the peer was reached last.
-    reached: Option<SocketAddr>,
-    /// Where another node, of an older release, has welcomed us. Such a node ignores whom a hello
-    /// wants, and drops our real connection to it for the new one. We therefore query this address
-    /// before we dial it again.
-    older_node: Option<SocketAddr>,
 }
 
 /// The last state that was reported to the node, so that only changes are reported.
@@ -89,13 +77,13 @@ impl Dialer {
         let mut rng = self.rng.clone();
         let mut backoff = Backoff::new(limits.backoff_min, limits.backoff_max);
         let mut reported = Reported::Nothing;
-        let mut history = DialHistory::default();
+        let mut reached = None;
         let mut patience = ATTEMPT_LEAST;
         loop {
             let Target::Dial(address) = targets.borrow_and_update().clone() else { return Ok(()) };
             let attempt = tokio::select! {
                 biased;
-                attempt = self.connect(&address, &mut history) => attempt,
+                attempt = self.connect(&address, &mut reached) => attempt,
                 Ok(()) = targets.changed() => continue,
                 // The peer is known to be alive, so a new attempt is faster than waiting for the
                 // kernel to send a lost packet again.
@@ -117,7 +105,11 @@ impl Dialer {
                         instance: connection.instance,
                         address,
                     });
-                    let why = self.serve(connection, &mut targets).await;
+                    let why = tokio::select! {
+                        biased;
+                        () = self.shared.too_old.gets(&self.peer, connection.boot) => OLDER_RELEASE,
+                        why = self.serve(connection, &mut targets) => why,
+                    };
                     *self.answered.lock() = None;
                     tracing::debug!(name: "transport.lost", peer = %self.peer, why, "connection lost");
                     if *targets.borrow() == Target::Close {
@@ -130,7 +122,7 @@ impl Dialer {
                     Reported::Lost { refused: false }
                 }
                 Err(DialError::NobodyListens) => Reported::Lost { refused: true },
-                Err(DialError::Other | DialError::OlderNode) => Reported::Lost { refused: false },
+                Err(DialError::Other) => Reported::Lost { refused: false },
                 Err(DialError::Refused(at, refusal)) => {
                     // A peer that has refused this node will probably do so again.
                     backoff.exhaust();
@@ -194,10 +186,9 @@ impl Dialer {
     async fn connect(
         &self,
         address: &str,
-        history: &mut DialHistory,
+        reached: &mut Option<SocketAddr>,
     ) -> Result<Connection, DialError> {
         let limits = &self.shared.limits;
-        let DialHistory { reached, older_node } = history;
         // If the lookup times out, its late response is used for the next attempt.
         let patience = if reached.is_some() { limits.dial_max / 8 } else { limits.dial_max };
         let resolved = timeout(patience, self.shared.resolver.resolve(address)).await;
@@ -211,9 +202,6 @@ impl Dialer {
         let mut tried = 0;
         for candidate in candidates {
             tried += 1;
-            if *older_node == Some(candidate) && self.is_another_node_at(candidate).await {
-                continue;
-            }
             let stream = match timeout(limits.dial_max, TcpStream::connect(candidate)).await {
                 Ok(Ok(stream)) => stream,
                 Ok(Err(e)) => {
@@ -225,11 +213,9 @@ impl Dialer {
             match timeout(limits.handshake_max, self.handshake(stream, candidate)).await {
                 Ok(Ok(connection)) => {
                     *reached = Some(candidate);
-                    *older_node = None;
                     return Ok(connection);
                 }
                 Ok(Err(refused @ DialError::Refused(..))) => return Err(refused),
-                Ok(Err(DialError::OlderNode)) => *older_node = Some(candidate),
                 Ok(Err(_)) => {}
                 Err(_) => self.shared.reject(candidate, "handshake_timeout"),
             }
@@ -238,11 +224,6 @@ impl Dialer {
         // answer, or a late name lookup, is inconclusive.
         let is_gone = tried > 0 && refused == tried && !is_late;
         Err(if is_gone { DialError::NobodyListens } else { DialError::Other })
-    }
-
-    async fn is_another_node_at(&self, address: SocketAddr) -> bool {
-        let response = self.shared.query(address).await;
-        matches!(response, Ok(Some(response)) if response.node != self.peer)
     }
 
     async fn handshake(&self, stream: TcpStream, at: SocketAddr) -> Result<Connection, DialError> {
@@ -257,10 +238,8 @@ impl Dialer {
         let why = match reader.next_answer(&self.shared).await {
             // Another node uses this address now. Gossip will report the new address of the peer.
             Ok(Err(Refusal::WrongNode { .. })) => WRONG_NODE,
-            Ok(Ok(welcome)) if welcome.node != self.peer => {
-                self.shared.reject(at, WRONG_NODE);
-                return Err(DialError::OlderNode);
-            }
+            Ok(Ok(welcome)) if welcome.node != self.peer => WRONG_NODE,
+            Ok(Ok(welcome)) if self.shared.too_old.has(&self.peer, welcome.boot) => OLDER_RELEASE,
             Ok(Ok(welcome)) if !self.shared.joinable().allows(welcome.cluster) => "foreign_cluster",
             Ok(Ok(welcome)) => match confirm(&ours, &welcome) {
                 Ok(version) => {

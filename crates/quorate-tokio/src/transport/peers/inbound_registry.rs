@@ -96,13 +96,6 @@ impl Registry {
         entries.map(|(node, entry)| (node.clone(), entry.process.address.clone())).collect()
     }
 
-    /// Whether the very process that sent `hello` has a connection.
-    pub(crate) fn has_process_of(&self, hello: &Hello) -> bool {
-        self.entries.get(&hello.node).is_some_and(|entry| {
-            entry.process.boot == hello.boot && entry.process.instance == hello.instance
-        })
-    }
-
     /// Whether the limit of `most` connections is reached and `node` has no connection that a new
     /// one would replace.
     pub(crate) fn is_full_for(&self, node: &NodeId, most: usize) -> bool {

@@ -7,3 +7,4 @@ pub(crate) mod inbound_registry;
 pub(crate) mod joinable;
 pub(crate) mod lanes;
 pub(crate) mod query;
+pub(crate) mod too_old;

@@ -1,7 +1,6 @@
 //! Queries: short connections that only ask which node has an address, and what it reports.
 //!
-//! The queried node doesn't register such a connection, so a query disturbs nothing. Older releases
-//! respond too, but without a report.
+//! The queried node doesn't register such a connection, so a query disturbs nothing.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -27,7 +26,7 @@ pub struct QueryResponse {
     pub node: NodeId,
     /// Its cluster, which may differ from ours; [`ClusterId::NONE`] before it has joined one.
     pub cluster: ClusterId,
-    /// See [`report_with`]. It is empty while the node starts, and in older releases.
+    /// See [`report_with`]. It is empty while the node starts.
     pub report: Bytes,
 }
 

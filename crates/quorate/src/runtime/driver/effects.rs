@@ -15,7 +15,7 @@ use quorate_membership::{self as membership, Channel};
 use quorate_replication::Distrust;
 use quorate_status::Problem;
 use quorate_storage::{Journal, WriteError};
-use quorate_tokio::internal::run_on_journal;
+use quorate_tokio::internal::{refuse_as_too_old, run_on_journal};
 use quorate_tokio::{
     Perform, Resolver, SendError, StorageEnded, StorageError, StorageThread, blocking,
     encode_packet,
@@ -153,6 +153,9 @@ impl Performer {
         }
         if let NodeEvent::Member(membership::Event::ClockBehind { boot, .. }) = &event {
             self.inner.network.set_boot(*boot);
+        }
+        if let NodeEvent::OlderRelease { peer, boot } = &event {
+            refuse_as_too_old(self.inner.network.transport(), peer, *boot);
         }
         if event == NodeEvent::Member(membership::Event::LeaveSpread) {
             self.inner.stop.has_left();

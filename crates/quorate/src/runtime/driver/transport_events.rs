@@ -9,9 +9,11 @@ use quorate_core::{Clock as _, ClusterId, Instant, NodeId};
 use quorate_machine::{NodeInput, PeerMessage};
 use quorate_membership::{Channel, Packet};
 use quorate_status::Problem;
+use quorate_tokio::internal::OLDER_RELEASE;
 use quorate_tokio::internal::{Joinable, joinable_of};
 use quorate_tokio::{BootClock, MemoryPermit, TransportEvent, WithPermit, decode_packet};
 use quorate_wire::Refusal;
+use quorate_wire::TOO_OLD;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -187,6 +189,7 @@ fn wrong_setting(why: &str) -> Option<&'static str> {
             "the keyring cannot decrypt this gossip: if it is from a node of this cluster, correct \
              its keys or its cluster.name"
         }
+        OLDER_RELEASE | "client_version" => TOO_OLD,
         "tls" => "the other side uses TLS, and this node does not: set cluster.tls_ca here, too",
         "no_tls" => "the other side does not use TLS: if it is a node, set its cluster.tls_ca",
         "no_certificate" => "refused a node without a certificate: set its cluster.tls_cert",
