@@ -17,15 +17,15 @@ pub(crate) const PARTS: &[Part] = &[
     Part { name: "features", about: "Checks the code that features replace", run: features },
 ];
 
-pub(crate) fn format() -> bool {
+fn format() -> bool {
     cargo(&["fmt", "--all", "--", "--check"])
 }
 
-pub(crate) fn tidy() -> bool {
+fn tidy() -> bool {
     succeeds(&mut rules())
 }
 
-pub(crate) fn clippy() -> bool {
+fn clippy() -> bool {
     clippy_of(&["--workspace", "--all-features"])
 }
 

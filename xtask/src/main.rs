@@ -1,7 +1,7 @@
 //! Automation of the project: `cargo xtask --help`.
 
-mod aliases;
 mod bench;
+mod campaign;
 mod cargo;
 mod demo;
 mod dist;
@@ -40,6 +40,7 @@ Usage: cargo xtask <TASK> [OPTIONS]
   extended        Runs the rest of CI: other servers, Python, the previous release, and simulations
   searches        Tests the protocols and the simulators with all seeds, in an optimised build
   fuzz            Searches for bugs with new seeds, for a given time
+  campaign bugs   Checks that random runs find each seeded bug
   release-check   Runs the checks that a release needs in addition to CI
   dist            Builds the programs and the Python wheel for a release, with checksums
   publish         Uploads the crates to the registry, within its rate limit
@@ -49,9 +50,6 @@ Usage: cargo xtask <TASK> [OPTIONS]
   outside         Checks packages, documentation and examples outside of this workspace
   tidy            Checks the architecture rules
   bench           Compares the performance with other systems
-
-Aliases: `test` runs `cargo test`, `check` lints before that, and `campaign` runs `release-check`, a search for
-the seeded bugs (`campaign bugs`) and `fuzz`.
 
 `cargo xtask <TASK> --help` shows the options of a task.";
 
@@ -82,9 +80,10 @@ fn dispatch(task: &str, options: &[String]) -> ExitCode {
         "outside" => ExitCode::from(u8::from(!outside::run())),
         "tidy" => exit_code(&mut rules()),
         "bench" => bench::run(options),
-        "test" => aliases::test(options),
-        "check" => aliases::check(options),
-        "campaign" => aliases::campaign(options),
+        "campaign" if options == ["bugs"] => {
+            ExitCode::from(u8::from(!campaign::find_seeded_bugs()))
+        }
+        "campaign" => print_help(options, HELP),
         "help" | "--help" | "-h" => {
             say(HELP);
             ExitCode::SUCCESS

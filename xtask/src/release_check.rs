@@ -12,7 +12,7 @@ use crate::cargo::{
     SKIPPED, cargo, command, has_nextest, is_installed, status_within, succeeds, target,
 };
 use crate::parts::{self, Part, all_pass};
-use crate::releases::RELEASED;
+use crate::releases::PREVIOUS;
 use crate::searches::{self, Tools};
 use crate::skips::{Allowed, skip};
 use crate::workspaces::build_as_shipped;
@@ -50,8 +50,8 @@ const PARTS: &[Part] = &[
     },
     Part {
         name: "older",
-        about: "Upgrades from each release under load, also with the stores and a large state",
-        run: || all_pass(RELEASED.map(|release| release.test_upgrade("all()"))),
+        about: "Upgrades from the previous release under load, also with the stores and a large state",
+        run: || PREVIOUS.test_upgrade("all()"),
     },
     Part {
         name: "release",

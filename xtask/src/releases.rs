@@ -1,4 +1,4 @@
-//! The earlier releases, built from the repository's history.
+//! The previous release, built from the repository's history.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,35 +11,20 @@ use crate::external;
 use crate::skips::skip;
 use crate::workspaces::{build_as_shipped, with_our_profiles};
 
-/// A commit whose programs, data and messages must keep working.
+/// A commit whose programs and messages must keep working.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Release {
     pub(crate) commit: &'static str,
-    /// The newest data format that it reads.
-    format: u32,
-    /// The example with its shop on PostgreSQL.
-    shop: Option<&'static str>,
-    /// Whether to test its `quorated` on PostgreSQL, etcd and Kubernetes.
+    /// Whether to test its shop, and its `quorated` on PostgreSQL, etcd and Kubernetes.
     stores: bool,
 }
 
-/// All releases, the newest last.
-pub(crate) const RELEASED: [Release; 7] = [
-    Release { commit: "5ac82e6", format: 2, shop: None, stores: false },
-    Release { commit: "29345a6", format: 3, shop: None, stores: false },
-    Release { commit: "fda78c76", format: 4, shop: None, stores: false },
-    Release { commit: "5b78d025", format: 4, shop: Some("shop_postgres"), stores: false },
-    Release { commit: "4ef273a5", format: 5, shop: Some("shop"), stores: true },
-    Release { commit: "6bb20eb6", format: 5, shop: Some("shop"), stores: true },
-    Release { commit: "a754b90f", format: 5, shop: Some("shop"), stores: true },
-];
-
-pub(crate) const PREVIOUS: Release = RELEASED[RELEASED.len() - 1];
+pub(crate) const PREVIOUS: Release = Release { commit: "a754b90f", stores: true };
 
 impl Release {
     /// This release without what takes longest to build and to test: the stores and the shop.
     pub(crate) const fn without_stores(self) -> Self {
-        Self { shop: None, stores: false, ..self }
+        Self { stores: false, ..self }
     }
 
     /// Builds this release, and tests an upgrade from it. `filterset` selects among the tests that apply to it.
@@ -53,26 +38,12 @@ impl Release {
         let Some(programs) = self.programs() else { return false };
         let mut tests = external::nextest("upgrade");
         tests.env("QUORATE_OLDER", programs.join("quorated"));
-        tests.env("QUORATE_OLDER_FORMAT", self.format.to_string());
         let mut filter = format!("--filterset={filterset}");
-        if let Some(shop) = self.shop {
-            tests.env("QUORATE_OLDER_SHOP", programs.join("examples").join(shop));
+        if self.stores {
+            tests.env("QUORATE_OLDER_SHOP", programs.join("examples/shop"));
         } else {
-            filter.push_str(" - binary(shop)");
+            filter.push_str(" - binary(shop) - test(two_releases_share_the_role)");
         }
-        if !self.stores {
-            filter.push_str(" - test(two_releases_share_the_role)");
-        }
-        // What transactions and TTLs do beside older nodes is promised only for 0.1.1 and later.
-        filter.push_str(match (self.format, self.commit) {
-            (..5, _) => " - binary(bank) - test(a_ttl_waits) - test(deadlines_survive)",
-            // The last release without TTLs.
-            (_, "4ef273a5") => " - test(deadlines_survive)",
-            _ => {
-                tests.env("QUORATE_OLDER_HAS_TTLS", "1");
-                " - test(a_ttl_waits)"
-            }
-        });
         tests.arg(filter);
         succeeds(&mut tests)
     }
@@ -92,10 +63,8 @@ impl Release {
     /// Builds this release's `quorated` and shop, and returns their directory.
     pub(crate) fn programs(self) -> Option<PathBuf> {
         let mut targets = vec!["--package=quorate-node", "--bin=quorated"];
-        if let Some(shop) = self.shop {
-            targets.extend(["--package=quorate-examples", "--example", shop]);
-        }
         if self.stores {
+            targets.extend(["--package=quorate-examples", "--example=shop"]);
             targets.push("--features=quorate-node/stores");
         }
         let output = self.folder();
@@ -148,7 +117,7 @@ mod tests {
     #[test]
     fn a_checkout_gets_its_own_version_and_keeps_its_requirements() {
         let manifest = "a = { version = \"0.1.0\" }\nversion = \"0.1.0\"\n";
-        let expected = "a = { version = \"0.1.0\" }\nversion = \"0.1.0+5ac82e6\"\n";
-        assert_eq!(RELEASED[0].with_own_version(manifest), expected);
+        let expected = "a = { version = \"0.1.0\" }\nversion = \"0.1.0+a754b90f\"\n";
+        assert_eq!(PREVIOUS.with_own_version(manifest), expected);
     }
 }

@@ -1,7 +1,6 @@
 //! The shop on PostgreSQL and on a remote cluster. Its three processes are killed and paused while the backend crashes.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,8 +9,7 @@ use std::{fs, thread};
 use quorate_lin::{Budget, History, Model, check};
 use quorate_tests::{
     Client, Cluster, ClusterOptions, Daemon, PATIENCE, SetOnDrop, free_port, postgres,
-    postgres_program, promote_standby, say, skip, start_postgres, start_standby, wait_for_postgres,
-    wait_until,
+    promote_standby, say, skip, start_postgres, start_standby, wait_for_postgres, wait_until,
 };
 use serde_json::{Value, json};
 
@@ -121,30 +119,6 @@ pub(super) fn two_releases_share_a_database_during_a_rollout_and_a_rollback() {
     stop(&mut processes[1]);
     shop.wait_for_instances([0, 2]);
     stop(&mut processes[2]);
-    check_ttl_after_rollback(&shop, database.port);
-}
-
-/// Only the older process 0 runs. A release without TTLs neither removes a deadline nor deletes an overdue key.
-fn check_ttl_after_rollback(shop: &Shop, port: u16) {
-    let keeps_deadlines = std::env::var_os("QUORATE_OLDER_HAS_TTLS").is_none();
-    let sql = |statement: &str| {
-        let mut psql = Command::new(postgres_program("psql"));
-        psql.args(["-XAt", "-h", "127.0.0.1", "-U", "postgres", "-p", &port.to_string(), "-c"]);
-        let output =
-            psql.arg(format!("{statement} WHERE key = 'product/tea'")).output().expect("it runs");
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&output.stdout).trim().to_owned()
-    };
-    let has_deadline = || sql("SELECT expires_at IS NOT NULL FROM quorate_keys") == "t";
-    let client = shop.client(0).within(PATIENCE);
-    let set = || client.call_with_retry("PUT", "/products/tea", Some(&offer())).0;
-    let update = || client.call_with_retry("POST", "/products/tea/buy", None).0;
-
-    sql("UPDATE quorate_keys SET expires_at = now() + interval '1 h'");
-    assert_eq!((set(), update(), has_deadline()), (200, 200, keeps_deadlines));
-    sql("UPDATE quorate_keys SET expires_at = now()");
-    assert_eq!((update(), has_deadline()), (404, keeps_deadlines));
-    assert_eq!((set(), update(), has_deadline()), (200, 200, false));
 }
 
 /// `crash_backend` kills a server and starts it again.

@@ -20,8 +20,6 @@ use super::single_run::SingleRun;
 use xtask::{USAGE, say};
 
 pub(super) const NAME: &str = "product";
-/// The name that the scenario had in release `5b78d025`.
-pub(super) const OLD_NAME: &str = "deployment";
 pub(super) const ABOUT: &str = "A whole service on real nodes and clients, with rollouts, disasters and an operator.\n\
     shows that nothing is lost, commands are obeyed, the status is true, and stops cost nothing";
 

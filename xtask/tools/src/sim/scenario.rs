@@ -21,7 +21,7 @@ pub(super) enum Chosen {
 
 /// The scenario with this name.
 pub(super) fn scenario(name: &str) -> Result<Chosen, String> {
-    if name == product::NAME || name == product::OLD_NAME {
+    if name == product::NAME {
         return Ok(Chosen::Product);
     }
     let known = || {
