@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::running::{LockQueue, QueuePlace, Turn, poll_turn};
+use quorate_dist_state::running::{LockQueue, QueuePlace, Turn};
 use quorate_dist_state::{Answer, Failure, Found, LockError, TicketState};
 use tokio::time::Instant;
 
@@ -24,15 +24,9 @@ impl LockQueue for Remote {
         };
         match connection.await_turn(place, wait, deadline).await {
             CallResult::Answered(Answer::Found { found, .. }) => Ok(match found {
-                Found::Ticket(TicketState::Holds) => Turn::Holds { since: None, ttl: None },
-                Found::Changed(ttl_ms) => {
-                    Turn::Holds { since: None, ttl: Some(Duration::from_millis(ttl_ms)) }
-                }
+                Found::Ticket(TicketState::Holds) => Turn::Holds { since: None },
                 _ => Turn::NotYet,
             }),
-            CallResult::Answered(Answer::Failed(Failure::OlderRelease)) => {
-                Ok(poll_turn(self, place, wait).await)
-            }
             CallResult::Answered(Answer::Failed(failure)) => Err(LockError::Failed(failure)),
             CallResult::Answered(_) | CallResult::Late => Ok(Turn::Interrupted),
             CallResult::Unsent | CallResult::Lost | CallResult::Abandoned => {

@@ -127,9 +127,7 @@ pub use caller::transaction::{Committed, Transaction};
 pub use caller::{Commands, lock_calls};
 pub use protocol::answer::{Answer, Found, LockInfo, NotDone, TicketState};
 pub use protocol::client_messages::WAITS_MAX;
-pub use protocol::client_messages::{
-    ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall,
-};
+pub use protocol::client_messages::{ClientCall, ClientRequest, NodeMessage, WaitCall};
 pub use protocol::command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use protocol::error_kind::ErrorKind;
 pub use protocol::failure::{Failure, OtherStateMachine, UnknownOutcome};

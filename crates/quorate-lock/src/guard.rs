@@ -68,7 +68,6 @@ pub struct Keeper {
     lease: watch::Sender<Tenure>,
     released: oneshot::Sender<Result<(), Unanswered>>,
     given_up: Arc<Notify>,
-    is_shared: bool,
 }
 
 impl<S> fmt::Debug for Lock<S> {
@@ -88,13 +87,7 @@ impl<S> Lock<S> {
         let status = Arc::new(GuardStatus::default());
         status.set_until(until);
         let holding = Arc::new(Holding(Arc::clone(&status)));
-        let keeper = Keeper {
-            status,
-            lease,
-            released: release,
-            given_up: Arc::clone(&given_up),
-            is_shared: false,
-        };
+        let keeper = Keeper { status, lease, released: release, given_up: Arc::clone(&given_up) };
         let lock = Self { service, name, ticket, holding, lease: leased, released, given_up };
         (lock, keeper)
     }
@@ -242,14 +235,6 @@ impl<S: Fenced> Lock<S> {
 }
 
 impl Keeper {
-    /// Tells [`keep`] that the owner may get the same ticket again. It then sends the release only once, because a
-    /// retry could end that later acquisition.
-    #[must_use]
-    pub const fn shared(mut self) -> Self {
-        self.is_shared = true;
-        self
-    }
-
     /// Tells the holder that the lock is guaranteed to be held until `until`.
     pub fn extended(&self, until: Instant) {
         self.status.set_until(until);
@@ -358,10 +343,6 @@ pub(crate) async fn keep_until(
             keeper.lost();
             return keeper.released(Ok(()));
         }
-    }
-    if keeper.is_shared {
-        let released = service.release(&name, ticket).await;
-        return keeper.released(released);
     }
     // The service's own timeout may be as long as the wait for the lock was.
     let release = || async {

@@ -214,18 +214,6 @@ impl Connection {
         hold: Duration,
         abandon_at: Option<ConnectionState>,
     ) -> CallResult {
-        if call.version() > self.head.version {
-            let failure = match call {
-                ClientCall::Write { command, .. } if command.op.has_ttl() => {
-                    Failure::TtlBlocked { members: vec![self.node.clone()] }
-                }
-                _ => Failure::OlderRelease,
-            };
-            return CallResult::Answered(Answer::Failed(failure));
-        }
-        // In a cluster before format 4, such a node would hold the request until its deadline before it refuses.
-        let may_be_held = self.head.version < CANCEL_VERSION && is_numbered_acquire(call);
-        let deadline = if may_be_held { deadline.min(Instant::now() + HELD_MAX) } else { deadline };
         let request = |number| {
             let left = deadline.saturating_duration_since(Instant::now());
             // The node must respond a little earlier, since its response may report how far a write got.
@@ -243,9 +231,6 @@ impl Connection {
         wait: Duration,
         deadline: Instant,
     ) -> CallResult {
-        if self.head.version < CANCEL_VERSION {
-            return CallResult::Answered(Answer::Failed(Failure::OlderRelease));
-        }
         let QueuePlace { name, ticket, call } = place.clone();
         // Rounded up, so that the wait is over when the response arrives.
         let wait_ms = millis(wait).saturating_add(1);
@@ -280,8 +265,7 @@ impl Connection {
             Ok(number) => number,
             Err(ended) => return ended,
         };
-        let is_cancellable = waits && self.head.version >= CANCEL_VERSION;
-        let _cancel = is_cancellable.then(|| Cancel { connection: self, number });
+        let _cancel = waits.then(|| Cancel { connection: self, number });
         let ended = self.watch(deadline, abandon_at, answered).await;
         if let Err(CallResult::Abandoned) = ended {
             // The connection is closed without its last call. The node then ends all calls of this client.
@@ -518,20 +502,9 @@ fn payload_size(call: &ClientCall) -> usize {
     if let ClientCall::Write { command, .. } = call { command.op.bytes() } else { 0 }
 }
 
-const fn is_numbered_acquire(call: &ClientCall) -> bool {
-    let ClientCall::Write { command, .. } = call else { return false };
-    matches!(command.op, Op::Lock(LockOp::AcquireCall { .. }))
-}
-
 fn millis(duration: Duration) -> u32 {
     u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }
-
-/// The first version of the protocol with [`ClientRequest::Cancel`] and [`ClientRequest::AwaitTurn`].
-const CANCEL_VERSION: u8 = 4;
-
-/// The deadline of one attempt to take a lock at a node of an earlier version.
-const HELD_MAX: Duration = Duration::from_secs(2);
 
 /// The maximum number of pending calls, equal to the limit of a node per client.
 const SLOTS: u32 = 1_024;

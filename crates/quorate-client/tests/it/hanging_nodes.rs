@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorate::machine::{Answer, ClientMessage, NodeMessage};
+use quorate::machine::{Answer, ClientRequest, NodeMessage};
 use quorate::parts::Found;
 use quorate::state::{Revision, Written};
 use quorate_client::{Client, Failure, WriteError};
@@ -79,7 +79,7 @@ fn a8_a_read_leaves_a_node_without_a_leader() {
         let client = client.within(Duration::from_secs(50));
         let reading = tokio::spawn(async move { client.get("k").await });
         not_serving.next_call().await.expect("a read");
-        assert_eq!(not_serving.receive().await, Some(ClientMessage::Ping));
+        assert_eq!(not_serving.receive().await, Some(ClientRequest::Ping));
         not_serving.send(&NodeMessage::Pong { serves: false }).await;
         let mut working = node.welcome(CLUSTER).await;
         let (number, _) = working.next_call().await.expect("the same read");

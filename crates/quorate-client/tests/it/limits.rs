@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate::errors::{Failure, Rejection};
-use quorate::machine::{Answer, ClientCall, ClientMessage, NodeMessage, WaitCall};
+use quorate::machine::{Answer, ClientCall, ClientRequest, NodeMessage, WaitCall};
+use quorate::parts::Link as _;
 use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
 use quorate::state::{ConsistencyLevel, Expected, Op, Reply, Revision};
 use quorate_client::{ReadError, WriteError};
@@ -13,8 +14,8 @@ use crate::real_nodes::{client, node};
 use crate::scripted::connect_raw;
 use crate::within_limit;
 
-const fn ask(number: u64, call: ClientCall) -> ClientMessage {
-    ClientMessage::Ask { number, wait_ms: 60_000, call }
+const fn ask(number: u64, call: ClientCall) -> ClientRequest {
+    ClientRequest::Ask { number, wait_ms: 60_000, call }
 }
 
 #[tokio::test]

@@ -3,9 +3,10 @@
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use quorate::machine::{Answer, ClientCall, ClientMessage, ClientRequest, NodeMessage, WaitCall};
-use quorate::parts::{LockOp, LockReply, TicketState};
-use quorate::state::{LockInfo, Op, Reply};
+use quorate::machine::{ClientCall, ClientRequest, NodeMessage};
+use quorate::parts::Link as _;
+use quorate::parts::{LockOp, LockReply};
+use quorate::state::{Op, Reply};
 use quorate_client::{
     Client, Failure, FencingToken, Found, LockError, Query, ReadLevel, Rejection, Revision,
     Watched, WriteError,
@@ -14,7 +15,7 @@ use quorate_client::{
 use crate::clocks::without_stalls;
 use crate::real_nodes::{client, node};
 use crate::retries::connected_pair;
-use crate::scripted::{CLUSTER, Node, RawConnection, connect_raw, written};
+use crate::scripted::{CLUSTER, Node, RawConnection, written};
 use crate::{WAIT_MAX, within_limit};
 
 /// No lock expires or is renewed during a test. The tests in `tests/services` cover both, in simulated time.

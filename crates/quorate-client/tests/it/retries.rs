@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::errors::{Failure, UnknownOutcome};
-use quorate::machine::{Answer, ClientCall, ClientMessage, NodeMessage};
+use quorate::machine::{Answer, ClientCall, ClientRequest, NodeMessage};
 use quorate::parts::{Found, Query, ReadLevel};
 use quorate::state::{Reply, Revision};
 use quorate_client::{Client, Command, Op, ReadError, SessionId, WriteError};
@@ -106,8 +106,8 @@ fn a8_a_numbered_write_leaves_a_node_without_a_leader() {
         let (client, mut not_serving) = connected_pair(&node).await;
         let writing = tokio::spawn(async move { client.write(numbered_write()).await });
         tokio::spawn(async move {
-            while let Some(heard) = not_serving.receive::<ClientMessage>().await {
-                if heard == ClientMessage::Ping {
+            while let Some(heard) = not_serving.receive::<ClientRequest>().await {
+                if heard == ClientRequest::Ping {
                     not_serving.send(&NodeMessage::Pong { serves: false }).await;
                 }
             }

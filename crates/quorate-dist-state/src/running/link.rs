@@ -184,11 +184,11 @@ pub struct TakeLock {
 pub struct TakenLock {
     /// The ticket of the holder.
     pub ticket: FencingToken,
-    /// The number under which the lock is extended and released. 0 until every member reads format 4.
+    /// The number under which the lock is extended and released.
     pub call: u64,
     /// The lock lasts for at least `ttl` from this moment.
     pub since: Instant,
-    /// The TTL. Before format 4 it is shorter than in the call if the owner had the lock already.
+    /// The TTL. On PostgreSQL, it is shorter than in the call if the owner had the lock already.
     pub ttl: Duration,
 }
 

@@ -185,8 +185,8 @@ pub enum Found {
         /// Whether more follow.
         more: bool,
     },
-    /// The ticket with which a client holds the lock, or why it did not get the lock.
-    Lock(Result<FencingToken, LockError>),
+    /// Never sent. It keeps the later variants at the positions at which 0.1.3 decodes them.
+    Unused,
     /// A number that changes with the watched keys and locks.
     Changed(u64),
     /// Changes of watched keys; none if nothing changed in time.
@@ -195,13 +195,6 @@ pub enum Found {
         changes: Vec<Watched>,
         /// The client has seen all changes up to here.
         seen: Seen,
-    },
-    /// A call of the client has the lock.
-    LockCall {
-        /// The ticket of the holder.
-        ticket: FencingToken,
-        /// The number of the call; 0 if the cluster is older than format 4.
-        call: u64,
     },
 }
 

@@ -20,9 +20,10 @@ pub fn waits_max() -> usize {
     limit("small-waits", WAITS_MAX, 8)
 }
 
-/// A message from a client to a node, up to version 3 of the protocol. See [`ClientRequest`].
+/// A message from a client to a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ClientMessage {
+#[non_exhaustive]
+pub enum ClientRequest {
     /// A request. Each gets one response, and responses may arrive in any order.
     Ask {
         /// Identifies the response. The client chooses it, and should use each number once per connection.
@@ -34,32 +35,14 @@ pub enum ClientMessage {
     },
     /// Asks whether the node is alive and can serve requests.
     Ping,
-}
-
-/// A message from a client to a node. It extends [`ClientMessage`], whose variants have the same encoding here.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum ClientRequest {
-    /// As [`ClientMessage::Ask`].
-    Ask {
-        /// Identifies the response.
-        number: u64,
-        /// How long the client waits for the response, in milliseconds.
-        wait_ms: u32,
-        /// The request itself.
-        call: ClientCall,
-    },
-    /// As [`ClientMessage::Ping`].
-    Ping,
     /// Ends a [`ClientCall::Wait`] or an [`AwaitTurn`](Self::AwaitTurn) early. The node still responds to that
-    /// request once. Needs version 4.
+    /// request once.
     Cancel {
         /// The number of the request.
         number: u64,
     },
     /// Waits until a ticket holds its lock. The response is [`Found::Ticket`](crate::Found::Ticket), with `Waits`
-    /// in every case but `Holds`. If call 0 holds the lock, the node may instead respond with the TTL of the ticket in
-    /// milliseconds, as [`Found::Changed`](crate::Found::Changed). Needs version 4.
+    /// in every case but `Holds`.
     ///
     /// If the request is cancelled or its connection closes, the node assumes that the client is gone and releases
     /// `call` soon afterwards. A client that gets no response must therefore continue under a new call number.
@@ -80,14 +63,14 @@ pub enum ClientRequest {
 /// A message from a node to a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeMessage {
-    /// The response to [`ClientMessage::Ask`].
+    /// The response to [`ClientRequest::Ask`].
     Answer {
         /// The number of the request.
         number: u64,
         /// The outcome.
         answer: Answer,
     },
-    /// The response to [`ClientMessage::Ping`], sent at once.
+    /// The response to [`ClientRequest::Ping`], sent at once.
     Pong {
         /// Whether the node knows a leader, or lost one only a moment ago. If not, the node may be partitioned, so use
         /// another one.
@@ -124,24 +107,15 @@ pub enum ClientCall {
         /// The write's entry.
         log_id: LogId,
     },
-    /// A call that waits for other clients. Needs version 2.
+    /// A call that waits for other clients.
     Wait(WaitCall),
 }
 
 /// Calls that wait for other clients. The node that receives them responds from its own state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WaitCall {
-    /// Waits for a lock. The response is [`Found::Lock`](crate::Found::Lock).
-    Lock {
-        /// The name of the lock.
-        name: String,
-        /// The owner. The same owner gets the same ticket again.
-        owner: String,
-        /// The TTL of the lock, in milliseconds.
-        ttl_ms: u64,
-        /// How long to wait for the lock, in milliseconds.
-        wait_ms: u64,
-    },
+    /// Never sent. It keeps the later variants at the positions at which 0.1.3 decodes them.
+    Unused,
     /// Waits for a change of a key or of the holder of a lock. The response is
     /// [`Found::Changed`](crate::Found::Changed).
     Change {
@@ -157,44 +131,9 @@ pub enum WaitCall {
         /// The client has seen all changes up to here.
         seen: Seen,
     },
-    /// As [`Lock`](Self::Lock), for one of several calls of the owner. The response is
-    /// [`Found::LockCall`](crate::Found::LockCall), or an error as for `Lock`. Needs version 3.
-    LockCall {
-        /// The name of the lock.
-        name: String,
-        /// The owner.
-        owner: String,
-        /// The number of the call. Each attempt uses the next number. 0 for calls that get only a ticket.
-        call: u64,
-        /// The TTL of the lock, in milliseconds.
-        ttl_ms: u64,
-        /// How long to wait for the lock, in milliseconds.
-        wait_ms: u64,
-    },
 }
 
 impl ClientCall {
-    /// The lowest version of the protocol that has the call.
-    #[must_use]
-    pub fn version(&self) -> u8 {
-        match self {
-            Self::Write { command, .. } if command.op.has_ttl() => 5,
-            // Each format of the log that added commands added a version.
-            Self::Write { command, .. } => u8::try_from(command.op.format() - 1).unwrap_or(u8::MAX),
-            Self::Wait(WaitCall::LockCall { .. }) => 3,
-            Self::Read { query: Query::Ticket { .. } | Query::Locks { .. }, .. }
-            | Self::Wait(_) => 2,
-            Self::Read { .. } | Self::AwaitLevel { .. } | Self::WriteStatus { .. } => 1,
-        }
-    }
-
-    /// Prepares the call to be sent again, while an earlier attempt may still be in flight.
-    pub const fn next_try(&mut self) {
-        if let Self::Wait(WaitCall::LockCall { call: call @ 1.., .. }) = self {
-            *call += 1;
-        }
-    }
-
     /// Converts to a request of the node, with `level` as the default for writes. `None` if clients
     /// may not send the command.
     #[must_use]

@@ -152,13 +152,6 @@ impl<'a> Members<'a> {
         self.gossiped(id).is_some_and(|member| !member.info.protocol.reads_format(format))
     }
 
-    /// Whether a member definitely blocks the activation of the next format. Only the leader can tell that of a member
-    /// that is away, because a follower may merely be behind.
-    pub(crate) fn blocks_next_format(self) -> bool {
-        let Some(next) = formats_after(self.raft.log().format()).next() else { return false };
-        self.lacking_next_format().any(|id| self.raft.is_leading() || self.cannot_read(id, next))
-    }
-
     /// Why `id` cannot join this cluster or get a vote in it: it could not apply the log.
     pub(crate) fn cannot_join(self, id: &NodeId) -> Option<ChangeRefused> {
         // Such a node could never go beyond the entry that activated the format, or keys with a TTL.

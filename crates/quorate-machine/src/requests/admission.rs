@@ -2,7 +2,7 @@
 //! a write gets.
 
 use quorate_kv::internal::check_query;
-use quorate_kv::{Command, Failure, Limits, LockOp, Op, Query};
+use quorate_kv::{Command, Failure, Limits, Op, Query};
 use quorate_replication::ConsistencyLevel;
 
 use crate::cluster::state_machine_activation::StateMachineActivation;
@@ -33,13 +33,6 @@ pub(super) fn may_write(
     if needed > ctx.raft.log().format()
         && let Some(leader) = ctx.raft.leader().filter(|leader| *leader != ctx.raft.me())
         && ctx.members().cannot_read(leader, needed)
-    {
-        return Err(Failure::OlderRelease);
-    }
-    // The caller can use a lock command of format 3 instead, so do not hold this one until its deadline.
-    if matches!(command.op, Op::Lock(LockOp::AcquireCall { .. }))
-        && ctx.raft.log().format() == 3
-        && ctx.members().blocks_next_format()
     {
         return Err(Failure::OlderRelease);
     }

@@ -12,9 +12,9 @@ use quorate_core::{
 };
 use quorate_election::{BootstrapMessage, Message as Vote, PeerMemory, RollbackCheckMessage};
 use quorate_kv::{
-    Answer, ClientCall, ClientMessage, ClientRequest, Command, Expected, Failure, FencingToken,
-    Found, Item, KeyChange, LimitKind, LockError, NodeMessage, Op, Query, ReadLevel, Rejection,
-    Reply, Request, Revision, Seen, SessionId, Tag, UnknownOutcome, WaitCall, Watched,
+    Answer, ClientCall, ClientRequest, Command, Expected, Failure, FencingToken, Found, Item,
+    KeyChange, LimitKind, LockError, NodeMessage, Op, Query, ReadLevel, Rejection, Reply, Request,
+    Revision, Seen, SessionId, Tag, UnknownOutcome, WaitCall, Watched,
 };
 use quorate_machine::PeerMessage;
 use quorate_membership::{
@@ -85,8 +85,8 @@ fn w4_clients() {
         ClientCall::AwaitLevel { log_id: TIP, level: quorum },
         ClientCall::WriteStatus { log_id: TIP },
     ];
-    let asked = calls.map(|call| ClientMessage::Ask { number: 300, wait_ms: 5_000, call });
-    let messages: Vec<ClientMessage> = asked.into_iter().chain([ClientMessage::Ping]).collect();
+    let asked = calls.map(|call| ClientRequest::Ask { number: 300, wait_ms: 5_000, call });
+    let messages: Vec<ClientRequest> = asked.into_iter().chain([ClientRequest::Ping]).collect();
     check(
         &messages,
         "00 fb2c01 fb8813 00 00 00016b0176 00;
@@ -120,33 +120,21 @@ fn w4_clients_of_version_4() {
     );
 }
 
-/// The calls that version 2 of the client protocol adds, and their answers.
 #[test]
-fn w4_clients_of_version_2() {
-    let name = "x".to_owned();
-    let owner = "o".to_owned();
+fn w4_waits_of_clients() {
     let seen = Seen { revision: Revision(7), part: 1 };
     let calls = [
-        ClientCall::Wait(WaitCall::Lock { name, owner, ttl_ms: 300, wait_ms: 5 }),
         ClientCall::Wait(WaitCall::Change { prefix: "p".to_owned(), seen: 9 }),
         ClientCall::Wait(WaitCall::Watch { prefix: "p".into(), seen }),
     ];
-    check(&calls, "04 00 0178 016f fb2c01 05; 04 01 0170 09; 04 02 0170 07 01;");
+    check(&calls, "04 01 0170 09; 04 02 0170 07 01;");
     let change = KeyChange { revision: Revision(7), key: "k".into(), value: Some("v".into()) };
     let gap = Watched::Gap { from: Revision(1), to: Revision(2) };
-    let answers = [
-        Found::Lock(Ok(FencingToken(5))),
-        Found::Lock(Err(LockError::Held {
-            owner: "o".to_owned(),
-            expires_in: Duration::from_millis(1),
-        })),
-        Found::Lock(Err(LockError::TimedOut)),
-        Found::Changed(9),
-        Found::Watched { changes: vec![Watched::Changed(change), gap], seen },
-    ];
+    let answers =
+        [Found::Changed(9), Found::Watched { changes: vec![Watched::Changed(change), gap], seen }];
     check(
         &answers,
-        "05 00 05; 05 01 00 016f 00 fc40420f00; 05 01 01; 06 09;
+        "06 09;
          07 02 00 07 016b 010176 01 01 02 07 01;",
     );
 }

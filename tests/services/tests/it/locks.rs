@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate::Config;
 use quorate::errors::LockError;
 use quorate::parts::LockService as _;
-use quorate_core::{BootClock, Clock as _, simulate_newest_format};
+use quorate_core::{BootClock, Clock as _};
 use quorate_dist_state::running::{Link, State};
 use quorate_lock::MemoryLocks;
 use quorate_sim::{Direction, Fault};
@@ -267,58 +267,18 @@ fn a_call_ends_a_second_after_its_deadline_even_if_its_turn_cannot_be_claimed() 
     assert!((12_000..13_200).contains(&notes.time("ended")), "{notes:?}");
 }
 
-/// The cluster begins in format 3, and one member is away when the others are upgraded.
-#[test]
-fn locks_work_without_delay_before_format_4() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let began = now();
-        let lock = state.lock("x", HOUR).await?;
-        let release = async {
-            sleep(SECOND).await;
-            lock.release().await
-        };
-        let (next, released) = tokio::join!(state.lock("x", HOUR), release);
-        released?;
-        next?.release().await?;
-        // An owner keeps the TTL of its first call.
-        let owner = state.owner("job-7");
-        let id = owner.acquire_lock("x", 10 * SECOND, SECOND).await?.expect("it is free");
-        assert_eq!(owner.acquire_lock("x", 10 * SECOND, SECOND).await?, Some(id));
-        let lock = owner.lock("x", HOUR).await?;
-        assert_eq!(lock.token(), id);
-        assert!(lock.until() <= tokio::time::Instant::now() + 8 * SECOND);
-        lock.release().await?;
-        assert!(now() < began + 1_500);
-        Ok(())
-    }
-    let faults = [(3_000, crash(2, 100_000)), (3_000, crash(0, 100)), (3_000, crash(1, 100))];
-    let notes = play((1, 20), &faults, |me| async move {
-        simulate_newest_format(if now() < 3_000 { 3 } else { 4 });
-        let node = node(&me).await?;
-        at(6_000).await;
-        if me.index() == 1 {
-            assert_eq!(node.status().format, 3);
-            check(node.state()).await?;
-            check(client_of(&me, 0).await?).await?;
-            note(&me, "done");
-        }
-        Ok(())
-    });
-    notes.time("done");
-}
-
 #[test]
 fn a_remote_watch_that_nobody_polled_past_its_deadline_waits_again_for_its_node() {
     let notes = play((1, 80), &[(5_000, crash(0, 57_000))], |me| async move {
         let node = node(&me).await?;
         if me.index() == 1 {
             let client = client_of(&me, 0).await?;
-            let mut watch = client.changes("k", node.status().revision);
+            let mut watch = client.link().watch("k".into(), node.status().revision.into());
             at(8_000).await;
             assert!(timeout(SECOND, watch.next()).await.is_err(), "it is still connecting");
             at(60_000).await;
             node.state().set("k", "v").await?;
-            assert!(matches!(watch.next().await, Some(Ok(quorate::state::Watched::Changed(_)))));
+            assert!(matches!(watch.next().await?, quorate::state::Watched::Changed(_)));
             note(&me, "done");
         }
         Ok(())

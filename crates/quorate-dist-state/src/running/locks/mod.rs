@@ -32,7 +32,7 @@ use quorate_lock::Lock;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-use self::call_number::{CallNumber, new_call};
+use self::call_number::new_call;
 use self::waiter::RESPONSE_TIMEOUT_MIN;
 use super::State;
 use super::link::{Link, TakeLock, TakenLock};
@@ -62,9 +62,6 @@ impl<L: Link> State<L> {
         let state = Self { call, acquired_under, ..self.for_lock() };
         let until = Lease::new(ttl, since).until();
         let (lock, keeper) = Lock::new(state.clone(), name.clone(), ticket, until);
-        // Before format 4, all guards of a named owner are one call.
-        let is_shared = CallNumber::from_wire(call, self.owner.is_some()) == CallNumber::Shared;
-        let keeper = if is_shared { keeper.shared() } else { keeper };
         self.link.spawn(quorate_lock::keep(state, (name, ticket), ttl, keeper));
         Ok(lock)
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{BootClock, BoxFuture, Clock as _, FencingToken, Instant};
+use quorate_core::{BootClock, Clock as _, FencingToken, Instant};
 use quorate_kv::{Failure, Found, LockError, Query, ReadLevel, TicketState, is_reserved};
 use tokio::sync::oneshot;
 
@@ -47,8 +47,6 @@ pub enum Turn {
     Holds {
         /// A moment before the turn began, if the link knows a recent one.
         since: Option<Instant>,
-        /// The TTL of the ticket, if the link knows it.
-        ttl: Option<Duration>,
     },
     /// The ticket still waits, or is gone.
     NotYet,
@@ -65,23 +63,12 @@ pub enum Turn {
 ///
 /// Dropping the future gives the place in the queue back, or the lock if it was just acquired.
 pub async fn take_lock<L: LockQueue>(link: &L, call: TakeLock) -> Result<TakenLock, LockError> {
-    take_lock_for(link, call, None).await
-}
-
-/// As [`take_lock`], optionally on behalf of a remote client. If the future is dropped or the node stops, the client's
-/// place stays until `reconnected` returns, so that the client can continue at another node. Otherwise, dropping the
-/// future has the same effect as for `take_lock`.
-pub async fn take_lock_for<L: LockQueue>(
-    link: &L,
-    call: TakeLock,
-    reconnected: Option<BoxFuture<'static, ()>>,
-) -> Result<TakenLock, LockError> {
     if is_reserved(call.name.as_bytes()) {
         return Err(LockError::Reserved);
     }
     let (mut caller, result) = oneshot::channel();
     let (receipt, received) = oneshot::channel();
-    let mut waiter = Waiter::new(link, call, reconnected.is_some());
+    let mut waiter = Waiter::new(link, call);
     // A task outlives this future, so it learns the outcome of every command and can undo it.
     link.spawn(async move {
         let taken = waiter.take(&mut caller).await;
@@ -89,11 +76,6 @@ pub async fn take_lock_for<L: LockQueue>(
         let _ = caller.send(taken);
         if received.await.is_ok() {
             return waiter.hand_over().await;
-        }
-        if let Some(reconnected) = reconnected
-            && waiter.has_place()
-        {
-            reconnected.await;
         }
         waiter.clean_up().await;
     });
@@ -103,8 +85,8 @@ pub async fn take_lock_for<L: LockQueue>(
     Ok(taken)
 }
 
-/// Implements [`LockQueue::turn`] by querying the leader, for nodes that cannot report a turn: witnesses and older
-/// releases. It is cancel safe.
+/// Implements [`LockQueue::turn`] by querying the leader, for a link that cannot report a turn, such as a witness.
+/// It is cancel safe.
 pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> Turn {
     let end = BootClock.now() + wait;
     let mut seen = 0;
@@ -113,7 +95,7 @@ pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> 
         let left = end.since(BootClock.now()).max(READ_WITHIN);
         match link.read(query, ReadLevel::Linearizable, left).await {
             Ok((Found::Ticket(TicketState::Holds), _)) => {
-                return Turn::Holds { since: None, ttl: None };
+                return Turn::Holds { since: None };
             }
             Ok((Found::Ticket(TicketState::Gone), _)) => return Turn::NotYet,
             _ if BootClock.now() >= end => return Turn::NotYet,

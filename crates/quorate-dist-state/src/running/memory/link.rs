@@ -163,7 +163,7 @@ impl LockQueue for MemoryLink {
             let state = self.store.log().store.lock_image().state_of(&name, place.ticket);
             let left = end.since(BootClock.now());
             match state {
-                TicketState::Holds => return Ok(Turn::Holds { since: None, ttl: None }),
+                TicketState::Holds => return Ok(Turn::Holds { since: None }),
                 TicketState::Gone => return Ok(Turn::NotYet),
                 _ if left.is_zero() => return Ok(Turn::NotYet),
                 _ => self.store.wait_for(&reading, left).await,

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, FencingToken, millis};
-use quorate_dist_state::internal::waits_max;
-use quorate_dist_state::running::{LockQueue as _, QueuePlace, TakeLock, Turn, take_lock_for};
+use quorate_core::{BootClock, Clock as _};
+use quorate_dist_state::internal::{DEFAULT_CALL, waits_max};
+use quorate_dist_state::running::{LockQueue as _, QueuePlace, Turn};
 use quorate_dist_state::{
-    Answer, CLAIM, Failure, Found, LockError, LockOp, TicketState, UnknownOutcome, WaitCall,
+    Answer, CLAIM, Failure, Found, LockOp, TicketState, UnknownOutcome, WaitCall,
 };
 use quorate_status::Problem;
 use tokio::sync::oneshot;
@@ -75,45 +75,27 @@ impl OpenWaits {
 /// Serves [`ClientRequest::AwaitTurn`](quorate_dist_state::ClientRequest::AwaitTurn).
 pub(super) async fn await_turn(inner: Arc<Inner>, place: QueuePlace, wait: Duration) -> Answer {
     let state = Local::state(&inner);
-    // Calls have no number before format 4, or if several callers share the owner.
-    let is_numbered = place.call != NO_CALL_NUMBER;
-    let mut abandoned = Abandoned { inner: &inner, place: is_numbered.then_some(&place) };
+    let is_shared = place.call == DEFAULT_CALL;
+    let mut abandoned = Abandoned { inner: &inner, place: (!is_shared).then_some(&place) };
     let turn = state.link().turn(&place, wait).await;
     abandoned.place = None;
-    let turn = match turn {
-        Ok(Turn::Holds { ttl: Some(ttl), .. }) if !is_numbered => Found::Changed(millis(ttl)),
-        Ok(Turn::Holds { .. }) => Found::Ticket(TicketState::Holds),
-        _ => Found::Ticket(TicketState::Waits),
-    };
-    found(&inner, turn)
+    let holds = matches!(turn, Ok(Turn::Holds { .. }));
+    found(&inner, Found::Ticket(if holds { TicketState::Holds } else { TicketState::Waits }))
 }
 
 /// Serves a [`WaitCall`], and responds after `wait` at the latest.
 pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) -> Answer {
     if inner.config.cluster.witness {
-        let polled = match call {
+        return match call {
             WaitCall::Watch { prefix, seen } if wait.is_zero() => {
                 poll_leader(&inner, prefix, seen).await
             }
-            _ => None,
+            // A witness has no state to wait for, so the client moves on to a node with data.
+            _ => Answer::Failed(Failure::NoLeader),
         };
-        // A witness has no state to wait for, so the client moves on to a node with data.
-        return polled.unwrap_or(Answer::Failed(Failure::NoLeader));
     }
-    let lock = |name, owner: String, call, ttl_ms, wait_ms| {
-        let ttl = Duration::from_millis(ttl_ms);
-        let wait = wait.min(Duration::from_millis(wait_ms));
-        TakeLock { name, owner: Some(owner.into()), ttl, wait, call }
-    };
     match call {
-        WaitCall::Lock { name, owner, ttl_ms, wait_ms } => {
-            let call = lock(name, owner, NO_CALL_NUMBER, ttl_ms, wait_ms);
-            take_lock(&inner, call, |ticket, _| Found::Lock(Ok(ticket))).await
-        }
-        WaitCall::LockCall { name, owner, call, ttl_ms, wait_ms } => {
-            let call = lock(name, owner, call, ttl_ms, wait_ms);
-            take_lock(&inner, call, |ticket, call| Found::LockCall { ticket, call }).await
-        }
+        WaitCall::Unused => Answer::Failed(Failure::Unsupported("this call is unused".to_owned())),
         WaitCall::Change { prefix, seen } => match inner.changed(&prefix, seen, wait).await {
             Ok(number) => found(&inner, Found::Changed(number)),
             Err(_) => Answer::Failed(Failure::Stopping),
@@ -126,28 +108,6 @@ pub(super) async fn wait_for(inner: Arc<Inner>, call: WaitCall, wait: Duration) 
             watch.response(changes)
         }
     }
-}
-
-/// Takes a lock on behalf of a client that speaks version 2 or 3. `taken` builds the response from the ticket and
-/// the call number.
-async fn take_lock(
-    inner: &Arc<Inner>,
-    call: TakeLock,
-    taken: fn(FencingToken, u64) -> Found,
-) -> Answer {
-    let state = Local::state(inner);
-    let ttl = call.ttl;
-    let owner = call.owner.as_deref().unwrap_or_default().to_owned();
-    let reconnected = Box::pin(time_to_reconnect(inner.clone()));
-    let result = take_lock_for(state.link(), call, Some(reconnected)).await;
-    let error = match result {
-        Ok(lock) if lock.ttl >= ttl => return found(inner, taken(lock.ticket, lock.call)),
-        // Before format 4, an owner that already has the lock keeps its earlier TTL. The response cannot say so.
-        Ok(lock) => LockError::Held { owner, expires_in: lock.ttl },
-        Err(LockError::Failed(failure)) => return Answer::Failed(failure),
-        Err(error) => error,
-    };
-    found(inner, Found::Lock(Err(error)))
 }
 
 /// If a wait for a turn is dropped, releases its call once the client has had time to continue at another node.
@@ -185,9 +145,6 @@ async fn time_to_reconnect(inner: Arc<Inner>) {
 fn found(inner: &Inner, found: Found) -> Answer {
     Answer::Found { found, revision: inner.published.status().revision }
 }
-
-/// The call number on the wire of a lock call that has none.
-const NO_CALL_NUMBER: u64 = 0;
 
 /// How long a client that lost its connection may need to continue at another node.
 const RECONNECT_WITHIN: Duration = Duration::from_secs(2);

@@ -55,9 +55,7 @@ impl Embedded {
         };
         let name = Bytes::from(place.name.clone());
         match self.inner.waits.locks().turn(&name, place.ticket, until).await {
-            Some(turn) => {
-                Turn::Holds { since: turn.since, ttl: Some(Duration::from_millis(turn.ttl_ms)) }
-            }
+            Some(turn) => Turn::Holds { since: turn.since },
             None => Turn::NotYet,
         }
     }

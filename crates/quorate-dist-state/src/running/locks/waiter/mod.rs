@@ -12,10 +12,9 @@ use bytes::Bytes;
 use quorate_core::{
     BootClock, Clock as _, FencingToken, Instant, Lease, Unanswered, entropy, millis,
 };
-use quorate_kv::internal::{DEFAULT_CALL, extend_call, release_call};
+use quorate_kv::internal::{extend_call, release_call};
 use quorate_kv::{
-    CLAIM, Failure, Found, LOCK_TTL_MS_MAX, LockError, LockInfo, LockOp, LockReply, Query,
-    ReadLevel, TicketState,
+    CLAIM, Failure, Found, LockError, LockInfo, LockOp, LockReply, Query, ReadLevel, TicketState,
 };
 use quorate_lock::{refresh, repeat};
 use tokio::sync::oneshot;
@@ -35,12 +34,10 @@ pub(super) struct Waiter<L> {
     owner: Bytes,
     /// Whether the caller chose the owner, so that other calls may share the ticket.
     is_named: bool,
-    /// Whether the caller is a remote client, which may continue at another node.
-    is_remote: bool,
     ttl: Duration,
     /// The call under which this waiter currently asks for the lock.
     call: CallNumber,
-    /// Whether `call`, if it is an own number, only stands in for the shared call.
+    /// Whether `call` only stands in for the shared call.
     stands_in: bool,
     began: Instant,
     /// When the caller stops waiting for the lock.
@@ -66,23 +63,18 @@ struct Enqueued {
 }
 
 impl<L: LockQueue> Waiter<L> {
-    pub(super) fn new(
-        link: &L,
-        TakeLock { name, owner, ttl, wait, call }: TakeLock,
-        is_remote: bool,
-    ) -> Self {
+    pub(super) fn new(link: &L, TakeLock { name, owner, ttl, wait, call }: TakeLock) -> Self {
         let began = BootClock.now();
         let process = link.node_here().map_or("client", |node| node.as_str());
         let is_named = owner.is_some();
         let anonymous = || format!("{process}/{:x}", entropy());
         Self {
-            state: State::over(link.clone()).unfenced().delaying_stop(!is_remote),
-            is_remote,
+            state: State::over(link.clone()).unfenced().delaying_stop(true),
             name,
             is_named,
             owner: owner.map_or_else(anonymous, |owner| owner.to_string()).into(),
             ttl,
-            call: CallNumber::from_wire(call, is_named),
+            call: CallNumber::from_wire(call),
             stands_in: false,
             began,
             wait_until: began + wait,
@@ -102,23 +94,16 @@ impl<L: LockQueue> Waiter<L> {
             self.wait(self.wait_until, caller).await
         };
         let Err(error) = taken else { return taken };
-        if self.is_remote && (caller.is_closed() || error == LockError::Failed(Failure::Stopping)) {
-            return Err(error);
-        }
         self.release_places_except(None).await;
         if self.in_doubt || self.may_have_joined || !self.places.is_empty() {
             return Err(self.unknown());
         }
         if error == LockError::TimedOut
-            && let Some(holder) = self.holder(ReadLevel::Local).await
+            && let Some(holder) = self.holder().await
         {
             return Err(held(&holder.owner, holder.expires_in_ms));
         }
         Err(error)
-    }
-
-    pub(super) const fn has_place(&self) -> bool {
-        !self.places.is_empty()
     }
 
     /// Whether other callers may use the same ticket and call number. Then this waiter must never release them.
@@ -154,11 +139,6 @@ impl<L: LockQueue> Waiter<L> {
                 Err(error) => error,
             };
             let left = self.deadline.since(BootClock.now());
-            if self.needs_older_format(&error, left) {
-                self.call = CallNumber::from_wire(DEFAULT_CALL, self.is_named);
-                self.in_doubt = false;
-                continue;
-            }
             if !self.should_retry(&error) || left.is_zero() || caller.is_closed() {
                 return Err(error);
             }
@@ -169,10 +149,7 @@ impl<L: LockQueue> Waiter<L> {
     /// Sends one request for a place, and records its outcome in `places` and `in_doubt`.
     async fn request_place(&mut self, until: Instant) -> Result<Enqueued, LockError> {
         let sent = BootClock.now();
-        // Before format 4 a place cannot be renewed.
-        let longest =
-            if self.call.is_own() { CLAIM } else { Duration::from_millis(LOCK_TTL_MS_MAX) };
-        let wait = until.since(sent).min(longest);
+        let wait = until.since(sent).min(CLAIM);
         let state = self.state_with_deadline(self.request_deadline());
         match state.run_on_lock(self.acquire(self.call, wait)).await {
             Ok(LockReply::Acquired { ticket, holds }) => {
@@ -196,21 +173,14 @@ impl<L: LockQueue> Waiter<L> {
         }
     }
 
-    /// Whether the cluster has refused the call number because it is older than format 4, so that the waiter must do
-    /// without one. A refusal with little time `left` only means that a new format did not begin before the deadline.
-    fn needs_older_format(&self, error: &LockError, left: Duration) -> bool {
-        matches!(error, LockError::Failed(Failure::OlderRelease))
-            && self.call.is_own()
-            && self.places.is_empty()
-            && left > GRACE
-    }
-
     /// Whether a request for a place is repeated after `error`, if there is time.
     const fn should_retry(&self, error: &LockError) -> bool {
         match error {
             _ if is_final(error) => false,
             // A waiter that has a place keeps waiting during an outage.
-            LockError::Failed(_) => self.in_doubt || self.may_have_joined || self.has_place(),
+            LockError::Failed(_) => {
+                self.in_doubt || self.may_have_joined || !self.places.is_empty()
+            }
             _ => self.in_doubt,
         }
     }
@@ -222,9 +192,7 @@ impl<L: LockQueue> Waiter<L> {
         let wait_ms = millis(wait);
         match call {
             CallNumber::Own(call) => LockOp::AcquireCall { name, owner, call, ttl_ms, wait_ms },
-            CallNumber::Shared | CallNumber::Unnumbered => {
-                LockOp::Acquire { name, owner, ttl_ms, wait_ms }
-            }
+            CallNumber::Shared => LockOp::Acquire { name, owner, ttl_ms, wait_ms },
         }
     }
 
@@ -241,13 +209,13 @@ impl<L: LockQueue> Waiter<L> {
     ) -> Result<Option<TakenLock>, LockError> {
         let lease = match waits_for {
             None => Some(Lease::new(self.ttl, sent)),
+            // The shared call never waits for a turn, because a stand-in does.
+            Some(_) if self.is_shared() => None,
             Some(wait) => self.wait_for_lease(&place, Lease::new(wait, sent), until).await?,
         };
         let Some(lease) = lease else { return Ok(None) };
-        // In a cluster before format 4, the waiter has fallen back to the shared call.
-        let is_stand_in = self.stands_in && self.call.is_own();
         let claimed =
-            if is_stand_in { self.join_shared_call(place).await? } else { Some((place, lease)) };
+            if self.stands_in { self.join_shared_call(place).await? } else { Some((place, lease)) };
         let Some((place, lease)) = claimed else { return Ok(None) };
         let since = match refresh(lease, self.request_deadline(), || self.extend(&place)).await {
             Ok(Some(since)) => since,
@@ -255,8 +223,8 @@ impl<L: LockQueue> Waiter<L> {
             Err(_) if self.is_shared() => return Err(self.unknown()),
             Err(_) => return Err(LockError::TimedOut),
         };
-        let taken = TakenLock { ticket: place.ticket, call: place.call, since, ttl: lease.ttl() };
-        let is_unextended = waits_for.is_some() && !is_stand_in && lease.since() == Some(since);
+        let taken = TakenLock { ticket: place.ticket, call: place.call, since, ttl: self.ttl };
+        let is_unextended = waits_for.is_some() && !self.stands_in && lease.since() == Some(since);
         self.unextended = is_unextended.then_some(place);
         Ok(Some(taken))
     }
@@ -269,13 +237,10 @@ impl<L: LockQueue> Waiter<L> {
         until: Instant,
     ) -> Result<Option<Lease>, LockError> {
         match self.wait_for_turn(place, queued, until).await? {
-            Turn::Holds { ttl, .. } if self.is_shared() => Ok(self.shared_lease(place, ttl).await),
-            Turn::Holds { since, .. } => Ok(Some(self.unshared_lease(queued, since))),
+            Turn::Holds { since } => Ok(Some(self.lease_after_turn(queued, since))),
             Turn::NotYet => Ok(None),
             Turn::Interrupted => {
-                if self.call.is_own() {
-                    self.call = CallNumber::Own(new_call());
-                }
+                self.call = CallNumber::Own(new_call());
                 Ok(None)
             }
         }
@@ -289,7 +254,7 @@ impl<L: LockQueue> Waiter<L> {
         until: Instant,
     ) -> Result<Turn, LockError> {
         let link = self.state.link();
-        let needs_renewal = self.call.is_own() && queued.ttl() == CLAIM;
+        let needs_renewal = queued.ttl() == CLAIM;
         let end = if needs_renewal { queued.renew_at().min(until) } else { until };
         tokio::select! {
             biased;
@@ -301,35 +266,20 @@ impl<L: LockQueue> Waiter<L> {
     /// Returns when a shutdown ends this wait.
     async fn interrupted(&self) {
         let lifecycle = self.state.lifecycle();
-        // A remote client continues at another node, and a link without pools knows no later step.
-        if self.is_remote || self.state.link().pools().is_none() {
+        // A link without pools knows no later step.
+        if self.state.link().pools().is_none() {
             lifecycle.stopping().await;
         } else {
             lifecycle.steps().lock_wait_ends(self.began, lifecycle.stopping()).await;
         }
     }
 
-    /// The lease of a shared call whose turn has come. Before format 4, an owner that already has a ticket keeps the
-    /// TTL of that ticket, which may be shorter than the one that the caller asked for.
-    async fn shared_lease(
-        &self,
-        place: &QueuePlace,
-        reported_ttl: Option<Duration>,
-    ) -> Option<Lease> {
-        let ticket_ttl = match reported_ttl {
-            Some(ttl) => ttl,
-            None => self.measure_ttl(place).await?,
-        };
-        Some(Lease::unconfirmed(ticket_ttl.min(self.ttl)))
-    }
-
-    /// The lease of any other call whose turn has come. It is unconfirmed if the lock must be extended before use.
+    /// The lease of a call whose turn has come. It is unconfirmed if the lock must be extended before use.
     ///
     /// A turn gives [`CLAIM`] to every call that is still in the queue, and it came after the request was sent. If
     /// that covers the TTL, no extension is needed.
-    fn unshared_lease(&self, queued: Lease, reported_since: Option<Instant>) -> Lease {
-        let claim_covers_ttl =
-            self.call.is_own() && self.ttl <= CLAIM && BootClock.now() < queued.until();
+    fn lease_after_turn(&self, queued: Lease, reported_since: Option<Instant>) -> Lease {
+        let claim_covers_ttl = self.ttl <= CLAIM && BootClock.now() < queued.until();
         // The link derives its time from the ticket, which other calls of a named owner may have extended.
         let before_turn =
             if self.is_named { queued.since() } else { queued.since().max(reported_since) };
@@ -337,15 +287,6 @@ impl<L: LockQueue> Waiter<L> {
             Some(since) if claim_covers_ttl => Lease::new(self.ttl, since),
             _ => Lease::unconfirmed(self.ttl),
         }
-    }
-
-    /// A lower bound for the TTL of the ticket: how long the lock lasts after an extension.
-    async fn measure_ttl(&self, place: &QueuePlace) -> Option<Duration> {
-        if self.extend(place).await != Ok(true) {
-            return None;
-        }
-        let holder = self.holder(ReadLevel::Linearizable).await?;
-        (holder.ticket == place.ticket).then(|| Duration::from_millis(holder.expires_in_ms))
     }
 
     /// Runs once the caller has received the lock. Extends the lock to its TTL if that is still needed, and gives back
@@ -408,9 +349,10 @@ impl<L: LockQueue> Waiter<L> {
         extend_call(&state, &self.name, place.ticket, place.call).await
     }
 
-    async fn holder(&self, level: ReadLevel) -> Option<LockInfo> {
+    async fn holder(&self) -> Option<LockInfo> {
         let query = Query::Locks { prefix: self.name.clone().into(), after: None };
-        let found = self.state_with_deadline(self.deadline + GRACE).read(query, level).await;
+        let found =
+            self.state_with_deadline(self.deadline + GRACE).read(query, ReadLevel::Local).await;
         let Ok(Found::Locks { locks, .. }) = found else { return None };
         locks.into_iter().next().filter(|lock| lock.name == self.name)
     }

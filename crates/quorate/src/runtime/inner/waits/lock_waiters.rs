@@ -26,8 +26,6 @@ pub struct LockStats {
 /// The turn of a ticket that has waited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct GrantedTurn {
-    /// The TTL that the calls of the ticket have asked for, in milliseconds.
-    pub(crate) ttl_ms: u64,
     /// The lock lasts for [`CLAIM`] from then on, at least. `None` if only the leader can tell, and another node leads.
     pub(crate) since: Option<Instant>,
 }
@@ -46,7 +44,7 @@ impl KnownLocks {
         // Another leader may have given the turn a long time ago.
         let own = self.own_times.filter(|(_, from)| turn_at > from.0);
         let since = own.map(|(since, from)| since + Duration::from_micros(turn_at - from.0));
-        GrantedTurn { ttl_ms: place.ttl_ms, since }
+        GrantedTurn { since }
     }
 }
 
@@ -202,10 +200,7 @@ mod tests {
         // The entry of an earlier leader may have waited for a quorum since then.
         assert_eq!(leading.turn(&place(3_000_000)).since, None);
         assert_eq!(leading.turn(&place(2_000_000)).since, None);
-        assert_eq!(
-            KnownLocks::default().turn(&place(4_000_000)),
-            GrantedTurn { ttl_ms: 5, since: None }
-        );
+        assert_eq!(KnownLocks::default().turn(&place(4_000_000)), GrantedTurn { since: None });
     }
 
     #[test]
