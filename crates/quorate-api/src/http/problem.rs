@@ -376,7 +376,7 @@ impl Problem {
                 })
             }
             Failure::TtlBlocked { .. } => {
-                Self::failed(app, (503, "ttl_blocked", "a member is down or older"), detail)
+                Self::failed(app, (503, "ttl_blocked", "a member is down"), detail)
             }
             Failure::Behind => Self::failed(app, (504, "deadline", "the node is behind"), detail),
             Failure::LevelNotOffered { .. } | Failure::OlderRelease => {

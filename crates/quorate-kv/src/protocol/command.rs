@@ -192,7 +192,7 @@ pub enum Op {
         value: Bytes,
     },
     /// Sets `key` to `value`, and starts its TTL. The store refuses it before the first
-    /// [`ExpireKeys`](Self::ExpireKeys). Releases up to 0.1.1 cannot read it.
+    /// [`ExpireKeys`](Self::ExpireKeys).
     SetWithTtl {
         /// The key.
         key: Bytes,
@@ -214,7 +214,7 @@ pub enum Op {
         ttl_ms: u64,
     },
     /// Deletes those of `keys` that are overdue. Only a leader proposes it, and the first one activates keys with a
-    /// TTL. Releases up to 0.1.1 cannot read it.
+    /// TTL.
     ExpireKeys {
         /// The keys; at most [`EXPIRE_MAX`](crate::EXPIRE_MAX).
         keys: Vec<Bytes>,

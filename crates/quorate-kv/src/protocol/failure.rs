@@ -126,13 +126,13 @@ pub enum Failure {
         "the listing could not follow the concurrent changes: use a nearer node that is not a witness, or read the keys with `range` if they need not show one moment"
     )]
     ListingBehind,
-    /// A cluster's first write with a TTL needs all members up, and running a release after 0.1.1.
+    /// Only a leader of 0.1.3 responds with this: it accepts a cluster's first write with a TTL only while all members are up.
     #[error(
-        "the first key with a TTL needs all members up and newer than 0.1.1: upgrade, start or remove {}",
+        "a leader of 0.1.3 needs all members for the first key with a TTL: upgrade it, or start or remove {}",
         listed(members)
     )]
     TtlBlocked {
-        /// The members that are known to be down or older.
+        /// The members that are known to be down.
         members: Vec<NodeId>,
     },
 }

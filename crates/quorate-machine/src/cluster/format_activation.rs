@@ -8,7 +8,6 @@ use quorate_replication as replication;
 
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
-use crate::cluster::ttl_activation::why_ttl_is_blocked;
 use crate::replica::raft::RaftReplica;
 
 /// Activates the next format if this node leads and sees that all members can read it. Returns whether it did.
@@ -37,11 +36,6 @@ pub(crate) fn can_be_read(op: &Op, raft: &RaftReplica) -> bool {
 
 /// Why a held write was not proposed before its deadline.
 pub(crate) fn why_held(op: &Op, raft: &RaftReplica, peers: &Peers) -> Failure {
-    if op.has_ttl()
-        && let Some(failure) = why_ttl_is_blocked(raft, peers)
-    {
-        return failure;
-    }
     if can_be_read(op, raft) {
         let is_queued = op.state_machine_op().is_some() && !raft.state().commands().has_room();
         return if is_queued { Failure::Overloaded } else { Failure::NoLeader };

@@ -8,7 +8,7 @@ use quorate_core::internal::formats_after;
 use quorate_core::{
     Change, ChangeRefused, ClusterId, Configuration, DiskId, Member, MemberKind, NodeId, mutant,
 };
-use quorate_membership::{Info, MemberView, Membership, Protocol, State};
+use quorate_membership::{Info, MemberView, Membership, State};
 
 use crate::cluster::gossip_tags::left_to_copy;
 use crate::cluster::peers::{Peers, name_of, version_of};
@@ -126,19 +126,6 @@ impl<'a> Members<'a> {
         })
     }
 
-    /// The members that keep this node from activating keys with a TTL, because they are away or older.
-    pub(crate) fn lacking_key_ttl(self) -> impl Iterator<Item = &'a NodeId> {
-        self.configuration().ids().filter(move |id| {
-            let is_live = self.gossiped(id).is_some_and(|member| member.state.is_live());
-            !is_live || !self.reaches(id) || self.cannot_expire_keys(id)
-        })
-    }
-
-    /// Whether gossip shows that the release of `id` has no keys with a TTL.
-    pub(crate) fn cannot_expire_keys(self, id: &NodeId) -> bool {
-        self.gossiped(id).is_some_and(|member| !member.info.protocol.has(Protocol::KEY_TTL))
-    }
-
     /// The versions of the state machine that the members with data support.
     pub(crate) fn versions(self) -> impl Iterator<Item = u32> {
         let configuration = self.configuration();
@@ -154,11 +141,8 @@ impl<'a> Members<'a> {
 
     /// Why `id` cannot join this cluster or get a vote in it: it could not apply the log.
     pub(crate) fn cannot_join(self, id: &NodeId) -> Option<ChangeRefused> {
-        // Such a node could never go beyond the entry that activated the format, or keys with a TTL.
-        let has_ttls = self.raft.applier().store().key_deadlines().is_some();
-        if self.cannot_read(id, self.raft.log().format())
-            || (has_ttls && self.cannot_expire_keys(id))
-        {
+        // Such a node could never go beyond the entry that activated the format.
+        if self.cannot_read(id, self.raft.log().format()) {
             return Some(ChangeRefused::OlderRelease { id: id.clone() });
         }
         let mismatch = Requirement::of_this_node(self.raft)?.mismatch(&self.gossiped(id)?)?;

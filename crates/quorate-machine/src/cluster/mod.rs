@@ -16,7 +16,6 @@ pub(crate) mod placement;
 pub(crate) mod state_cap;
 pub(crate) mod state_machine_activation;
 pub(crate) mod state_machine_compatibility;
-pub(crate) mod ttl_activation;
 pub(crate) mod vote_transfer;
 pub(crate) mod voter_changes;
 mod voter_set;

@@ -6,7 +6,6 @@ use quorate_kv::{Command, Failure, Limits, Op, Query};
 use quorate_replication::ConsistencyLevel;
 
 use crate::cluster::state_machine_activation::StateMachineActivation;
-use crate::cluster::ttl_activation::check_releases;
 use crate::requests::context::RequestContext;
 
 /// Checks the keys of `query` against the limits.
@@ -24,9 +23,6 @@ pub(super) fn may_write(
     limits.check(&command.op).map_err(Failure::Rejected)?;
     if matches!(command.op, Op::ExpireKeys { .. }) {
         return Err(Failure::Unsupported("only the leader expires keys".to_owned()));
-    }
-    if command.op.has_ttl() {
-        check_releases(ctx.raft, ctx.peers)?;
     }
     // An older release could not read the request, and would close the connection.
     let needed = command.op.format();

@@ -7,7 +7,6 @@ use std::time::Duration;
 use quorate_core::{Change, Instant, NodeId, Outbox, Term, buggify, mutant};
 use quorate_kv::{Answer, Failure, Found, ReadLevel, Request, UnknownOutcome};
 
-use crate::cluster::ttl_activation::is_ttl_active;
 use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
 use crate::effect::Effect;
 use crate::message::{FORWARD_LANE, PeerMessage};
@@ -35,12 +34,6 @@ pub(crate) struct Waiting {
     pub(crate) client: RequestId,
     pub(crate) deadline: Instant,
     pub(crate) request: Request,
-}
-
-impl Waiting {
-    fn has_ttl(&self) -> bool {
-        matches!(&self.request, Request::Write { command, .. } if command.op.has_ttl())
-    }
 }
 
 /// A forwarded request. It is kept whole, because a read can be sent again.
@@ -250,19 +243,9 @@ impl Requests {
     }
 
     pub(super) fn forward(&mut self, to: NodeId, waiting: Waiting, ctx: &mut RequestContext<'_>) {
-        // An older release could not read the request, and would close the connection.
-        if waiting.has_ttl() && !is_ttl_active(ctx.raft) {
-            if ctx.members().gossiped(&to).is_none() {
-                return self.forwards.enqueue(waiting);
-            }
-            if ctx.members().cannot_expire_keys(&to) {
-                let failure = Failure::TtlBlocked { members: vec![to] };
-                return ctx.answer(waiting.client, Answer::Failed(failure));
-            }
-        }
         let wait = waiting.deadline.since(ctx.now);
         // The leader answers slightly before the deadline, so that the client learns which copies
-        // are missing, or that a member has an older release.
+        // are missing, or that the write waits for a format.
         let may_be_held =
             matches!(&waiting.request, Request::Write { command, .. } if command.op.format() > 2);
         let margin = if waiting.request.waits_for_copies() || may_be_held {

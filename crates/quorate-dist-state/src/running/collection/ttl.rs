@@ -31,8 +31,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// Expired keys are deleted in batches, so keys that were written together may expire in different revisions.
     /// During a huge backlog, a listing of their prefix can time out.
     ///
-    /// Writes fail as [`Rejected`](ErrorKind::Rejected) unless `ttl` is between 1 ms and ten years. The first one in a
-    /// cluster is [`Unavailable`](ErrorKind::Unavailable) until all members are up and newer than 0.1.1.
+    /// Writes fail as [`Rejected`](ErrorKind::Rejected) unless `ttl` is between 1 ms and ten years.
     ///
     /// ```no_run
     /// # use std::time::Duration;

@@ -22,7 +22,7 @@ use super::link::Link;
 /// uses keys and locks that begin with `prefix`, which must be unused. It includes
 /// [the suite for lock services](quorate_lock::check_lock_service_pair), which runs a real job.
 ///
-/// A link may refuse keys with a TTL. If it accepts them, the suite writes some, which a cluster of 0.1.1 can't read.
+/// A link may refuse keys with a TTL.
 ///
 /// The suite injects no faults, so it can't tell what a link does when a response is lost, and it sees an ignored
 /// deadline only if the store needs more than 2 ms to respond. Test those cases in the simulator.

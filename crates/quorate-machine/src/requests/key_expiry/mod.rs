@@ -17,13 +17,12 @@ mod downtime;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{ClusterTime, Instant, LogIndex, LogView as _, millis, mutant};
+use quorate_core::{ClusterTime, Entry, Instant, LogIndex, LogView as _, Payload, millis, mutant};
 use quorate_kv::internal::ttl_subject;
 use quorate_kv::{Answer, Command, Failure, Found, Op, Query};
 
 use self::batch::Batch;
 use self::downtime::DowntimeMeter;
-use crate::cluster::ttl_activation::{check_none_is_down, is_ttl_active, may_be_active_at_tip};
 use crate::effect::Effect;
 use crate::event::NodeEvent;
 use crate::replica::raft::RaftReplica;
@@ -57,17 +56,8 @@ pub(crate) struct KeyExpiry {
     peer_connected_at: Option<Instant>,
     /// The overdue keys for which reads wait.
     awaited: Batch,
-    /// Why writes are held, if any are.
-    holds_writes_for: Option<Obstacle>,
-}
-
-/// Why this node can't propose a sweep.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Obstacle {
-    /// It hasn't applied the earlier terms yet, or is giving up its leadership.
-    NotInCharge,
-    /// The sweep would activate keys with a TTL, but a member is away or older.
-    Members,
+    /// Whether writes are held until this node is in charge.
+    holds_writes: bool,
 }
 
 impl KeyExpiry {
@@ -79,7 +69,7 @@ impl KeyExpiry {
     pub(crate) fn led(&mut self, raft: &RaftReplica) {
         *self = Self {
             downtime: std::mem::take(&mut self.downtime),
-            may_inherit_deadlines: may_be_active_at_tip(raft),
+            may_inherit_deadlines: may_have_deadlines_at_tip(raft),
             ..Self::default()
         };
     }
@@ -99,11 +89,8 @@ impl KeyExpiry {
         if !self.needs_sweep_before(op, ctx) {
             return Ok(true);
         }
-        if let Some(obstacle) = obstacle(ctx) {
-            if obstacle == Obstacle::Members {
-                check_none_is_down(ctx.raft, ctx.peers)?;
-            }
-            self.holds_writes_for.get_or_insert(obstacle);
+        if !is_in_charge(ctx.raft) {
+            self.holds_writes = true;
             return Ok(false);
         }
         if self.sweep(ctx) { Ok(true) } else { Err(Failure::Overloaded) }
@@ -171,10 +158,9 @@ impl KeyExpiry {
         is_due
     }
 
-    /// Whether the held writes should be served again, because what they waited for has changed.
+    /// Whether the held writes should be served again, because this node is in charge now.
     pub(crate) fn releases_writes(&mut self, ctx: &RequestContext<'_>) -> bool {
-        let has_changed = |waited: &mut Obstacle| obstacle(ctx) != Some(*waited);
-        ctx.raft.is_leading() && self.holds_writes_for.take_if(has_changed).is_some()
+        is_in_charge(ctx.raft) && std::mem::take(&mut self.holds_writes)
     }
 
     /// When the next sweep is due.
@@ -226,14 +212,22 @@ impl KeyExpiry {
     }
 }
 
-fn obstacle(ctx: &RequestContext<'_>) -> Option<Obstacle> {
-    if !is_in_charge(ctx.raft) {
-        return Some(Obstacle::NotInCharge);
-    }
-    let is_blocked = !is_ttl_active(ctx.raft) && ctx.members().lacking_key_ttl().next().is_some();
-    is_blocked.then_some(Obstacle::Members)
+/// Whether keys may have deadlines once the whole log is applied. O(unapplied entries).
+fn may_have_deadlines_at_tip(raft: &RaftReplica) -> bool {
+    let log = raft.log();
+    let next = raft.applier().applied().index.next();
+    let awaits_snapshot = next < log.first_index();
+    raft.applier().store().key_deadlines().is_some()
+        || awaits_snapshot
+        || log.entries(next..=log.tip().index).any(expires_keys)
 }
 
+fn expires_keys(entry: &Entry) -> bool {
+    let Payload::Command(bytes) = &entry.payload else { return false };
+    matches!(quorate_wire::decode(bytes), Ok(Command { op: Op::ExpireKeys { .. }, .. }))
+}
+
+/// Whether this node may propose a sweep: it leads, has applied the earlier terms, and isn't giving up its leadership.
 fn is_in_charge(raft: &RaftReplica) -> bool {
     raft.is_leading() && has_applied_own_term(raft) && raft.has_state() && !raft.is_transferring()
 }

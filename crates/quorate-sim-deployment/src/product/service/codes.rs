@@ -33,12 +33,9 @@ impl Login {
                 continue;
             }
             let began = world.now();
-            let cluster = self.service.cluster();
-            // The first write with a TTL fails while a member is down.
-            let is_active = world.lock().codes.has_any_of(cluster);
             let result =
                 if rng().below(2) == 0 { self.issue().await } else { self.use_one().await };
-            if is_active && let Err(error) = result {
+            if let Err(error) = result {
                 judge_failure(
                     world,
                     self.service.cluster(),
