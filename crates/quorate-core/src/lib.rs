@@ -98,9 +98,6 @@ pub use sans_io::persist_barrier::{PersistBarrier, Token};
 pub use sans_io::running_clock::RunningClock;
 pub use storage::bootstrap_promise::{BootstrapBallot, BootstrapPromise, BootstrapProposal};
 pub use storage::disk::{Disk, DiskFile};
-pub use storage::format_version::newest_format;
-#[cfg(feature = "rare")]
-pub use storage::format_version::simulate_newest_format;
 pub use storage::journal_record::{
     Ballot, Durability, Identity, Record, Recovered, RolledBackEntries,
 };

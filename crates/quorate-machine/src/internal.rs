@@ -22,7 +22,7 @@ pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
 pub use crate::limit_usage::multi_master_usage;
 pub use crate::limit_usage::{is_limit_reached, is_memory_limit, limit_problem, limit_usages};
 pub use crate::memory_limit::MemoryLimit;
-pub use crate::node::startup::start_with_format;
+pub use crate::node::startup::start_loaded;
 pub use crate::node::view::{
     apply_needs_restart, copy_state, expiry_lag, freeze_log, is_applying_on_time, is_state_whole,
     limit_memory, memory_usage, other_state_cap, read_view, run_commands_in_batches,

@@ -20,7 +20,7 @@
 //!   other disk, its votes, acknowledgements and heartbeats are ignored, and it never campaigns.
 //! - **X15** With a single voter, a write is acknowledged only once a replica holds it too, as long as a replica keeps
 //!   up. Losing either disk therefore loses no acknowledged write that two disks could hold.
-//! - **X23** Format 3 is enabled only after every member of the configuration has shown that it can read it.
+//! - **X23** A leader activates a format only after every member of the configuration has shown that it can read it.
 //!
 //! # Sources
 //!

@@ -125,6 +125,7 @@ impl FaultKind {
         Some(match self {
             Self::Twin => "two processes on one simulated machine",
             Self::Reconfigure => "live configuration",
+            Self::Versions => "the code of another release",
             Self::Force => "failover in the cluster simulator",
             _ => return None,
         })

@@ -17,7 +17,9 @@ pub use crate::fault_injection::limit::shrink_limits;
 pub use crate::id::serialize_cluster_as_text;
 pub use crate::panic_message::panic_message;
 pub use crate::release::version_text;
-pub use crate::storage::format_version::{DATA_FORMATS, LARGE_STATE_FORMAT, formats_after};
+pub use crate::storage::format_version::{
+    DATA_FORMATS, LARGE_STATE_FORMAT, NEWEST_FORMAT, formats_after,
+};
 pub use crate::storage::large_state::{
     FORMAT_4_STATE_BYTES_MAX, SnapshotPiece, StateEnd, detached_state, is_detached,
     large_state_bytes, state_bytes_of,

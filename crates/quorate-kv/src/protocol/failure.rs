@@ -65,9 +65,9 @@ pub enum Failure {
     /// The state of the queried node did not reach the required revision in time.
     #[error("this node did not catch up in time: query another node, or the leader")]
     Behind,
-    /// A member runs a release that has no locks and transactions.
+    /// The cluster still has the data format of an early release, which lacks this command.
     #[error(
-        "not every member can read locks and transactions: start and upgrade, or remove, the members \
+        "this command needs a newer data format, which begins once all members are up: start or remove the members \
          that `GET /v1/status` names in `format_3_waits_for`"
     )]
     OlderRelease,

@@ -2,9 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::internal::detached_state;
-use quorate_core::{
-    ClusterTime, Configuration, LogId, RestoreError, Snapshot, mutant, newest_format,
-};
+use quorate_core::{ClusterTime, Configuration, LogId, RestoreError, Snapshot, mutant};
 use quorate_kv::{
     CallImage, Image, ImageParts, KeyDeadlines, LockImage, SessionKeysImage, StateMachineRecord,
     Store,
@@ -169,9 +167,8 @@ pub(super) struct Decoded {
 /// The parts of `snapshot`, if this release knows all of them.
 pub(super) fn decode(snapshot: &Snapshot) -> Result<Decoded, RestoreError> {
     let unreadable = |error: DecodeError| RestoreError(error.to_string());
-    // A release that only reads earlier formats treats the trailing format marker as part of the state.
     let format = snapshot.format();
-    let (image, encoded): (Image, Parts) = if format >= 3 && format <= newest_format() {
+    let (image, encoded): (Image, Parts) = if format >= 3 {
         let end = snapshot.state.len() - Snapshot::FORMAT_3.len();
         Limit::Record.decode(&snapshot.state[..end]).map_err(unreadable)?
     } else {

@@ -3,7 +3,6 @@
 
 use std::collections::VecDeque;
 
-use quorate_core::internal::formats_after;
 use quorate_core::{
     BootstrapPromise, BootstrapProposal, ClusterId, Instant, Lane, Machine as _, NodeId, Outbox,
     PersistBarrier, Record, Recovered, Rng, Token,
@@ -30,8 +29,6 @@ pub(crate) struct Bootstrapping {
     pledges: VecDeque<(Token, BootstrapPromise)>,
     /// The identity record with the cluster, until it is durable.
     joined_with: Option<Token>,
-    /// The format that all first members read according to the caller, whatever gossip shows.
-    initial_format: u32,
 }
 
 impl Bootstrapping {
@@ -39,7 +36,6 @@ impl Bootstrapping {
     /// first members are known.
     pub(crate) fn recover(
         setup: &NodeSetup,
-        initial_format: u32,
         recovered: &Recovered,
         raft: &RaftReplica,
         seed: u64,
@@ -70,7 +66,6 @@ impl Bootstrapping {
             barrier: PersistBarrier::new(Token(0)),
             pledges: VecDeque::new(),
             joined_with: None,
-            initial_format,
         };
         (this, proposal)
     }
@@ -166,8 +161,7 @@ impl Bootstrapping {
         out: &mut Outbox<Effect>,
     ) {
         self.join(now, proposal.cluster, raft, peers, out);
-        let format = self.first_format(&proposal, peers);
-        raft.bootstrap(now, proposal.configuration, format);
+        raft.bootstrap(now, proposal.configuration);
         out.push(Effect::Event(NodeEvent::Founded { cluster: proposal.cluster }));
     }
 
@@ -186,20 +180,6 @@ impl Bootstrapping {
         self.join(now, cluster, raft, peers, out);
         raft.bootstrap_at(now, snapshot, out);
         out.push(Effect::Event(NodeEvent::Founded { cluster }));
-    }
-
-    /// The newest format that all first members read. They have just accepted the proposal, so one that fails a
-    /// moment later still counts.
-    fn first_format(&self, proposal: &BootstrapProposal, peers: &Peers) -> u32 {
-        let reads = |id, format| {
-            let member = peers.membership().member(id);
-            member.is_some_and(|member| member.info.protocol.reads_format(format))
-        };
-        let all_read = |format: &u32| {
-            *format <= self.initial_format
-                || proposal.configuration.ids().all(|id| reads(id, *format))
-        };
-        formats_after(2).take_while(all_read).last().unwrap_or(2)
     }
 
     /// Records that this node belongs to `cluster`.

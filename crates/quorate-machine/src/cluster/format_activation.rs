@@ -1,8 +1,8 @@
 //! Format activation: a leader activates the next format of the log once all members can read it. Until then, it holds
-//! back the writes that need that format. See `docs/operations/deploy.md`.
+//! back the writes that need that format. A new cluster starts in the newest format, so this migrates older directories.
 
 use quorate_core::internal::formats_after;
-use quorate_core::{Instant, NodeId, mutant};
+use quorate_core::{Instant, NodeId};
 use quorate_kv::{Failure, Op};
 use quorate_replication as replication;
 
@@ -15,11 +15,7 @@ pub(crate) fn activate_next_format(now: Instant, raft: &mut RaftReplica, peers: 
     let before = raft.log().format();
     // An old leader that leaves the cluster is not in the configuration itself.
     let Some(next) = formats_after(before).next() else { return false };
-    let may_activate = || {
-        Members::new(raft, peers).lacking_next_format().next().is_none()
-            || mutant!("format-for-some")
-    };
-    if raft.is_leading() && may_activate() {
+    if raft.is_leading() && Members::new(raft, peers).lacking_next_format().next().is_none() {
         raft.replicate(now, replication::Input::BeginFormat(next));
     }
     raft.log().format() > before
@@ -31,7 +27,7 @@ pub(crate) fn can_be_read(op: &Op, raft: &RaftReplica) -> bool {
     let is_activated = raft.applier().store().state_machine().is_some();
     let awaits_state_machine = op.state_machine_op().is_some() && !is_activated;
     let is_readable = op.format() <= raft.log().format();
-    (is_readable || mutant!("locks-in-format-2")) && !awaits_state_machine
+    is_readable && !awaits_state_machine
 }
 
 /// Why a held write was not proposed before its deadline.

@@ -134,15 +134,10 @@ impl<'a> Members<'a> {
         with_data.map(move |id| self.gossiped(id).map_or(1, |member| version_of(&member)))
     }
 
-    /// Whether gossip shows that `id` cannot read `format`.
-    pub(crate) fn cannot_read(self, id: &NodeId, format: u32) -> bool {
-        self.gossiped(id).is_some_and(|member| !member.info.protocol.reads_format(format))
-    }
-
     /// Why `id` cannot join this cluster or get a vote in it: it could not apply the log.
     pub(crate) fn cannot_join(self, id: &NodeId) -> Option<ChangeRefused> {
         // Such a node could never go beyond the entry that activated the format.
-        if self.cannot_read(id, self.raft.log().format()) {
+        if !self.gossiped(id)?.info.protocol.reads_format(self.raft.log().format()) {
             return Some(ChangeRefused::OlderRelease { id: id.clone() });
         }
         let mismatch = Requirement::of_this_node(self.raft)?.mismatch(&self.gossiped(id)?)?;

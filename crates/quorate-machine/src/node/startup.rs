@@ -52,7 +52,7 @@ impl NodeMachine {
         out: &mut Outbox<Effect>,
     ) -> Result<Self, NodeError> {
         let state = LoadedState::new(setup.limits.clone(), own);
-        start_with_format(setup, state, 2, recovered, seed, now, out)
+        start_loaded(setup, state, recovered, seed, now, out)
     }
 
     /// Gives the node a wall clock, which it reads only for keys with a TTL. Without one, their TTL pauses while all nodes
@@ -84,12 +84,11 @@ impl NodeMachine {
     }
 }
 
-/// Like [`with_state_machine`](NodeMachine::with_state_machine), if all first members are known to read `initial_format`.
-/// If the recovered snapshot is detached, `state` must hold its state.
-pub fn start_with_format(
+/// Like [`with_state_machine`](NodeMachine::with_state_machine), for a recovered snapshot that may be detached. `state` must
+/// then hold its state.
+pub fn start_loaded(
     setup: NodeSetup,
     state: LoadedState,
-    initial_format: u32,
     recovered: &Recovered,
     seed: u64,
     now: Instant,
@@ -99,8 +98,7 @@ pub fn start_with_format(
     publish_state_machine(state.applier.own(), &mut tags);
     let raft = RaftReplica::recover(&setup, state, recovered, seed, now)?;
     let tags = Tags { cluster: raft.cluster().unwrap_or(ClusterId::NONE), ..tags };
-    let (bootstrapping, proposal) =
-        Bootstrapping::recover(&setup, initial_format, recovered, &raft, seed, now);
+    let (bootstrapping, proposal) = Bootstrapping::recover(&setup, recovered, &raft, seed, now);
     let rng = Rng::stream(seed, "membership");
     let boot = setup.boot;
     let instance = setup.instance;

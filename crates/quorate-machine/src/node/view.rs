@@ -122,7 +122,7 @@ impl NodeMachine {
     }
 
     /// The members that this node does not reach, or that do not report by gossip that they read the next format.
-    /// An unreachable member may come back with an older release. Empty in the newest format.
+    /// Empty in the newest format.
     pub fn lacking_next_format(&self) -> impl Iterator<Item = &NodeId> {
         self.members().lacking_next_format()
     }

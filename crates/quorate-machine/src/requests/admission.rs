@@ -24,14 +24,6 @@ pub(super) fn may_write(
     if matches!(command.op, Op::ExpireKeys { .. }) {
         return Err(Failure::Unsupported("only the leader expires keys".to_owned()));
     }
-    // An older release could not read the request, and would close the connection.
-    let needed = command.op.format();
-    if needed > ctx.raft.log().format()
-        && let Some(leader) = ctx.raft.leader().filter(|leader| *leader != ctx.raft.me())
-        && ctx.members().cannot_read(leader, needed)
-    {
-        return Err(Failure::OlderRelease);
-    }
     match command.op.state_machine_op() {
         Some(op) => activation.may_run(op, ctx.raft, ctx.peers),
         // The first command opens a session, and should fail for the same reason as later ones.

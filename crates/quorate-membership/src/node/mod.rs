@@ -174,7 +174,7 @@ impl Node {
         self.own.cluster = cluster_hash_of(tags.cluster);
         self.own.is_leaving = state == State::Left;
         let address = self.config.address.clone();
-        let protocol = Protocol::advertised();
+        let protocol = Protocol::SUPPORTED;
         let info = Arc::new(Info { incarnation, address, tags, protocol });
         let id = self.own.me.clone();
         self.view.store(self.now, Update { id, state, gone_secs: 0, accusation: None, info });

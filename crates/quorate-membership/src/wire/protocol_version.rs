@@ -1,6 +1,5 @@
 //! The packet versions and storage formats that a node supports, which it advertises for rolling upgrades.
 
-use quorate_core::newest_format;
 use serde::{Deserialize, Serialize};
 
 /// The packet versions that a process reads, and its optional features.
@@ -27,16 +26,6 @@ impl Protocol {
 
     /// The versions and features of this build.
     pub const SUPPORTED: Self = Self { min: 1, max: 1, features: Self::REQUIRED };
-
-    /// The versions and features that this node advertises.
-    pub(crate) fn advertised() -> Self {
-        let features = match newest_format() {
-            2 => 0,
-            3 => Self::FORMAT_3,
-            _ => Self::SUPPORTED.features,
-        };
-        Self { features, ..Self::SUPPORTED }
-    }
 
     /// Whether all of `features` are supported.
     #[must_use]

@@ -10,22 +10,10 @@
 //!   received the last marker, installed a snapshot, or started. Until then no write can be
 //!   acknowledged that a lease read would miss. Votes are not involved, and clocks of different
 //!   nodes are never compared.
-//!
-//! Releases that only read format 2 hold their lease by *any* committed entry of their term. If the
-//! log does not hold [`Payload::Format3`], a new leader therefore waits from the last entry that it
-//! received. If the log holds `Format3`, no older release can hold a lease:
-//!
-//! - The leader that appended `Format3` had committed an entry of its term before. So it had waited
-//!   for the end of every lease of an earlier term. If the bootstrap wrote `Format3`, there is no earlier term.
-//! - A later leader of an older release cannot have `Format3` in its log. If it had committed an
-//!   entry of its term, the log of every later leader would hold that entry, and no `Format3`
-//!   before it.
 
 use std::time::Duration;
 
-use quorate_core::{
-    Entry, Instant, LeaseTiming, LogIndex, LogView as _, Outbox, Payload, mutant, newest_format,
-};
+use quorate_core::{Entry, Instant, LeaseTiming, LogIndex, LogView as _, Outbox, Payload, mutant};
 
 use crate::config::Config;
 use crate::io::{Output, ReadId};
@@ -52,10 +40,7 @@ impl Replicator {
         if self.config.lease.is_zero() || ended || mutant!("new-leader-does-not-wait") {
             return Instant::ZERO;
         }
-        let by_marker =
-            (self.log.format() >= 3 && newest_format() >= 3) || mutant!("markers-in-format-2");
-        let since = if by_marker { self.marker_seen } else { self.tip_seen };
-        since + self.config.lease_terms().expires_after()
+        self.marker_seen + self.config.lease_terms().expires_after()
     }
 
     /// When this leader's lease expires; `None` if it holds none.
@@ -67,7 +52,7 @@ impl Replicator {
         if self.config.lease.is_zero() || commit < leading.first || given_away {
             return None;
         }
-        let appended = if newest_format() < 3 || mutant!("lease-by-any-entry") {
+        let appended = if mutant!("lease-by-any-entry") {
             leading.appended_at(self.log.time_at(commit)?)
         } else {
             leading.marked_at(commit)?

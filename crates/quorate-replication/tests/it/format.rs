@@ -1,4 +1,4 @@
-//! The start of formats 3 and 4, and the lease markers of format 3.
+//! The start of formats 3 and 4, and the lease markers.
 
 use std::time::Duration;
 
@@ -77,15 +77,10 @@ impl Pair {
 }
 
 #[test]
-fn in_format_3_a_new_leader_waits_for_lease_markers_only() {
-    for (in_format_3, waits) in [(false, 101), (true, 0)] {
-        let mut pair = Pair::new();
-        if in_format_3 {
-            pair.begin_format_3();
-        }
-        pair.write();
-        assert_eq!(pair.depose(), waits, "format 3: {in_format_3}");
-    }
+fn a_new_leader_waits_for_lease_markers_only() {
+    let mut pair = Pair::new();
+    pair.write();
+    assert_eq!(pair.depose(), 0);
 }
 
 #[test]

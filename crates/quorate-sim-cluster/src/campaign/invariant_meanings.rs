@@ -112,7 +112,6 @@ const WORDS: &[(&str, &str)] = &[
         "A node detects that its state differs from the state that a majority computed from the same log.",
     ),
     ("X21", "All snapshots up to the same log entry are equal byte for byte."),
-    ("X23", "A format begins only when every member has shown that it can read it."),
     ("boot", "A node can start from any disk content that a crash leaves behind."),
     ("panic", "The code of a node never panics."),
     ("progress", "A node never keeps itself busy forever: simulated time always advances."),

@@ -6,9 +6,7 @@ use quorate_sim_engine::{FaultKind, FaultSet, Plan, Swarm};
 use crate::campaign::scenarios::Scenario;
 use crate::campaign::workload;
 use crate::clients::operation::KvOperation;
-use crate::settings::{
-    FLIPPED_VALUES, OLDER, STATE_MACHINE, STREAMED, Settings, WITNESS, releases,
-};
+use crate::settings::{FLIPPED_VALUES, STATE_MACHINE, STREAMED, Settings, WITNESS};
 
 /// How long runs are, how many operations they have, and which faults.
 #[derive(Debug, Clone)]
@@ -166,18 +164,12 @@ impl Profile {
         let has_witness = plan.nodes > 2 && Rng::stream(seed, "witness").chance(self.witnesses);
         plan.variant = if has_witness { WITNESS } else { 0 };
         let kinds = self.swarm.draw_kinds(seed);
-        if kinds.contains(FaultKind::Versions) && Rng::stream(seed, "releases").chance(300_000) {
-            plan.variant |= OLDER;
-            plan.faults.extend(releases::draw(seed, plan.nodes, plan.calm_at));
-            plan.faults.sort_by_key(|planned| planned.at);
-        } else {
-            let mut rng = Rng::stream(seed, "variant");
-            for (bit, share) in
-                [(STREAMED, 500_000), (STATE_MACHINE, 300_000), (FLIPPED_VALUES, 500_000)]
-            {
-                if rng.chance(share) {
-                    plan.variant |= bit;
-                }
+        let mut rng = Rng::stream(seed, "variant");
+        for (bit, share) in
+            [(STREAMED, 500_000), (STATE_MACHINE, 300_000), (FLIPPED_VALUES, 500_000)]
+        {
+            if rng.chance(share) {
+                plan.variant |= bit;
             }
         }
         self.swarm.add_host_pause(&mut plan);

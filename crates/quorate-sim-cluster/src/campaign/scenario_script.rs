@@ -8,7 +8,7 @@ use quorate_sim_engine::{
 
 use crate::campaign::scenarios::ACTS;
 use crate::clients::operation::KvOperation;
-use crate::settings::{OLDER, Settings};
+use crate::settings::Settings;
 
 pub(crate) const SECOND: u64 = 1_000_000_000;
 const MILLISECOND: u64 = 1_000_000;
@@ -51,11 +51,6 @@ impl Script {
         self.plan.faults.sort_by_key(|planned| planned.at);
         self.plan.operations.sort_by_key(|planned| planned.at);
         self.plan
-    }
-
-    /// All nodes start with the older release.
-    pub(crate) const fn begin_older(&mut self) {
-        self.plan.variant |= OLDER;
     }
 
     pub(crate) const fn nodes(&self) -> u8 {

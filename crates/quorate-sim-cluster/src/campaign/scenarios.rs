@@ -131,10 +131,10 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "rolling-upgrade",
-        story: "Nodes of two older releases are upgraded one by one, under load.",
-        shows: "every operation succeeds after retries, and format 4 begins with the last upgrade",
+        story: "The nodes are restarted one by one under load, as in an upgrade.",
+        shows: "every operation succeeds after retries",
         nodes: 3,
-        kind: Kind::Scripted { write: rolling_upgrade, fits: is_plain, check: begins_formats },
+        kind: Kind::Scripted { write: rolling_upgrade, fits: is_plain, check: answers_everything },
     },
     Scenario {
         name: "zero-downtime-deploy",
@@ -279,11 +279,10 @@ fn flapping(script: &mut Script) {
 }
 
 fn rolling_upgrade(script: &mut Script) {
-    script.begin_older();
     for (n, seat) in script.seats().into_iter().enumerate() {
         let at = 5 * SECOND + n as u64 * 6 * SECOND + script.jitter();
         let down = script.rng.between(SECOND / 2, 2 * SECOND);
-        script.at(at, Fault::Release { target: Target::Seat(seat), older: false, down });
+        script.at(at, Fault::Restart { target: Target::Seat(seat), down });
     }
     let nodes = u64::from(script.nodes());
     script.calm_at((5 + 6 * nodes + 3) * SECOND);
@@ -397,12 +396,6 @@ fn mostly_answers(run: &ScenarioRun) -> Result<(), String> {
 fn answers_everything(run: &ScenarioRun) -> Result<(), String> {
     run.at_least("restarts", run.struck(FaultKind::Restart), run.nodes.into())?;
     run.answered_at_least(1_000_000)
-}
-
-fn begins_formats(run: &ScenarioRun) -> Result<(), String> {
-    answers_everything(run)?;
-    run.at_least("upgrades", run.struck(FaultKind::Versions), run.nodes.into())?;
-    run.at_least("starts of a format", run.checked("X23"), 2)
 }
 
 fn answers_soon(run: &ScenarioRun) -> Result<(), String> {

@@ -81,9 +81,6 @@ impl Checks {
                 count!(self, "R11");
                 self.eventual_acknowledged(program, id, &holders)
             }
-            NodeAction::BeganFormat { format, lacking } => {
-                self.check_new_format(seat, format, lacking, mark)
-            }
             NodeAction::Installed => {
                 self.states.installed(seat);
                 mark("snapshot installed");
@@ -250,23 +247,5 @@ impl Checks {
             return Ok(());
         }
         Err(Violation::new("F1", format!("{seat} forwarded two requests under the number {id}")))
-    }
-
-    /// X23: a format begins only when every member has shown that it can read it.
-    fn check_new_format(
-        &mut self,
-        seat: Seat,
-        format: u32,
-        lacking: Option<NodeId>,
-        mark: &mut impl FnMut(Mark),
-    ) -> Result<(), Violation> {
-        if let Some(id) = lacking {
-            let message =
-                format!("{seat} begins format {format}, which {id} may be unable to read");
-            return Err(Violation::new("X23", message));
-        }
-        count!(self, "X23");
-        mark(if format == 3 { "format 3 began" } else { "format 4 began" });
-        Ok(())
     }
 }

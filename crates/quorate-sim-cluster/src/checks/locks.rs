@@ -103,7 +103,7 @@ pub(crate) struct HeldBy {
     pub(crate) call: u64,
 }
 
-/// The call number of a client that uses the lock operations of format 3, which don't number their calls.
+/// The call number of a client that doesn't number its calls, like one over HTTP.
 pub(crate) const UNNUMBERED_CALL: u64 = 0;
 
 /// A client that relies on a lock.
@@ -154,11 +154,6 @@ impl Checks {
         }
         self.locks.holders.push(RelyingClient { by, until });
         self.check_holders(now)
-    }
-
-    /// Whether a leader has begun format 3, which has locks.
-    pub(crate) const fn has_begun_format_3(&self) -> bool {
-        self.counts[place("X23")] > 0
     }
 
     /// A client no longer relies on its lock.

@@ -77,11 +77,11 @@ pub(crate) struct Acknowledged {
 }
 
 /// The checked invariants, in the order of reports.
-pub(super) const CHECKED: [&str; 54] = [
+pub(super) const CHECKED: [&str; 53] = [
     "E1", "E2", "E3", "E4", "E5", "E6", "E7", "E8", "E9", "E10", "E11", "E12", "R1", "R2", "R3",
     "R4", "R5", "R6", "R10", "R11", "S9", "K1", "K2", "K5", "K3", "K9", "L1", "L2", "L3", "L4",
     "L7", "L10", "M1", "M2", "M3", "M4", "M5", "M6", "M7", "M8", "X1", "X4", "X5", "X6", "X8",
-    "X9", "X10", "X12", "X13", "X14", "X20", "X21", "X23", "F1",
+    "X9", "X10", "X12", "X13", "X14", "X20", "X21", "F1",
 ];
 
 /// A coverage mark: a rare situation that a step can show.
@@ -223,9 +223,8 @@ impl Checks {
         }
         self.check_leadership(seat, program, &mut mark)?;
         // A streamed snapshot is read back from the disk, so a harmed disk can spoil it.
-        let may_fail = program.is_outdated()
-            || (self.atlas.is_harmed(seat)
-                && program.machine.log().snapshot().is_some_and(is_detached));
+        let may_fail =
+            self.atlas.is_harmed(seat) && program.machine.log().snapshot().is_some_and(is_detached);
         if let Some(failure) = program.machine.failure()
             && !may_fail
         {

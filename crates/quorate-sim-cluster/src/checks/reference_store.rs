@@ -129,9 +129,6 @@ impl ReferenceStore {
         command: &Command,
         reply: &Reply,
     ) -> Result<(), Breach> {
-        if command.op.format() > self.store.format() {
-            return Err(("X23", "is in a log that nodes of an older release must read"));
-        }
         let changes = self.store.revision().0 - before.revision().0;
         if let Reply::Rejected(_) = reply {
             return if changes == 0 {

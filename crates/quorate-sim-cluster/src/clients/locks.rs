@@ -30,8 +30,6 @@ pub(crate) const TTLS_MS: [u64; 4] = [300, 1_000, 3_000, 40_000];
 pub(crate) const TTL_MS_OF_FINAL: u64 = 10_000;
 /// How long the last client of each lock waits for it: longer than the calm phase.
 const FINAL_WAIT_MS: u32 = 300_000;
-/// How often a client asks again while a member runs an older release.
-const REFUSED_MAX: u32 = 500;
 /// The longest pause before a client repeats a request.
 const PAUSE_MAX: u64 = 50 * MILLISECOND;
 /// How often a client repeats a release.
@@ -53,8 +51,8 @@ struct LockClient {
     op: KvOperation,
     name: Bytes,
     owner: Bytes,
-    /// The number of the client's try. Clients with [`UNNUMBERED_CALL`] use the operations of format 3, and have an
-    /// owner of their own. The others share two owners.
+    /// The number of the client's try. Clients with [`UNNUMBERED_CALL`] have an owner
+    /// of their own. The others share two owners.
     call: u64,
     ttl: u64,
     /// How much slower than simulated time the client's clock runs, in millionths.
@@ -218,7 +216,6 @@ impl LockClients {
         let is_final = self.first_final.is_some_and(|first| number >= first);
         let client = &mut self.clients[number];
         let before = client.step;
-        let is_refused = answer == Some(Answer::Failed(Failure::OlderRelease));
         let has_answer = matches!(answer, Some(Answer::Written { .. } | Answer::Found { .. }));
         client.step = match answer {
             Some(Answer::Written { reply: Reply::Lock(reply), at, .. }) => {
@@ -236,12 +233,6 @@ impl LockClients {
                 _ if client.is_late(cx.time()) => Step::Release,
                 _ => Step::Wait,
             },
-            Some(Answer::Failed(Failure::OlderRelease)) => {
-                cx.mark("a lock was refused because of an older release");
-                // The upgrade may end soon.
-                client.began = cx.time();
-                if client.tries < REFUSED_MAX { Step::Acquire } else { Step::Done }
-            }
             Some(Answer::Failed(Failure::Rejected(Rejection::LockLost))) => {
                 cx.mark("a lost lock refused a write");
                 checks.stops_relying(&client.held());
@@ -251,7 +242,7 @@ impl LockClients {
         };
         if is_final {
             client.step = match client.step {
-                _ if client.since.is_some() || is_refused => Step::Done,
+                _ if client.since.is_some() => Step::Done,
                 Step::Release | Step::Done => Step::Acquire,
                 step => step,
             };
@@ -334,7 +325,7 @@ impl LockClient {
         HeldBy { name: self.name.clone(), ticket: self.ticket, call: self.call }
     }
 
-    /// Whether the client uses the lock operations of format 4, which tell the calls of an owner apart.
+    /// Whether the client uses the lock operations that tell the calls of an owner apart.
     const fn numbers_calls(&self) -> bool {
         self.call != UNNUMBERED_CALL
     }
@@ -406,7 +397,7 @@ impl LockClient {
                     cx.mark("a client waited for a lock");
                     return Ok(Step::Wait);
                 }
-                // Before format 4 an older ticket may expire soon: its owner has restarted, or it was a waiter
+                // Without numbers, an older ticket may expire soon: its owner has restarted, or it was a waiter
                 // when an earlier try created it. After a slow answer the lock may end soon, too.
                 let is_new = ticket.0 == at.0 || self.numbers_calls();
                 if self.numbers_calls() && ticket.0 != at.0 {

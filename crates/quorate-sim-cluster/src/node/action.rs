@@ -85,11 +85,6 @@ pub(crate) enum NodeAction {
     /// It sent a message of the rollback check, or (`Some`) a message that its disk does not
     /// permit: X10.
     RollbackMessage(Option<String>),
-    /// As leader it began `format`; `lacking` is a member that cannot have shown that it reads the format.
-    BeganFormat {
-        format: u32,
-        lacking: Option<NodeId>,
-    },
     /// Its journal refused a record that the node itself wrote.
     JournalRefused(String),
     /// It wrote a record that its kind of node must not hold: X13.

@@ -1,10 +1,9 @@
 //! The configuration of the nodes and clients in a run, drawn from the seed. Some values are rare or tiny on purpose.
 //!
-//! The settings also hold what all nodes of a run share and faults can change: addresses, disk IDs and releases.
+//! The settings also hold what all nodes of a run share and faults can change: addresses and disk IDs.
 
 mod addresses;
 mod disk_ids;
-pub(crate) mod releases;
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -19,12 +18,9 @@ use quorate_storage::Options;
 
 use addresses::{AddressBook, PORT};
 use disk_ids::DiskIds;
-use releases::Releases;
 
 /// The bit in `Plan::variant` that makes the last node a witness, with the first members set in advance.
 pub(crate) const WITNESS: u64 = 1;
-/// The bit in `Plan::variant` that makes all nodes start with an older release.
-pub(crate) const OLDER: u64 = 2;
 /// The bit in `Plan::variant` that makes even a small state count as large, so that nodes stream it.
 pub(crate) const STREAMED: u64 = 4;
 /// The bit in `Plan::variant` that gives the program a state machine, whose commands run in batches.
@@ -57,8 +53,6 @@ pub(crate) struct Settings {
     pub(crate) disk_ids: DiskIds,
     /// Nodes that will have a corrupt state in memory after the next command.
     pub(crate) diverging: Cell<SeatSet>,
-    /// The release of each seat.
-    pub(crate) releases: Releases,
     /// Whether the calm phase also waits until the gossip views agree.
     pub(crate) waits_for_gossip: bool,
     /// How long a session lives after its last use, in milliseconds.
@@ -102,7 +96,6 @@ impl Settings {
             addresses: AddressBook::new(nodes),
             disk_ids: DiskIds::new(nodes),
             diverging: Cell::new(SeatSet::NONE),
-            releases: Releases::new(nodes.into()),
             ids,
             waits_for_gossip: rng.chance(330_000),
             session_ttl_ms: [1_000, 3_000, 60_000][rng.index(3)],

@@ -67,7 +67,7 @@ impl Cluster {
             return true;
         }
         final_checks.is_done()
-            && self.missing_lock().is_none()
+            && self.lock_clients.missing().is_none()
             && core().all(|seat| self.caught_up.contains(*seat))
             && self.has_best_leader(final_checks)
             && core().any(|seat| self.knows_progress.contains(*seat))
@@ -98,20 +98,11 @@ impl Cluster {
             let message = "the leader does not report the position of every running node";
             return Violation::new("R10", message);
         }
-        let name = self.missing_lock();
+        let name = self.lock_clients.missing();
         if name.is_some() {
             return Violation::new("L10", format!("a new client did not get the lock {name:?}"));
         }
         self.gossip_violation(final_checks)
-    }
-
-    /// L10: a lock that no client got since the faults ended. A member that is permanently down and ran
-    /// the oldest release keeps the cluster in format 2, which has no locks.
-    fn missing_lock(&self) -> Option<&bytes::Bytes> {
-        if !self.checks.has_begun_format_3() {
-            return None;
-        }
-        self.lock_clients.missing()
     }
 
     /// The violation to report when the gossip views do not agree in time.

@@ -30,7 +30,7 @@ use crate::clients::locks::{FIRST_LOCK_ID, LockClients};
 use crate::clients::operation::{Act, KINDS, KvOperation};
 use crate::node::describe;
 use crate::node::program::{FOREIGN_CLUSTER, KvRequest, NodeProgram};
-use crate::settings::{OLDER, STATE_MACHINE, STREAMED, Settings, WITNESS};
+use crate::settings::{STATE_MACHINE, STREAMED, Settings, WITNESS};
 use departures::Departures;
 use failover_times::Failovers;
 
@@ -91,9 +91,6 @@ impl Cluster {
         let mut settings = Settings::draw(plan.seed, plan.nodes, steady);
         if plan.variant & WITNESS != 0 {
             settings.seat_witness();
-        }
-        if plan.variant & OLDER != 0 {
-            settings.releases.begin_older(plan.seed);
         }
         if plan.variant & STREAMED != 0 {
             settings.stream_often();
@@ -299,9 +296,6 @@ impl World for Cluster {
         let quiet = (cx.quiet_for() >= QUIET).then(|| cx.alive());
         self.was_quiet |= quiet.is_some();
         self.checks.stepped(seat, program, quiet, |mark| cx.mark(mark))?;
-        if self.settings.releases.has_refused() {
-            cx.mark("an older release refused the data of a newer one");
-        }
         if program.leads() && self.checks.is_joint(seat) && cx.is_active(FaultKind::Partition) {
             cx.mark("a joint configuration during a partition");
         }
@@ -348,9 +342,6 @@ impl World for Cluster {
             self.change_members(*act, seat, cx);
         }
         let Some(seat) = seat else { return };
-        if let Fault::Release { older, .. } = fault {
-            self.settings.releases.install(seat, *older);
-        }
         if let Fault::Astray { .. } = fault {
             self.settings.diverging.set(self.settings.diverging.get().with(seat));
             self.checks.expect_divergence(seat);
@@ -459,8 +450,6 @@ impl World for Cluster {
         self.checks.all_stop_relying();
         self.checks.count("L10");
         self.lock_clients.calm(core, cx);
-        // A node of an older release cannot follow a leader in a later format.
-        self.settings.releases.upgrade_all();
         self.calm_core = Some(core);
         let mut final_checks =
             FinalChecks::new(Rc::clone(&self.settings), core, self.keys.iter().copied());

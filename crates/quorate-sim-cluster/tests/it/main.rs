@@ -2,7 +2,6 @@
 
 mod damage;
 mod plans;
-mod releases;
 mod rollback_check;
 mod scenarios;
 mod stalls;

@@ -133,7 +133,6 @@ fn simpler_crashes(fault: &Fault) -> Vec<Fault> {
             simpler
         }
         Fault::Cut { target, disk, down, .. } => vec![crash(target, disk, down)],
-        Fault::Release { target, down, .. } => vec![Fault::Restart { target, down }],
         _ => Vec::new(),
     }
 }
@@ -163,7 +162,6 @@ const fn time_of(fault: &mut Fault) -> Option<&mut u64> {
         | Fault::Cut { down, .. }
         | Fault::CrashAll { down, .. }
         | Fault::Restart { down, .. }
-        | Fault::Release { down, .. }
         | Fault::Move { down, .. } => Some(down),
         Fault::Skew { by, .. } | Fault::Jump { by, .. } => Some(by),
         _ => None,

@@ -155,15 +155,6 @@ pub enum Fault {
         #[serde(deserialize_with = "nanos")]
         down: u64,
     },
-    /// As [`Self::Restart`], but with the newer release, or with the `older` release.
-    #[serde(rename = "O3")]
-    Release {
-        target: Target,
-        #[serde(default, skip_serializing_if = "is_false")]
-        older: bool,
-        #[serde(deserialize_with = "nanos")]
-        down: u64,
-    },
     /// All processes crash, one every `gap`.
     #[serde(rename = "P7")]
     CrashAll {
@@ -309,7 +300,6 @@ impl Fault {
             Self::Busy { .. } => FaultKind::Busy,
             Self::Starve { .. } => FaultKind::Starve,
             Self::Restart { .. } => FaultKind::Restart,
-            Self::Release { .. } => FaultKind::Versions,
             Self::CrashAll { .. } => FaultKind::CrashAll,
             Self::Rot { .. } => FaultKind::Rot,
             Self::Misdirect { .. } => FaultKind::Misdirect,
@@ -354,7 +344,6 @@ impl Fault {
             | Self::Crash { .. }
             | Self::Cut { .. }
             | Self::Restart { .. }
-            | Self::Release { .. }
             | Self::CrashAll { .. }
             | Self::Rot { .. }
             | Self::Misdirect { .. }
@@ -380,7 +369,6 @@ impl Fault {
             | Self::Crash { target, .. }
             | Self::Cut { target, .. }
             | Self::Restart { target, .. }
-            | Self::Release { target, .. }
             | Self::Pause { target, .. }
             | Self::Busy { target, .. }
             | Self::Starve { target, .. }
@@ -428,9 +416,7 @@ impl Fault {
     pub(crate) const fn extent(&self, nodes: u8) -> u64 {
         match self {
             Self::Crash { down, .. } | Self::Cut { down, .. } | Self::Move { down, .. } => *down,
-            Self::Restart { down, .. } | Self::Release { down, .. } => {
-                down.saturating_add(STOP_LASTING)
-            }
+            Self::Restart { down, .. } => down.saturating_add(STOP_LASTING),
             Self::CrashAll { gap, down, .. } => {
                 gap.saturating_mul(nodes as u64).saturating_add(*down)
             }

@@ -172,10 +172,6 @@ impl<W: World> Sim<'_, W> {
         match fault {
             Fault::Crash { down, .. } => return self.inject_crash(seat, fault, *down, leads),
             Fault::Restart { down, .. } => return self.request_stop(seat, *down),
-            Fault::Release { down, .. } => {
-                self.context.tally.struck(FaultKind::Versions);
-                return self.request_stop(seat, *down);
-            }
             Fault::Move { down, .. } => return self.move_node(seat, fault, *down),
             // Counted when the crash point is reached.
             Fault::Cut { point, down, .. } => {

@@ -83,13 +83,6 @@ pub(crate) fn describe_fault(fault: &Fault, seat: Option<Seat>, all: SeatSet) ->
         Fault::Restart { down, .. } => {
             format!("{node} shuts down and restarts {} later", time(*down))
         }
-        Fault::Release { older, down, .. } => {
-            let release = if *older { "older" } else { "newer" };
-            format!(
-                "{node} shuts down and restarts {} later with the {release} release",
-                time(*down)
-            )
-        }
         Fault::Pause { lasting, .. } => format!("{node} is paused for {}", time(*lasting)),
         Fault::CrashAll { gap, disk, down } => {
             let order =

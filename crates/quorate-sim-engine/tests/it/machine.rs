@@ -136,7 +136,7 @@ fn a_correct_machine_passes_under_all_faults() {
     assert_eq!(hunt.runs, 150);
     // Some faults need a world that supports them: bursts, misbehaving clients, membership changes.
     // Faults that harm disks need a world that permits them.
-    let elsewhere = ["B1", "B2", "D3", "D4", "D5", "N11", "O1", "O3", "O4", "P9"];
+    let elsewhere = ["B1", "B2", "D3", "D4", "D5", "N11", "O1", "O4", "P9"];
     for kind in FaultKind::supported().filter(|kind| !elsewhere.contains(&kind.id())) {
         assert!(hunt.tally.faults.of(kind) > 0, "{} never struck", kind.id());
     }

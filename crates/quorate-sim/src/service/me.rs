@@ -83,7 +83,7 @@ impl<S> Me<S> {
         if bootstraps {
             return builder;
         }
-        builder.initial_members(ClusterId(1), members).initial_format(quorate_core::newest_format())
+        builder.initial_members(ClusterId(1), members)
     }
 
     /// A builder for a node with a name and a disk of your choice, as a pod has. With it, the processes are a pool of

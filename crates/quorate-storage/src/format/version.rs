@@ -9,15 +9,13 @@
 //! for them.
 
 use quorate_core::internal::{DATA_FORMATS, FORMAT_4_STATE_BYTES_MAX, LARGE_STATE_FORMAT};
-use quorate_core::newest_format;
 
 /// The format of a new journal.
 pub(crate) const FIRST: u32 = 2;
 
 /// Whether this release reads files of the format `version`.
 pub(crate) fn reads(version: u32) -> bool {
-    let simulates_older_release = newest_format() < 4;
-    DATA_FORMATS.contains(&version) && !(simulates_older_release && version > newest_format())
+    DATA_FORMATS.contains(&version)
 }
 
 /// The format of the files for a state of `bytes` that is encoded in `format`.

@@ -2,7 +2,7 @@
 
 use quorate_core::internal::LARGE_STATE_FORMAT;
 use quorate_core::internal::is_detached;
-use quorate_core::{LogId, Record, Snapshot, buggify, mutant, newest_format};
+use quorate_core::{LogId, Record, Snapshot, buggify, mutant};
 use serde::Serialize;
 
 use crate::error::WriteError;
@@ -89,7 +89,7 @@ impl Journal {
     }
 
     fn write_guarded(&mut self, record: &Record) -> Result<(), WriteError> {
-        self.switch_format(record)?;
+        self.raise_format(record.format())?;
         match record {
             Record::Snapshot(snapshot) => return self.write_snapshot(snapshot),
             // These records change files of their own, at once. All earlier records are synced
@@ -127,15 +127,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Begins a segment of a newer format if `record` needs it.
-    fn switch_format(&mut self, record: &Record) -> Result<(), WriteError> {
-        let needed = record.format();
-        if needed > newest_format() || mutant!("journal-keeps-format") {
-            return Ok(());
-        }
-        self.raise_format(needed)
-    }
-
+    /// Begins a segment of the format `needed`, if that is newer.
     fn raise_format(&mut self, needed: u32) -> Result<(), WriteError> {
         let before = self.format;
         if needed <= before {

@@ -21,8 +21,7 @@ async fn start(with: fn(ConfigBuilder) -> ConfigBuilder) -> Vec<Node> {
             .expect("a whole configuration");
         let builder = Node::builder(config)
             .disk(quorate_storage::SimDisk::new().attach())
-            .initial_members(ClusterId(7), Configuration::of_voters(ids.clone()))
-            .initial_format(4);
+            .initial_members(ClusterId(7), Configuration::of_voters(ids.clone()));
         nodes.push(builder.start().await.expect("it starts"));
     }
     nodes

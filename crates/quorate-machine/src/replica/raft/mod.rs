@@ -6,7 +6,7 @@ mod snapshots;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_core::internal::state_bytes_of;
+use quorate_core::internal::{NEWEST_FORMAT, state_bytes_of};
 use quorate_core::{
     Change, ClusterId, Configuration, DiskId, DiskLossRisk, Entry, Identity, Instant, Lane, LogId,
     LogIndex, LogView as _, MemberKind, NodeId, Outbox, Payload, Record, Recovered, Rng,
@@ -297,8 +297,8 @@ impl RaftReplica {
         self.consensus.wake_log(now);
     }
 
-    pub(crate) fn bootstrap(&mut self, now: Instant, configuration: Configuration, format: u32) {
-        self.consensus.bootstrap_in_format(now, configuration, format);
+    pub(crate) fn bootstrap(&mut self, now: Instant, configuration: Configuration) {
+        self.consensus.bootstrap_in_format(now, configuration, NEWEST_FORMAT);
     }
 
     pub(crate) const fn is_quiet(&self) -> bool {

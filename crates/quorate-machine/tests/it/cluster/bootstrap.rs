@@ -18,8 +18,6 @@ use crate::test_node::{DISK, TestNode, id, membership};
 struct GossipPeer {
     membership: Membership,
     address: SocketAddr,
-    /// The features that it announces. An older release has fewer.
-    features: u8,
 }
 
 impl GossipPeer {
@@ -31,8 +29,7 @@ impl GossipPeer {
         let rng = Rng::seeded(9);
         let membership =
             Membership::new(id(name), BootEpoch(1), 9, config, tags, rng, Instant::ZERO);
-        let features = gossip::Protocol::SUPPORTED.features;
-        Self { membership, address: address.parse().expect("it is an address"), features }
+        Self { membership, address: address.parse().expect("it is an address") }
     }
 
     /// Lets it and the tested node exchange packets for a second. Returns those of `a`.
@@ -45,13 +42,7 @@ impl GossipPeer {
             let seen = node.effects.len();
             node.run_until(now, false);
             for output in out.drain() {
-                if let gossip::Output::Send { mut packet, .. } = output {
-                    let me = self.address.to_string();
-                    for update in packet.updates.iter_mut().filter(|it| it.info.address == me) {
-                        let mut info = gossip::Info::clone(&update.info);
-                        info.protocol.features = self.features;
-                        update.info = info.into();
-                    }
+                if let gossip::Output::Send { packet, .. } = output {
                     node.handle(NodeInput::Packet {
                         from: self.address,
                         over: Channel::Datagram,
@@ -149,31 +140,20 @@ fn a_seed_name_may_have_one_address_of_each_family() {
 
 /// No leader exists yet, so nothing that happens to a member later can delay the format.
 #[test]
-fn x23_a_new_log_starts_in_the_newest_format_that_all_first_members_read() {
-    let three = gossip::Protocol::FORMAT_3;
-    let four = gossip::Protocol::FORMAT_4;
-    for (features_of_c, expected) in [
-        (Some(three | four), &[Payload::Format3, Payload::Format4][..]),
-        (Some(three), &[Payload::Format3]),
-        (Some(0), &[]),
-        // Gossip has not shown `c` yet.
-        (None, &[]),
-    ] {
-        let mut node = TestNode::without_cluster(3, &[A, B], &Recovered::default());
-        GossipPeer::new("b", B, ClusterId::NONE).exchange(&mut node);
-        if let Some(features) = features_of_c {
-            let c = GossipPeer::new("c", "10.0.0.3:7946", ClusterId::NONE);
-            GossipPeer { features, ..c }.exchange(&mut node);
-        }
-        node.handle(NodeInput::PeerLost { peer: id("c"), refused: true });
-        let (ballot, proposal) = accepted(1, ClusterId(7)).accepted.expect("it has a proposal");
-        node.receive("b", PeerMessage::Bootstrap(BootstrapMessage::Chosen { ballot, proposal }));
-        let log = node.node.log();
-        assert_eq!(log.commit(), LogIndex(1), "a leader without the formats may overwrite them");
-        let formats: Vec<Payload> =
-            log.entries(LogIndex(2)..=log.tip().index).map(|it| it.payload.clone()).collect();
-        assert_eq!(formats, expected, "{features_of_c:?}");
-    }
+fn a_new_log_starts_in_the_newest_format_although_a_first_member_is_away() {
+    let mut node = TestNode::without_cluster(3, &[A, B], &Recovered::default());
+    GossipPeer::new("b", B, ClusterId::NONE).exchange(&mut node);
+    let (ballot, proposal) = accepted(1, ClusterId(7)).accepted.expect("it has a proposal");
+    node.receive("b", PeerMessage::Bootstrap(BootstrapMessage::Chosen { ballot, proposal }));
+    let log = node.node.log();
+    assert_eq!(
+        log.commit(),
+        LogIndex(1),
+        "a leader of 0.1.3 without the formats may overwrite them"
+    );
+    let formats: Vec<Payload> =
+        log.entries(LogIndex(2)..=log.tip().index).map(|it| it.payload.clone()).collect();
+    assert_eq!(formats, [Payload::Format3, Payload::Format4]);
 }
 
 /// Nodes that hear of a cluster create no other. So gossip must not name a cluster that a crash

@@ -37,6 +37,16 @@ fn data_dir(snapshot: Option<Snapshot>, payloads: &[Payload]) -> Recovered {
     }
 }
 
+fn three_voters_in_format_2() -> Scene {
+    let members = ["a", "b", "c"].map(|name| (name, MemberKind::Voter));
+    Scene::start_on(&members, AutopilotConfig::default(), None, |configuration| {
+        let mut recovered = data_dir(None, &[]);
+        recovered.entries[0].id = LogId::new(0, 1);
+        recovered.entries[0].payload = Payload::Configuration(configuration);
+        recovered
+    })
+}
+
 fn start(recovered: &Recovered) -> Result<NodeMachine, NodeError> {
     let setup = TestNode::setup_without_cluster(1, &[]);
     NodeMachine::new(setup, recovered, 1, Instant::from_millis(1), &mut Outbox::new())
@@ -52,8 +62,7 @@ fn refusal(recovered: &Recovered) -> String {
 
 #[test]
 fn x23_a_format_begins_when_every_member_has_shown_that_it_reads_it() {
-    let members = ["a", "b", "c"].map(|name| (name, MemberKind::Voter));
-    let mut scene = Scene::new(&members, AutopilotConfig::default());
+    let mut scene = three_voters_in_format_2();
     scene.older = ("c", 2);
     scene.start("b", FIRST, MemberKind::Voter);
     scene.start("c", FIRST, MemberKind::Voter);
@@ -90,8 +99,7 @@ fn lock() -> Request {
 
 #[test]
 fn x23_a_lock_command_waits_for_format_3() {
-    let members = ["a", "b", "c"].map(|name| (name, MemberKind::Voter));
-    let mut scene = Scene::new(&members, AutopilotConfig::default());
+    let mut scene = three_voters_in_format_2();
     scene.older = ("c", 2);
     scene.start("b", FIRST, MemberKind::Voter);
     scene.start("c", FIRST, MemberKind::Voter);

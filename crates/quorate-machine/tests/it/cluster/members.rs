@@ -57,15 +57,26 @@ impl Scene {
         autopilot: AutopilotConfig,
         own: Option<NamedStateMachine>,
     ) -> Self {
+        Self::start_on(members, autopilot, own, |_| Recovered::default())
+    }
+
+    /// As [`with`](Self::with), on the data directory that `data_dir` returns for the configuration.
+    pub(crate) fn start_on(
+        members: &[(&str, MemberKind)],
+        autopilot: AutopilotConfig,
+        own: Option<NamedStateMachine>,
+        data_dir: impl FnOnce(Configuration) -> Recovered,
+    ) -> Self {
         let mut configuration = Configuration::of_voters(members.iter().map(|(name, _)| id(name)));
         for (name, kind) in members {
             let member = configuration.members.get_mut(&id(name)).expect("it is one of them");
             member.kind = *kind;
             member.disk = if *name == "a" { DISK } else { FIRST };
         }
+        let recovered = data_dir(configuration.clone());
         let mut setup = TestNode::setup_of(configuration);
         setup.autopilot = Some(autopilot);
-        let mut node = TestNode::start_with(setup, own, &Recovered::default());
+        let mut node = TestNode::start_with(setup, own, &recovered);
         node.sync();
         Self {
             node,

@@ -9,10 +9,10 @@ use quorate_core::{
 };
 use quorate_election::{BootstrapConfig, PeerMemory};
 use quorate_kv::Answer;
+use quorate_machine::NodeSetup;
 use quorate_machine::internal::{
-    LoadedState, run_commands_in_batches, start_with_format, stream_large_states,
+    LoadedState, run_commands_in_batches, start_loaded, stream_large_states,
 };
-use quorate_machine::{NodeError, NodeSetup};
 use quorate_membership::Tags;
 use quorate_offline::internal::{LoadError, load_state};
 use quorate_sim_engine::{Boot, BootRefused, Effects, Seat};
@@ -34,14 +34,11 @@ impl NodeProgram {
         settings: Rc<Settings>,
         out: &mut Effects<Answer>,
     ) -> Result<(Self, Recovered), BootRefused> {
-        let releases = &settings.releases;
-        releases.start(boot.seat);
-        let _release = releases.simulate(boot.seat);
         let next = DiskId(Rng::stream(boot.seed, "next disk").next_u64().max(1));
         let disk = boot.disk.attach();
         let options = detach_above(settings.journal.clone(), large_state_bytes());
-        let (mut journal, mut recovered) = Journal::open_or_put_aside(disk, options, next)
-            .map_err(|error| refusal(error, &settings, boot.seat))?;
+        let (mut journal, mut recovered) =
+            Journal::open_or_put_aside(disk, options, next).map_err(refusal)?;
         let put_aside = journal.opened().put_aside.as_ref().map(|aside| aside.why.clone());
         let me = settings.ids[boot.seat.index()].clone();
         let known = recovered.identity.take();
@@ -81,15 +78,8 @@ impl NodeProgram {
         };
         let mut outbox = Outbox::new();
         let state = initial_state(&mut journal, &settings, boot.seat)?;
-        let mut machine =
-            start_with_format(setup, state, 2, &recovered, boot.seed, boot.now, &mut outbox)
-                .map_err(|error| match &error {
-                    // The older release received a snapshot of a later format and stopped for that reason.
-                    NodeError::Snapshot(why) if settings.releases.is_older(boot.seat) => {
-                        settings.releases.refuse(boot.seat, why)
-                    }
-                    _ => BootRefused::Never(error.to_string()),
-                })?;
+        let mut machine = start_loaded(setup, state, &recovered, boot.seed, boot.now, &mut outbox)
+            .map_err(|error| BootRefused::Never(error.to_string()))?;
         stream_large_states(&mut machine);
         run_commands_in_batches(&mut machine);
         let found = known.map(|_| PeerMemory::of_disk(&recovered.ballot, machine.log()));
@@ -143,7 +133,7 @@ fn initial_state(
     if has_data && let Some(detached) = journal.opened().detached.clone() {
         load_state(disk_of(journal), &detached, &mut state, |_, _, _| {}).map_err(|error| {
             match error {
-                LoadError::Disk(error) => refusal(error, settings, seat),
+                LoadError::Disk(error) => refusal(error),
                 LoadError::State(why) => BootRefused::Never(why.error.to_string()),
             }
         })?;
@@ -151,12 +141,9 @@ fn initial_state(
     Ok(state)
 }
 
-fn refusal(error: OpenError, settings: &Settings, seat: Seat) -> BootRefused {
+fn refusal(error: OpenError) -> BootRefused {
     match error {
         OpenError::Full { .. } | OpenError::Disk { .. } => BootRefused::Later(format!("{error:?}")),
-        OpenError::UnknownFormat { .. } if settings.releases.is_older(seat) => {
-            settings.releases.refuse(seat, &error)
-        }
         error => BootRefused::Damaged(error.to_string()),
     }
 }

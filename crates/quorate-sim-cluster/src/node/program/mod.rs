@@ -36,7 +36,6 @@ use crate::node::inspect::{
 use crate::node::local_reader::LocalReader;
 use crate::node::reads::{ReadId, Reads};
 use crate::settings::Settings;
-use crate::settings::releases::can_decode;
 
 /// The short cluster id in datagrams of another cluster. The real id equals it with a chance of
 /// 2^-32.
@@ -128,10 +127,8 @@ impl NodeProgram {
         for effect in outbox.drain() {
             match effect {
                 NodeEffect::Persist { token, record, .. } => {
-                    match &record {
-                        Record::Ballot(ballot) => self.check_vote(ballot),
-                        Record::Entries(entries) => self.begin_formats(entries),
-                        _ => {}
+                    if let Record::Ballot(ballot) = &record {
+                        self.check_vote(ballot);
                     }
                     self.disk_busy_since.get_or_insert(self.ran_until);
                     self.last_token = token;
@@ -282,7 +279,7 @@ impl NodeProgram {
 
     /// Whether the real driver would stop the node, because its state is damaged or could not be loaded.
     fn must_exit(&self) -> bool {
-        self.machine.must_restart() || (self.machine.failure().is_some() && !self.is_outdated())
+        self.machine.must_restart() || self.machine.failure().is_some()
     }
 
     /// A program with a state machine counts the writes that its clients send.
@@ -304,7 +301,7 @@ impl NodeProgram {
     /// A request that has no answer although its deadline has passed.
     pub(crate) fn overdue(&self) -> Option<u64> {
         let &(deadline, id) = self.open.first()?;
-        (deadline < self.now && !self.is_outdated()).then_some(id)
+        (deadline < self.now).then_some(id)
     }
 
     /// The term in which its log leads.
@@ -374,40 +371,12 @@ impl NodeProgram {
         }
     }
 
-    /// A leader or a bootstrap may begin a format only when all members have shown that they read it.
-    fn begin_formats(&mut self, entries: &[Entry]) {
-        for entry in entries {
-            let Some(format) = entry.payload.begins_format() else { continue };
-            let is_bootstrap = entry.id.term == Term::ZERO;
-            if !is_bootstrap && self.leads_term() != Some(entry.id.term) {
-                continue;
-            }
-            let members = self.machine.log().configuration_at(entry.id.index);
-            let has_read = |id: &&NodeId| {
-                let seat = self.settings.seat(id);
-                seat.is_some_and(|seat| self.settings.releases.has_read(seat, format))
-            };
-            let lacking =
-                members.and_then(|members| members.ids().find(|id| !has_read(id))).cloned();
-            // Every node writes the entries of the bootstrap, so they don't count as a change of the format.
-            if !is_bootstrap || lacking.is_some() {
-                self.actions.push(NodeAction::BeganFormat { format, lacking });
-            }
-        }
-    }
-
     /// Whether it would serve a lease read now, in its loop or on a caller's thread.
     pub(crate) fn holds_lease(&self) -> bool {
-        let _release = self.settings.releases.simulate(self.seat);
         let Some(until) = self.machine.replicator().lease_until() else { return false };
         let read =
             || read_view(&self.machine)?.read(&Query::Revision, ReadLevel::Lease, || self.now);
         self.now < until || read().is_some()
-    }
-
-    /// Whether it runs an older release and has stopped because of a snapshot of a later format.
-    pub(crate) fn is_outdated(&self) -> bool {
-        self.machine.failure().is_some() && self.settings.releases.is_older(self.seat)
     }
 
     /// Translates an input of the simulator into one of the node; `None` if there is nothing to pass on.
@@ -421,9 +390,7 @@ impl NodeProgram {
             Input::Message { from, bytes } => {
                 self.heard[from.index()] = self.ran_until;
                 // As in every driver, an unreadable message closes the stream.
-                let message =
-                    read_message(bytes, self.cluster).filter(|(_, message)| can_decode(message));
-                let Some((disk, message)) = message else {
+                let Some((disk, message)) = read_message(bytes, self.cluster) else {
                     out.hang_up(from);
                     return None;
                 };
@@ -577,12 +544,6 @@ impl NodeProgram {
         Ok(())
     }
 
-    /// The process ends, and an operator installs the newer release.
-    fn upgrade(&self) -> Halt {
-        self.settings.releases.install(self.seat, false);
-        Halt("its release cannot read a snapshot of the newer one".to_owned())
-    }
-
     fn halt(&mut self, error: &WriteError) -> Halt {
         if let WriteError::Misplaced { .. }
         | WriteError::TooLarge { .. }
@@ -609,10 +570,6 @@ impl Program for NodeProgram {
 
     fn input(&mut self, now: Instant, input: Input<'_, KvRequest>, out: &mut Effects<Answer>) {
         self.begin_step(now);
-        if self.is_outdated() {
-            return;
-        }
-        let _release = self.settings.releases.simulate(self.seat);
         let Some(input) = self.node_input(now, input, out) else { return };
         let refused_before = self.foreign_datagrams_before(&input);
         self.track_received(&input);
@@ -636,26 +593,17 @@ impl Program for NodeProgram {
 
     fn wake(&mut self, now: Instant, out: &mut Effects<Answer>) {
         self.begin_step(now);
-        if self.is_outdated() {
-            return;
-        }
-        let _release = self.settings.releases.simulate(self.seat);
         self.reads.is_relayed = false;
         self.act(|machine, outbox| machine.wake(now, outbox));
         self.finish_step(now, out);
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let deadline = self.machine.deadline().into_iter().chain(self.background.deadline()).min();
-        if self.is_outdated() { None } else { deadline }
+        self.machine.deadline().into_iter().chain(self.background.deadline()).min()
     }
 
     fn write(&mut self) -> Result<(), Halt> {
         self.has_turned = false;
-        let _release = self.settings.releases.simulate(self.seat);
-        if self.is_outdated() && self.rng.chance(500_000) {
-            return Err(self.upgrade());
-        }
         if self.must_exit() {
             return Err(Halt("it must load its state again".to_owned()));
         }
@@ -671,7 +619,6 @@ impl Program for NodeProgram {
 
     fn sync(&mut self) -> Result<(), Halt> {
         self.has_turned = false;
-        let _release = self.settings.releases.simulate(self.seat);
         // The storage thread settles the journal when no record has arrived for a while.
         let settles = self.queue.is_empty() && self.rng.chance(60_000);
         let result = match self.journal.sync() {
@@ -691,9 +638,6 @@ impl Program for NodeProgram {
         }
         self.synced = self.written;
         self.actions.append(&mut self.unsynced);
-        if self.is_outdated() {
-            return Err(self.upgrade());
-        }
         if self.needs_new_disk_id {
             return Err(Halt("its disk is another one now, as it cannot rely on it".to_owned()));
         }

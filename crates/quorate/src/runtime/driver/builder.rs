@@ -30,7 +30,6 @@ pub(super) struct Parts {
     pub(super) state_machine: Option<NamedStateMachine>,
     pub(super) disk: Option<Part<dyn Disk>>,
     pub(super) founders: Option<BootstrapProposal>,
-    pub(super) initial_format: u32,
     pub(super) own_thread: bool,
     /// `None` if this process serves no API of its own.
     pub(super) api: Option<String>,
@@ -89,7 +88,6 @@ impl NodeBuilder {
             state_machine: None,
             disk: None,
             founders: None,
-            initial_format: 2,
             own_thread: true,
             api: None,
             master: None,
@@ -137,22 +135,8 @@ impl<S> NodeBuilder<S> {
     /// Sets the first members instead of letting the nodes agree on them. Must be the same on all
     /// first members; ignored by a node that has a configuration on its disk. `cluster` is the id
     /// of the new cluster: choose it at random, once.
-    ///
-    /// Locks, transactions and session keys become available once the leader has reached every member. Add
-    /// [`initial_format`](Self::initial_format) to have them from the start.
     pub fn initial_members(mut self, cluster: ClusterId, configuration: Configuration) -> Self {
         self.parts.founders = Some(BootstrapProposal { cluster, configuration });
-        self
-    }
-
-    /// Declares that all [initial members](Self::initial_members) read the log format `format`, so that the new
-    /// cluster starts in it even if a member is down. Format 4 has all features of this release. A member that runs an
-    /// older release cannot follow the log until you upgrade it.
-    ///
-    /// This has no effect on an existing cluster. Nodes that find each other through seeds don't need it, because
-    /// they learn each other's formats before they create the cluster.
-    pub const fn initial_format(mut self, format: u32) -> Self {
-        self.parts.initial_format = format;
         self
     }
 

@@ -91,7 +91,7 @@ fn seeds(bug: Bug, count: u64) -> Hunt<Ask> {
 fn a_correct_state_machine_is_equal_on_all_replicas() {
     let hunt = seeds(Bug::None, 150);
     assert!(hunt.found.is_none(), "{hunt}");
-    let elsewhere = ["B1", "B2", "D3", "D4", "D5", "N11", "O1", "O3", "O4", "P9"];
+    let elsewhere = ["B1", "B2", "D3", "D4", "D5", "N11", "O1", "O4", "P9"];
     for kind in FaultKind::supported().filter(|kind| !elsewhere.contains(&kind.id())) {
         assert!(hunt.tally.faults.of(kind) > 0, "{} never struck", kind.id());
     }

@@ -51,7 +51,6 @@ impl NodeBuilder {
             peers,
             failover,
             own_thread,
-            initial_format,
             progress,
             runs_command: _,
         } = parts;
@@ -73,8 +72,7 @@ impl NodeBuilder {
             set_joinable(&port.transport, Joinable::Nothing);
         }
 
-        let options =
-            MachineOptions { state_machine, founders, tags, initial_format, own_thread, progress };
+        let options = MachineOptions { state_machine, founders, tags, own_thread, progress };
         let replayed = replay(&config, identity, stored, options, &port.transport, seed).await;
         let replayed = close_on_error(&port.transport, replayed).await?;
 

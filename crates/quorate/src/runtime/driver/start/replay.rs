@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_config::Config;
 use quorate_core::{BootstrapProposal, Clock as _, Identity, Instant, Machine as _, Outbox};
 use quorate_machine::internal::{
-    LoadedState, MemoryLimit, freeze_log, limit_memory, run_commands_in_batches, start_with_format,
+    LoadedState, MemoryLimit, freeze_log, limit_memory, run_commands_in_batches, start_loaded,
     stream_large_states,
 };
 use quorate_machine::{Effect, NamedStateMachine, NodeError, NodeInput, NodeMachine, NodeSetup};
@@ -33,7 +33,6 @@ pub(super) struct MachineOptions {
     pub(super) state_machine: Option<NamedStateMachine>,
     pub(super) founders: Option<BootstrapProposal>,
     pub(super) tags: Tags,
-    pub(super) initial_format: u32,
     pub(super) own_thread: bool,
     pub(super) progress: LoadProgress,
 }
@@ -63,8 +62,7 @@ pub(super) async fn replay(
     seed: u64,
 ) -> Result<Replayed, StartError> {
     let Stored { mut journal, recovered, was_used, is_checked, known_peers } = stored;
-    let MachineOptions { state_machine, founders, tags, initial_format, own_thread, progress } =
-        options;
+    let MachineOptions { state_machine, founders, tags, own_thread, progress } = options;
     let clock = BootClock::new();
     let mut replication = config.replication_config();
     let memory =
@@ -105,8 +103,7 @@ pub(super) async fn replay(
             }
             let mut out = Outbox::new();
             let now = clock.now();
-            let mut machine =
-                start_with_format(setup, state, initial_format, &recovered, seed, now, &mut out)?;
+            let mut machine = start_loaded(setup, state, &recovered, seed, now, &mut out)?;
             if lost_writes::is_marked(&journal, cluster) {
                 freeze_log(&mut machine);
                 lost_writes::report(&symptoms);
