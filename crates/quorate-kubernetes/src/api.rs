@@ -40,15 +40,6 @@ pub(crate) struct Api {
     wait: Duration,
 }
 
-/// The outcome of a JSON patch.
-pub(crate) enum Patched {
-    Yes,
-    /// The object is gone, a `test` of the patch has failed, or the server has found the result invalid.
-    No,
-    /// The role lacks the verb `patch`.
-    Forbidden,
-}
-
 /// The body of a successful response, or the status of a failed one.
 type Response = Result<Vec<u8>, Box<Status>>;
 
@@ -107,19 +98,19 @@ impl Api {
         }
     }
 
-    /// Applies a JSON patch (RFC 6902) to the current version of an object.
+    /// Applies a JSON patch (RFC 6902) to the current version of an object. Returns `false` if the object is gone,
+    /// a `test` has failed, or the result is invalid.
     pub(crate) async fn patch<K: Object>(
         &self,
         name: &str,
         patch: &serde_json::Value,
-    ) -> Result<Patched, Unanswered> {
+    ) -> Result<bool, Unanswered> {
         let request = http::Request::patch(format!("{}/{name}", self.of::<K>().url_path))
             .header(CONTENT_TYPE, "application/json-patch+json")
             .body(patch.to_string().into_bytes());
         match self.send(request).await? {
-            Ok(_) => Ok(Patched::Yes),
-            Err(status) if status.code == 403 => Ok(Patched::Forbidden),
-            Err(status) if status.code == 422 || status.reason == "NotFound" => Ok(Patched::No),
+            Ok(_) => Ok(true),
+            Err(status) if status.code == 422 || status.reason == "NotFound" => Ok(false),
             Err(status) => Err(failure(&status)),
         }
     }

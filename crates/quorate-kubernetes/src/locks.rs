@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::api::{Api, RESPONSE_WITHIN, late};
 use crate::objects::{self, VERSION, blank, holder, number, object_name};
-use crate::renewal::{Renewer, own_lease};
+use crate::renewal::{own_lease, renew};
 use crate::tokens::Tokens;
 use crate::watch_cache::Observed;
 
@@ -31,7 +31,6 @@ struct Shared {
     leases: Observed,
     records: Observed,
     tokens: Tokens,
-    renewer: Renewer,
     supervisor: Supervisor,
 }
 
@@ -82,7 +81,6 @@ impl KubernetesLocks {
             leases: Observed::default(),
             records: Observed::default(),
             tokens: Tokens::default(),
-            renewer: Renewer::default(),
             supervisor: Supervisor::default(),
         };
         Ok(Self { shared: Arc::new(shared), watches: Arc::default() })
@@ -205,7 +203,7 @@ impl LockService for KubernetesLocks {
     ) -> Asked<'a, bool> {
         Box::pin(async move {
             let api = self.shared.api.for_renewal(wait);
-            self.shared.renewer.renew(&api, &object_name(name)?, ticket).await
+            renew(&api, &object_name(name)?, ticket).await
         })
     }
 

@@ -17,7 +17,6 @@ pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
 pub use crate::cluster::placement::Zones;
 pub use crate::cluster::state_cap::publish_state_cap;
 pub use crate::cluster::voter_changes::outlasts_autopilot;
-pub use crate::ephemeral::operator_advice::remedy_tag;
 pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
 pub use crate::limit_usage::multi_master_usage;
 pub use crate::limit_usage::{is_limit_reached, is_memory_limit, limit_problem, limit_usages};

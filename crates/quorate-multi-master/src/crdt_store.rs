@@ -68,7 +68,7 @@ pub enum Change {
     /// Merges new writes.
     Merge(Received),
     /// Replaces an old copy with the complete data of another master. Writes that the other master has not seen are
-    /// kept.
+    /// kept. Journals up to 0.1.3 hold this in place of a `ReplaceRange` without bounds.
     Replace {
         /// The complete data.
         received: Received,

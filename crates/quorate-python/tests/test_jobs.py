@@ -413,20 +413,13 @@ class Arguments(JobCase):
             written.add(run.name)
             await run.ends()
 
-        def hands_over(run):
-            asyncio.run_coroutine_threadsafe(run.state.json.set(run.name, 6), loop).result()
-            asyncio.run(run.state.set(run.name, "7"))
-            written.add(run.name)
-
         written = set()
-        loop = asyncio.get_running_loop()
         jobs = [
-            self.server.job("hands over", hands_over),
             self.server.job("returns", lambda run: write(run, run.state)),
             self.server.job("own loop", lambda run: asyncio.run(write(run, run.state))),
         ]
         task = asyncio.create_task(self.server.serve(*jobs))
-        await until(lambda: len(written) == 3)
+        await until(lambda: len(written) == 2)
         task.cancel()
         await soon(asyncio.wait([task]))
         self.assertEqual(await self.server.json.list(), dict.fromkeys(written, 7))

@@ -214,18 +214,3 @@ class Ttls(BackendCase):
             with self.assertRaises(error):
                 await node.set("k", "v", ttl=ttl)
         self.assertEqual(await node.list(), {})
-
-
-class Subclasses(BackendCase):
-    async def test_a_subclass_that_was_written_for_0_1_1_keeps_its_methods(self):
-        class Tenant(quorate.Node):
-            def jobs(self):
-                return ["mail"]
-
-            async def set(self, key, value):
-                await super().set(f"tenant/{key}", value)
-
-        async with Tenant(data_dir=self.directory, bind=address(), timeout=DEADLINE) as node:
-            await node.json.set("k", 1)
-            self.assertEqual(await node.json.list(), {"tenant/k": 1})
-            self.assertEqual(node.jobs(), ["mail"])

@@ -6,7 +6,6 @@ use quorate_core::{ClusterId, DiskId, NodeId};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
-use crate::driver::RELEASED_ORIGIN;
 use crate::transport::{MemoryPermit, TransportEvent};
 use quorate_wire::{Refusal, decode};
 
@@ -66,11 +65,9 @@ impl<M: DeserializeOwned> PeerEvents<M> {
                     return Some(PeerEvent::Lost { peer, refused });
                 }
                 TransportEvent::Refused {
-                    peer,
-                    refusal: Refusal::ForeignCluster { ours, theirs },
-                    ..
+                    peer, refusal: Refusal::ForeignCluster { .. }, ..
                 } => {
-                    report_other_cluster(&peer, [ours, theirs]);
+                    report_other_cluster(&peer);
                 }
                 TransportEvent::Refused { peer, refusal, .. } => {
                     tracing::warn!(%peer, %refusal, "a peer refused this node");
@@ -85,16 +82,10 @@ impl<M: DeserializeOwned> PeerEvents<M> {
 }
 
 /// Replaces the text of the refusal, which advises an empty data directory although this member may have the data.
-fn report_other_cluster(peer: &NodeId, origins: [ClusterId; 2]) {
-    let exception = if origins.contains(&RELEASED_ORIGIN) {
-        ". If one of them has joined the other's cluster while it ran quorate 0.1.2 or older, it only lacks the file \
-         `origin`: copy that into its data directory, and restart it"
-    } else {
-        ""
-    };
+fn report_other_cluster(peer: &NodeId) {
     tracing::error!(
         %peer,
         "this member and its peer belong to different clusters of the same name, which never merge. Decide which one to \
-         keep, and add the machines of the other to it as new members{exception}"
+         keep, and add the machines of the other to it as new members"
     );
 }

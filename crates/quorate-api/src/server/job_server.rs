@@ -172,10 +172,6 @@ impl JobHost for Arc<JobApp> {
     fn store(&self, _: &HeaderMap) -> Result<Arc<dyn LockService>, Problem> {
         Ok(Arc::clone(&self.store))
     }
-
-    async fn locked_jobs(&self, _: &HeaderMap) -> Result<Vec<String>, Problem> {
-        Ok(Vec::new())
-    }
 }
 
 async fn scrape(State(app): State<Arc<JobApp>>, headers: HeaderMap) -> Response {

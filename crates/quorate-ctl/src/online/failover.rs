@@ -93,9 +93,7 @@ impl Switchover {
 
 impl Pause {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
-        // Older nodes refuse this field.
-        let body = if self.recoveries { json!({"recoveries": true}) } else { json!({}) };
-        Order::Pause.send(api, &body)
+        Order::Pause.send(api, &json!({"recoveries": self.recoveries}))
     }
 }
 

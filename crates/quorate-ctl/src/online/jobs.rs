@@ -185,13 +185,7 @@ fn print_counts(jobs: &[Value]) {
 }
 
 fn is_failing(job: &Value) -> bool {
-    if job["has_only_lost_nodes"] == true {
-        return false;
-    }
-    // An older node reports only the error.
-    job["failed_attempts"]
-        .as_u64()
-        .map_or_else(|| job["run"]["error"].is_string(), |failed| failed > 0)
+    job["has_only_lost_nodes"] != true && job["failed_attempts"].as_u64() > Some(0)
 }
 
 fn check(jobs: &[Value]) -> Result<(), CommandError> {

@@ -54,12 +54,7 @@ impl Status {
             print_line("");
             print_wrapped("", &describe_release(&cluster));
         }
-        // A node of an earlier release has no summary.
-        let is_good = match cluster["summary"]["level"].as_str() {
-            Some(level) => level == "good",
-            None => cluster["is_healthy"] == true,
-        };
-        if is_good {
+        if cluster["summary"]["level"] == "good" {
             Ok(())
         } else {
             Err(CommandError::Failed("the cluster needs attention".to_owned()))
@@ -75,8 +70,7 @@ fn describe_release(cluster: &Value) -> String {
         (Some(version), [oldest, .., newest]) => {
             format!("{node} runs quorate {version}, which reads data formats {oldest} to {newest}.")
         }
-        // Only later versions report their release.
-        _ => format!("{node} runs quorate 0.1.0."),
+        _ => format!("{node} does not report its release."),
     }
 }
 
@@ -117,17 +111,5 @@ fn print_summary(api: &Api, summary: &Value) {
     }
     for step in next {
         print_wrapped("  - ", &api.complete(step));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_node_that_reports_no_release_runs_0_1_0() {
-        assert_eq!(describe_release(&json!({"meta": {"node": "a"}})), "a runs quorate 0.1.0.");
     }
 }

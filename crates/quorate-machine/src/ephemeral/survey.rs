@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_core::{ClusterId, Instant, LogId, MemberKind, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::operator_advice::{self, Remedy};
+use super::operator_advice::Remedy;
 use super::{is_ephemeral, is_leaving};
 use crate::status::NodeStatus;
 
@@ -44,18 +44,6 @@ impl Report {
     pub const fn of_creator(self, is_creator: bool) -> Self {
         Self { is_creator, ..self }
     }
-
-    /// The report of an older release, which only gossips its last log ID once it is ready for a recovery.
-    fn from_gossip(status: &NodeStatus, node: &NodeId) -> Option<Self> {
-        let tags = &status.neighbours.get(node)?.tags;
-        let last_log = operator_advice::last_log(tags)?;
-        Some(Self {
-            leaderless_for: Some(LEADERLESS_MIN),
-            last_log,
-            is_leaving: is_leaving(tags),
-            is_creator: false,
-        })
-    }
 }
 
 /// The response of one node.
@@ -67,7 +55,7 @@ pub struct Response {
     pub address: String,
     /// Its cluster; `None` if it is empty, or has yet to learn the ID.
     pub cluster: Option<ClusterId>,
-    /// `None` if it is still starting, or runs an older release.
+    /// `None` if it is still starting.
     pub report: Option<Report>,
 }
 
@@ -115,13 +103,11 @@ impl Survey {
             cluster: status.cluster,
             report: Some(Report::new(status, leaderless_for)),
         }];
-        for mut response in received {
+        for response in received {
             // A node may have several addresses.
             let is_repeated =
                 |known: &Response| known.node == response.node && known.cluster == response.cluster;
             if !responses.iter().any(is_repeated) {
-                response.report =
-                    response.report.or_else(|| Report::from_gossip(status, &response.node));
                 responses.push(response);
             }
         }

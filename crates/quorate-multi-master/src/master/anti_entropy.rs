@@ -127,10 +127,7 @@ impl MultiMaster {
             }
         }
         let is_copy = pull.complete && !self.store.seen().is_empty();
-        if pull.complete && after.is_none() && until.is_none() {
-            // Release 29345a6 can read this change, but not `ReplaceRange`.
-            self.apply_received(Change::Replace { received, forgotten, actor: self.actor }, out);
-        } else if pull.complete {
+        if pull.complete {
             let until = until.clone();
             let actor = self.actor;
             self.apply_received(

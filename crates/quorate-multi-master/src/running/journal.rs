@@ -45,9 +45,6 @@ impl Opened {
 pub(super) struct Tail {
     /// The index of the last change.
     last: LogIndex,
-    /// Whether there is a [`Change::ReplaceRange`]. Release 29345a6 cannot read that change, so a snapshot must
-    /// replace it before the node can be downgraded.
-    has_range: bool,
     /// The size of the changes since the last snapshot, including those of earlier starts.
     changed_bytes: usize,
     /// The size of the last snapshot.
@@ -55,10 +52,9 @@ pub(super) struct Tail {
 }
 
 impl Tail {
-    const fn push(&mut self, change: &Change, bytes: usize) {
+    const fn push(&mut self, bytes: usize) {
         self.changed_bytes += bytes;
         self.last = self.last.next();
-        self.has_range |= matches!(change, Change::ReplaceRange { .. });
     }
 }
 
@@ -140,7 +136,7 @@ fn restore(snapshot: Option<Snapshot>, entries: Vec<Entry>) -> Result<(Store, Ta
         if let Payload::Command(bytes) = &entry.payload {
             let change = decode::<Change>(bytes).map_err(unreadable)?;
             store.apply(&change);
-            tail.push(&change, bytes.len());
+            tail.push(bytes.len());
         }
         tail.last = entry.id.index;
     }
@@ -158,8 +154,6 @@ pub(super) fn decode_store(state: &[u8]) -> Result<Store, StartError> {
 pub(super) struct Recorder {
     storage: StorageThread,
     tail: Tail,
-    /// Whether the next snapshot is due regardless of the size of the changes.
-    is_snapshot_due: bool,
     token: Token,
     /// The next snapshot, while another thread encodes it.
     encoding: Option<oneshot::Receiver<Snapshot>>,
@@ -167,21 +161,20 @@ pub(super) struct Recorder {
 
 impl Recorder {
     pub(super) const fn new(storage: StorageThread, tail: Tail) -> Self {
-        Self { storage, tail, is_snapshot_due: tail.has_range, token: Token(0), encoding: None }
+        Self { storage, tail, token: Token(0), encoding: None }
     }
 
     /// Writes a change. It is durable when the storage thread has reported the token.
     pub(super) fn write(&mut self, change: &Change) -> Result<Token, String> {
         let bytes = Bytes::from(encode(change).map_err(|error| error.to_string())?);
-        self.tail.push(change, bytes.len());
-        self.is_snapshot_due |= matches!(change, Change::ReplaceRange { until: None, .. });
+        self.tail.push(bytes.len());
         let entry =
             Entry { id: self.id(), time: ClusterTime::ZERO, payload: Payload::Command(bytes) };
         self.submit(Record::Entries(vec![entry])).map_err(|error| error.to_string())
     }
 
-    /// Compacts the journal into a snapshot as soon as its changes are larger than the last snapshot, and after a copy
-    /// that came in several parts. `store` must have exactly the written changes. Called after each turn of the loop.
+    /// Compacts the journal into a snapshot as soon as its changes are larger than the last snapshot.
+    /// `store` must have exactly the written changes. Called after each turn of the loop.
     pub(super) fn compact(&mut self, store: &Store) -> Result<(), String> {
         if let Some(encoding) = &mut self.encoding {
             let encoded = encoding.try_recv();
@@ -196,9 +189,7 @@ impl Recorder {
                 self.submit(Record::Snapshot(snapshot)).map_err(|error| error.to_string())?;
             }
         }
-        if std::mem::take(&mut self.is_snapshot_due)
-            || self.tail.changed_bytes >= self.tail.snapshot_bytes.max(SNAPSHOT_BYTES_MIN)
-        {
+        if self.tail.changed_bytes >= self.tail.snapshot_bytes.max(SNAPSHOT_BYTES_MIN) {
             let (encoded, encoding) = oneshot::channel();
             let store = store.clone();
             let last = self.id();
@@ -229,30 +220,10 @@ impl Recorder {
         self.storage.stats().queued_bytes
     }
 
-    /// Writes everything and unlocks the data directory. Blocks on the disk. `store` has the written changes.
-    pub(super) fn stop(self, store: Store) {
-        let last = self.id();
-        // The storage thread abandons a snapshot that it is still writing.
-        if let Some(mut journal) = self.storage.stop()
-            && self.tail.has_range
-            && let Some(snapshot) = encode_snapshot(store, last)
-            && let Err(error) = complete_snapshot(&mut journal, snapshot)
-        {
-            tracing::warn!(%error, "could not write a snapshot: start this release again before a downgrade");
-        }
+    /// Writes everything and unlocks the data directory. Blocks on the disk.
+    pub(super) fn stop(self) {
+        self.storage.stop();
     }
-}
-
-/// Writes all of `snapshot` now, instead of in pieces between later changes.
-fn complete_snapshot(
-    journal: &mut Journal,
-    snapshot: Snapshot,
-) -> Result<(), Box<dyn std::error::Error>> {
-    journal.write(&Record::Snapshot(snapshot))?;
-    while journal.has_background_work() {
-        journal.do_background_work()?;
-    }
-    Ok(journal.mark_durable()?)
 }
 
 /// `None` if the data is too large, which the log reports.

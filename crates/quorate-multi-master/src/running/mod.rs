@@ -149,9 +149,8 @@ fn run(
 async fn serve(mut performer: Performer, mut main: MainLoop<WithPermit<Input>, End>) -> End {
     let ended = main.run(&mut SharedMachine(Arc::clone(&performer.shared)), &mut performer).await;
     drop(main.inputs);
-    let store = performer.shared.master.read().store().clone();
     // The storage thread acknowledges the last writes before it exits. An error means that it panicked.
-    let _ = quorate_tokio::blocking(move || performer.recorder.stop(store)).await;
+    let _ = quorate_tokio::blocking(move || performer.recorder.stop()).await;
     ended.err().unwrap_or(End::Asked)
 }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Instant, Machine, NodeId, Outbox, Rng, choose_mutant};
+use quorate_core::{Instant, Machine, NodeId, Outbox, Rng};
 use quorate_multi_master::{
     Actor, Cell, Change, ConsistencyLevel, Input, Key, Message, MultiMaster, Output, RequestId,
     Store, Value, VersionVector, Write, WriteError, WriteId,
@@ -28,21 +28,11 @@ pub(crate) struct Node {
     was_replaced: bool,
     /// The error of the wall clock, in microseconds; one hour stands for a correct clock.
     pub(crate) wall_offset: u64,
-    /// Whether it numbers its writes as release 29345a6 does.
-    pub(crate) is_released: bool,
 }
 
 impl Node {
     fn run<T>(&mut self, act: impl FnOnce(&mut MultiMaster) -> T) -> Option<T> {
-        let machine = self.machine.as_mut()?;
-        if self.is_released {
-            choose_mutant(Some("merged-wrong-clock-decides"));
-        }
-        let done = act(machine);
-        if self.is_released {
-            choose_mutant(None);
-        }
-        Some(done)
+        self.machine.as_mut().map(act)
     }
 }
 
@@ -124,7 +114,6 @@ impl Cluster {
                 backup: None,
                 was_replaced: false,
                 wall_offset,
-                is_released: false,
             }
         };
         let nodes: Vec<Node> = ids.map(node).collect();

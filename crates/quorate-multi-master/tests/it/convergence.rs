@@ -103,20 +103,6 @@ fn g6_a_forgotten_deletion_holds_against_old_copies_of_disks() {
     assert!(replaced > 20, "only {replaced} masters held an old copy");
 }
 
-#[test]
-fn g3_masters_of_two_releases_are_equal_after_the_last_fault() {
-    for seed in seeds(100) {
-        println!("seed {seed}");
-        let mut cluster = Cluster::new(seed, 4, old_copies(&mut Rng::stream(seed, "faults")));
-        for node in &mut cluster.nodes[..2] {
-            node.is_released = true;
-        }
-        cluster.run(3_000);
-        cluster.settle();
-        cluster.check();
-    }
-}
-
 /// The seeded bugs, by the rule that they break.
 const MUTANTS: [&str; 6] = [
     "merged-gap-raises-seen",

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{
-    ClusterTime, Configuration, Instant, LogId, Machine as _, NodeId, Outbox, Payload, Record,
-    Recovered, Snapshot,
+    ClusterTime, Configuration, Instant, LogId, Machine as _, NodeId, Outbox, Record, Recovered,
+    Snapshot,
 };
 use quorate_multi_master::{
-    Actor, Change, ConsistencyLevel, End, Input, Key, Link, Merged, MultiMaster, Options,
-    RequestId, StartError, Store, Write, WriteError,
+    Actor, ConsistencyLevel, End, Input, Key, Link, Merged, MultiMaster, Options, RequestId,
+    StartError, Store, Write, WriteError,
 };
 use quorate_tokio::{FileDisk, Journal, JournalOptions, MemoryPermit, encode};
 use tokio::sync::mpsc;
@@ -313,16 +313,6 @@ fn journal(directory: &Path) -> (Journal, Recovered) {
     Journal::open(disk, JournalOptions::default()).expect("it is intact")
 }
 
-/// The changes in the journal of a stopped master that release 29345a6 cannot read. It knows the variants 0 to 2.
-fn unreadable_for_29345a6(directory: &Path) -> usize {
-    let (_, recovered) = journal(directory);
-    let covered = recovered.snapshot.map(|snapshot| snapshot.last.index);
-    let changes = recovered.entries.iter().filter(|entry| Some(entry.id.index) > covered);
-    changes
-        .filter(|entry| matches!(&entry.payload, Payload::Command(bytes) if bytes[0] > 2))
-        .count()
-}
-
 /// Gives the stopped master `m0` two values of `bytes`. A master that lacks its forgotten deletion copies all data.
 fn write_data_with_a_forgotten_deletion(directory: &Path, bytes: usize) {
     let me = NodeId::new("m0").expect("an id");
@@ -352,58 +342,21 @@ fn write_data_with_a_forgotten_deletion(directory: &Path, bytes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_master_can_be_downgraded_after_it_copied_all_data() {
+async fn a_copy_of_all_data_survives_a_restart() {
     // A copy comes in parts of 256 KiB.
-    for (bytes, has_parts) in [(10, false), (300_000, true)] {
+    for bytes in [10, 300_000] {
         let folder = tempfile::tempdir().unwrap();
         let masters = addresses(2);
-        let directory = folder.path().join("m1");
         patiently(start(&masters, 0, folder.path()).await.stop()).await;
         write_data_with_a_forgotten_deletion(&folder.path().join("m0"), bytes);
-        let _a = start(&masters, 0, folder.path()).await;
+        let a = start(&masters, 0, folder.path()).await;
         let b = start(&masters, 1, folder.path()).await;
         until(&b, |b| b.is_ready() && b.get("stays too").is_some()).await;
-        // The snapshot does not wait for a clean stop.
-        patiently(async {
-            while has_parts && files_of(&directory, "snapshot-") == 0 {
-                b.add("writes", 1).await.unwrap();
-            }
-        })
-        .await;
+        patiently(a.stop()).await;
         patiently(b.stop()).await;
-        assert_eq!(unreadable_for_29345a6(&directory), 0, "{bytes}");
-        assert_eq!(files_of(&directory, "snapshot-") > 0, has_parts);
+        let b = start(&masters, 1, folder.path()).await;
+        assert_eq!(b.get("stays too").unwrap().len(), bytes);
     }
-}
-
-/// The journal is that of a master that crashed during a copy.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_master_can_be_downgraded_after_a_crash_during_a_copy_and_one_more_start() {
-    let folder = tempfile::tempdir().unwrap();
-    let masters = addresses(1);
-    let directory = folder.path().join("m0");
-    let master = start(&masters, 0, folder.path()).await;
-    master.set("stays", "value").await.unwrap();
-    patiently(master.stop()).await;
-    let (mut journal, recovered) = journal(&directory);
-    let part = Change::ReplaceRange {
-        after: None,
-        until: Some(Key::Register("a".into())),
-        received: Default::default(),
-        forgotten: Default::default(),
-        actor: Actor(1),
-    };
-    let mut entry = recovered.entries.last().unwrap().clone();
-    entry.id.index = entry.id.index.next();
-    entry.payload = Payload::Command(encode(&part).unwrap().into());
-    journal.write(&Record::Entries(vec![entry])).unwrap();
-    journal.sync().unwrap();
-    drop(journal);
-    assert_eq!(unreadable_for_29345a6(&directory), 1);
-
-    patiently(start(&masters, 0, folder.path()).await.stop()).await;
-    assert_eq!(unreadable_for_29345a6(&directory), 0);
-    assert_eq!(start(&masters, 0, folder.path()).await.get("stays").unwrap(), "value");
 }
 
 /// Each side has a write that the other lacks, and one has deleted a register and discarded the tombstone.

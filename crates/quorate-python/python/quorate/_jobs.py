@@ -12,7 +12,7 @@ from typing import Any, TypeAlias
 from . import _bridge, _deferred, _leftover_tasks, _native, _runs, _sync_locks
 from ._cancellation import CLEANUP, Cancellation
 from ._locks import Run
-from ._plain_run import PlainRun, Written
+from ._plain_run import PlainRun
 from ._signals import SIGNAL_POLL, stop_at_signal, take_back_signals
 
 #: An async function gets a `quorate.Run`, and a plain one a `quorate.sync.Run`.
@@ -172,7 +172,7 @@ class _Attempt:
         failure = None
         try:
             result = self._call()
-            if inspect.isawaitable(result) and not isinstance(result, Written):
+            if inspect.isawaitable(result):
                 self._loop.call_soon_threadsafe(self._start_task, lambda: result)
                 return
             self._check_result(result)

@@ -186,9 +186,7 @@ class JsonKeys:
         return _json.decode(await self._keys.get_local(key))
 
     async def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:
-        # A subclass may override `set` without this parameter.
-        expiry = {} if ttl is None else {"ttl": ttl}
-        await self._keys.set(key, _json.encode(value), **expiry)
+        await self._keys.set(key, _json.encode(value), ttl=ttl)
 
     async def ttl(self, key: Data) -> float | None:
         return await self._keys.ttl(key)

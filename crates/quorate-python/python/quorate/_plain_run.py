@@ -1,8 +1,7 @@
 """The argument of a plain job function in the asyncio API."""
 
 import functools
-from collections.abc import Coroutine, Generator
-from typing import Any, NoReturn
+from typing import Any
 
 from . import _locks, _sync_keys, _sync_locks
 from ._blocking import is_in_event_loop
@@ -57,28 +56,3 @@ class _EitherKeys(_Either):
         """A collection may be created in one thread and used in another."""
         blocking = self._blocking.collection(*arguments, **named)
         return _Either(blocking, self._awaited.collection(*arguments, **named))
-
-    def set(self, key: object, value: object, *, ttl: float | None = None) -> Any:
-        if is_in_event_loop():
-            return self._awaited.set(key, value, ttl=ttl)
-        self._blocking.set(key, value, ttl=ttl)
-        return Written()
-
-
-class Written(Coroutine[Any, Any, None]):
-    """The result of a blocking `set`: a coroutine that has nothing left to do.
-
-    Programs for release 5b78d025 pass that result to `asyncio.run_coroutine_threadsafe`.
-    """
-
-    def send(self, value: object) -> NoReturn:
-        raise StopIteration
-
-    def throw(self, error: Any, *_: object) -> NoReturn:
-        raise error
-
-    def close(self) -> None:
-        pass
-
-    def __await__(self) -> Generator[Any, None, None]:
-        yield from ()

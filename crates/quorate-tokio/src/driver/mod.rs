@@ -9,7 +9,6 @@ use quorate_core::{BootEpoch, ClusterId, DiskId, Identity, LeaseTiming, NodeId, 
 use crate::boot_epoch::boot_by_clock;
 
 pub use main_loop::{EndGuard, MainLoop, StopHandle};
-pub(crate) use origin::RELEASED_ORIGIN;
 pub use origin::{Admission, MemberEvent, MemberEvents, Newcomer, Origin};
 pub use waiters::{Listeners, Requests};
 

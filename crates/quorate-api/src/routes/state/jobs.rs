@@ -1,6 +1,5 @@
 //! `/v1/jobs`: the jobs of a cluster or of another store, and the commands that control them.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::rejection::PathRejection;
@@ -11,10 +10,8 @@ use bytes::Bytes;
 use quorate::errors::Unanswered;
 use quorate::jobs::{JobError, JobStatus, Jobs};
 use quorate::parts::LockService;
-use quorate_core::internal::reserved_names::JOB_PREFIX;
 use serde::Serialize;
 
-use super::locks::held;
 use crate::app::App;
 use crate::http::body::{self, NoFields};
 use crate::http::forwarding::refuse_forwarding;
@@ -27,12 +24,6 @@ use crate::http::responder::Responder;
 pub(crate) trait JobHost: Responder + Clone + 'static {
     /// The store for a request.
     fn store(&self, headers: &HeaderMap) -> Result<Arc<dyn LockService>, Problem>;
-
-    /// The names of the jobs whose lock is held, if the store can list its locks.
-    fn locked_jobs(
-        &self,
-        headers: &HeaderMap,
-    ) -> impl Future<Output = Result<Vec<String>, Problem>> + Send;
 }
 
 impl JobHost for App {
@@ -42,10 +33,6 @@ impl JobHost for App {
             return Err(Problem::disabled(self));
         }
         Ok(Arc::new(self.node.state().within(deadline(self, headers)?)))
-    }
-
-    async fn locked_jobs(&self, headers: &HeaderMap) -> Result<Vec<String>, Problem> {
-        locked_job_names(self, headers).await
     }
 }
 
@@ -66,46 +53,9 @@ pub(crate) async fn list<H: JobHost>(
     State(app): State<H>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    // An older release lists only its cron jobs in the index, so the others are found by their locks.
-    let mut locked = app.locked_jobs(&headers).await?;
     let jobs = Jobs::new(app.store(&headers)?);
-    let all = async {
-        let mut all: BTreeMap<_, _> =
-            jobs.list().await?.into_iter().map(|job| (job.name.clone(), job)).collect();
-        locked.retain(|name| !all.contains_key(name));
-        for name in locked {
-            match jobs.get(&name).await {
-                Err(JobError::NotFound(_)) => {}
-                job => {
-                    all.insert(name, job?);
-                }
-            }
-        }
-        Ok(all.into_values().collect())
-    };
-    let jobs = within_deadline(&app, &headers, RequestOutcome::Failed, all).await?;
+    let jobs = within_deadline(&app, &headers, RequestOutcome::Failed, jobs.list()).await?;
     if_room(&app, ok(&app, JobsBody { jobs }))
-}
-
-/// The names of all jobs whose lock is held.
-async fn locked_job_names(app: &App, headers: &HeaderMap) -> Result<Vec<String>, Problem> {
-    let mut names = Vec::new();
-    let mut after = None;
-    loop {
-        let prefix = Bytes::from_static(JOB_PREFIX.as_bytes());
-        let (locks, more, _) = held(app, headers, prefix, after).await?;
-        for lock in &locks {
-            if let Ok(lock_name) = str::from_utf8(&lock.name)
-                && let Some(name) = lock_name.strip_prefix(JOB_PREFIX)
-            {
-                names.push(name.to_owned());
-            }
-        }
-        after = locks.last().map(|lock| lock.name.clone());
-        if !more || after.is_none() {
-            return Ok(names);
-        }
-    }
 }
 
 /// `GET /v1/jobs/{name}`

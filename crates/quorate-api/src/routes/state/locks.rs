@@ -203,7 +203,7 @@ pub(crate) async fn read(
 }
 
 /// One page of the held locks whose names begin with `prefix`, whether more follow, and the memory to send them.
-pub(super) async fn held(
+async fn held(
     app: &App,
     headers: &HeaderMap,
     prefix: Bytes,

@@ -151,11 +151,7 @@ impl Api {
 
     /// The ID of the node's cluster. Addresses are reused, so it may not be the same as before.
     pub(crate) fn cluster_id(&self, wait: Duration) -> Result<String, CommandError> {
-        let found = match self.call("GET", "/v1/cluster/id", None, wait) {
-            // Up to 0.1.2, a node has only this route, which the token of applications doesn't open.
-            Err(CommandError::Failed(_)) => self.call("GET", "/v1/cluster", None, wait),
-            found => found,
-        }?;
+        let found = self.call("GET", "/v1/cluster/id", None, wait)?;
         let id = found["cluster_id"].as_str().map(str::to_owned);
         id.ok_or_else(|| CommandError::Later("the node has not joined a cluster yet".to_owned()))
     }

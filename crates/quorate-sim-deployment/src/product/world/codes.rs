@@ -46,10 +46,6 @@ impl Codes {
         self.issued.insert(name, code);
     }
 
-    pub(crate) fn has_any_of(&self, cluster: ClusterId) -> bool {
-        self.issued.values().any(|code| code.cluster == cluster)
-    }
-
     /// A disaster may lose a code, but even a restored one must keep its deadline.
     pub(crate) fn saw(
         &mut self,

@@ -9,7 +9,7 @@ use quorate_core::{ClusterId, Term};
 
 use super::rule::Admission;
 
-/// A file of its own, so that it survives a rollback to 0.1.2, which rewrites the member's identity. All methods block.
+/// The file `origin` of a data directory. All methods block.
 #[derive(Debug)]
 pub(super) struct OriginFile {
     /// `None` once the member has given up its data directory.

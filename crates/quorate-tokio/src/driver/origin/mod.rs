@@ -19,7 +19,7 @@ use quorate_core::{ClusterId, NodeId, Term};
 use serde::de::DeserializeOwned;
 
 use self::file::OriginFile;
-pub(crate) use self::rule::RELEASED_ORIGIN;
+use self::rule::RELEASED_ORIGIN;
 pub use self::rule::{Admission, Newcomer};
 use self::rule::{Members, Report};
 use self::search::Search;

@@ -65,20 +65,18 @@ impl Members {
     }
 }
 
-/// The origin of every cluster that a release up to 0.1.2 has created.
-pub(crate) const RELEASED_ORIGIN: ClusterId = ClusterId(1);
+/// The origin of a data directory without the file `origin`, as releases up to 0.1.2 wrote them.
+pub(super) const RELEASED_ORIGIN: ClusterId = ClusterId(1);
 
 /// The result of one round of queries. Members that didn't answer are missing.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     pub(super) reports: BTreeMap<NodeId, Report>,
-    /// Members that run 0.1.2 or older. They report nothing, so they count as having data.
-    pub(super) older: BTreeSet<NodeId>,
 }
 
 impl Answers {
     pub(super) fn show_a_cluster(&self) -> bool {
-        !self.older.is_empty() || self.reports.values().any(Report::is_in_cluster)
+        self.reports.values().any(Report::is_in_cluster)
     }
 }
 
@@ -116,7 +114,7 @@ pub(super) fn decide(
 ) -> Decision {
     if answers.show_a_cluster() {
         let in_cluster = answers.reports.values().filter(|report| report.is_in_cluster());
-        return join(newcomer, listed, &Vec::from_iter(in_cluster), answers.older.len());
+        return join(newcomer, listed, &Vec::from_iter(in_cluster));
     }
     match newcomer {
         Newcomer::FirstMember | Newcomer::FixedVoter => create(me, listed, &answers.reports),
@@ -124,13 +122,10 @@ pub(super) fn decide(
     }
 }
 
-fn join(
-    newcomer: Newcomer,
-    listed: &BTreeSet<NodeId>,
-    in_cluster: &[&Report],
-    older: usize,
-) -> Decision {
-    let origin = in_cluster.first().map_or(RELEASED_ORIGIN, |report| report.origin);
+fn join(newcomer: Newcomer, listed: &BTreeSet<NodeId>, in_cluster: &[&Report]) -> Decision {
+    let Some(&&Report { origin, .. }) = in_cluster.first() else {
+        return Decision::Wait(Obstacle::NoCluster);
+    };
     if in_cluster.iter().any(|report| report.origin != origin) {
         return Decision::Wait(Obstacle::SeveralClusters);
     }
@@ -138,14 +133,13 @@ fn join(
     let theirs: Vec<Members> = in_cluster.iter().filter_map(|report| report.members).collect();
     let has_same_members = theirs.iter().all(|members| *members == ours);
     let is_confirmed = has_same_members && !theirs.is_empty();
-    // Then the empty members have no majority of their own, with which they could overwrite the data of the rest. That also
-    // makes it safe to trust older releases, which don't report their members.
-    let is_outnumbered = has_same_members && (theirs.len() + older) * 2 >= listed.len();
-    if newcomer == Newcomer::FixedVoter && !is_confirmed && !is_outnumbered {
+    // Then the empty members have no majority of their own, with which they could overwrite the data of the rest.
+    let is_outnumbered = has_same_members && theirs.len() * 2 >= listed.len();
+    if newcomer == Newcomer::FixedVoter && !is_confirmed {
         return Decision::Wait(Obstacle::OtherVoters);
     }
     let term = in_cluster.iter().map(|report| report.term).max().unwrap_or_default();
-    let is_new = is_confirmed && older == 0 && term == Term(0);
+    let is_new = is_confirmed && term == Term(0);
     let is_first_member = newcomer != Newcomer::Joiner && (is_new || is_outnumbered);
     Decision::Join(Admission { origin, term, is_first_member })
 }
@@ -190,9 +184,9 @@ mod tests {
     }
 
     /// The decision of `a`, which lists `a`, `b` and `c`.
-    fn of_a(newcomer: Newcomer, reports: &[(&str, Report)], older: &str) -> Decision {
+    fn of_a(newcomer: Newcomer, reports: &[(&str, Report)]) -> Decision {
         let reports = reports.iter().map(|(name, report)| (id(name), report.clone())).collect();
-        decide(&id("a"), newcomer, &names("abc"), &Answers { reports, older: names(older) })
+        decide(&id("a"), newcomer, &names("abc"), &Answers { reports })
     }
 
     const fn joins(origin: ClusterId, term: u64, is_first_member: bool) -> Decision {
@@ -201,53 +195,43 @@ mod tests {
 
     #[test]
     fn only_a_majority_with_one_list_creates_a_cluster() {
-        let first = |reports: &[(&str, Report)]| of_a(Newcomer::FirstMember, reports, "");
+        let first = |reports: &[(&str, Report)]| of_a(Newcomer::FirstMember, reports);
         let waits = Decision::Back(id("a"));
         assert_eq!(first(&[("b", empty("abc", "a"))]), Decision::Create);
         assert_eq!(first(&[]), waits);
         assert_eq!(first(&[("b", empty("ab", "a"))]), waits);
         assert_eq!(first(&[("d", empty("abc", "a"))]), waits);
         assert_eq!(first(&[("b", empty("abc", "a")), ("c", empty("abc", "b"))]), waits);
-        let joiner = of_a(Newcomer::Joiner, &[("b", empty("abc", "a"))], "");
+        let joiner = of_a(Newcomer::Joiner, &[("b", empty("abc", "a"))]);
         assert_eq!(joiner, Decision::Wait(Obstacle::NoCluster));
     }
 
     #[test]
     fn empty_members_of_a_cluster_with_data_never_get_a_majority_of_their_own() {
-        let beside = |c| of_a(Newcomer::FirstMember, &[("b", empty("abc", "a")), ("c", c)], "");
+        let beside = |c| of_a(Newcomer::FirstMember, &[("b", empty("abc", "a")), ("c", c)]);
         assert_eq!(beside(member("abc", 0)), joins(ORIGIN, 0, true));
         assert_eq!(beside(member("abc", 4)), joins(ORIGIN, 4, false));
         assert_eq!(beside(member("c", 0)), joins(ORIGIN, 0, false));
         let beside_two = [("b", member("abc", 4)), ("c", member("abc", 3))];
-        assert_eq!(of_a(Newcomer::FirstMember, &beside_two, ""), joins(ORIGIN, 4, true));
+        assert_eq!(of_a(Newcomer::FirstMember, &beside_two), joins(ORIGIN, 4, true));
         let without_log = Report { members: None, ..member("abc", 0) };
         assert_eq!(beside(without_log), joins(ORIGIN, 0, false));
-        let joiner = of_a(Newcomer::Joiner, &[("c", member("abc", 0))], "");
+        let joiner = of_a(Newcomer::Joiner, &[("c", member("abc", 0))]);
         assert_eq!(joiner, joins(ORIGIN, 0, false));
     }
 
     #[test]
-    fn a_member_of_an_older_release_counts_as_having_data() {
-        let older = of_a(Newcomer::FirstMember, &[("b", empty("abc", "a"))], "c");
-        assert_eq!(older, joins(RELEASED_ORIGIN, 0, false));
-        let mixed = of_a(Newcomer::FirstMember, &[("b", member("abc", 0))], "c");
-        assert_eq!(mixed, joins(ORIGIN, 0, true));
-    }
-
-    #[test]
     fn a_fixed_voter_joins_only_voters_with_its_list() {
-        let voter = |reports: &[(&str, Report)], older| of_a(Newcomer::FixedVoter, reports, older);
+        let voter = |reports: &[(&str, Report)]| of_a(Newcomer::FixedVoter, reports);
         let waits = Decision::Wait(Obstacle::OtherVoters);
-        assert_eq!(voter(&[("c", member("abc", 3))], ""), joins(ORIGIN, 3, false));
-        assert_eq!(voter(&[("b", member("abc", 3)), ("c", member("bc", 3))], ""), waits);
-        assert_eq!(voter(&[], "c"), waits);
-        assert_eq!(voter(&[], "bc"), joins(RELEASED_ORIGIN, 0, true));
+        assert_eq!(voter(&[("c", member("abc", 3))]), joins(ORIGIN, 3, false));
+        assert_eq!(voter(&[("b", member("abc", 3)), ("c", member("bc", 3))]), waits);
     }
 
     #[test]
     fn a_member_does_not_choose_between_two_clusters() {
         let other = Report { origin: ClusterId(78), ..member("abc", 9) };
-        let decision = of_a(Newcomer::Joiner, &[("b", member("b", 1)), ("c", other)], "");
+        let decision = of_a(Newcomer::Joiner, &[("b", member("b", 1)), ("c", other)]);
         assert_eq!(decision, Decision::Wait(Obstacle::SeveralClusters));
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{ClusterId, NodeId, Term, entropy};
-use quorate_wire::decode_first;
+use quorate_wire::{Refusal, decode_first};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -146,10 +146,12 @@ impl Search {
         let mut answers = Answers::default();
         for response in queries.join_all().await {
             let Some(response) = response? else { continue };
-            match decode_first(&response.report) {
-                Ok((report, _)) => drop(answers.reports.insert(response.node, report)),
-                Err(_) => drop(answers.older.insert(response.node)),
-            }
+            // A member that reports nothing may have data, so this one decides nothing beside it.
+            let Ok((report, _)) = decode_first(&response.report) else {
+                let text = format!("upgrade `{}` to 0.1.3 or later", response.node);
+                return Err(QueryError::Refused(Refusal::Other { text }));
+            };
+            answers.reports.insert(response.node, report);
         }
         Ok(answers)
     }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
-use quorate_machine::internal::{Survey, remedy_tag};
 use quorate_status::Problem;
 
 use crate::runtime::handles::ephemeral::survey::survey;
@@ -26,22 +25,15 @@ pub(crate) async fn keep_surveying(inner: Arc<Inner>) {
 }
 
 async fn update_survey(inner: &Arc<Inner>) {
-    let leaderless_for = || inner.published.leaderless_for(BootClock.now());
     let is_needed = match inner.published.status().cluster {
-        Some(_) => leaderless_for() >= ELECTION_MAX,
+        Some(_) => inner.published.leaderless_for(BootClock.now()) >= ELECTION_MAX,
         // A survey of nobody would find no data, and advise an `init` beside a running cluster.
         None => !inner.discovery.awaits_source(),
     };
     let result = if is_needed { Some(survey(inner).await) } else { None };
     let failure = result.as_ref().and_then(|result| result.as_ref().err().cloned());
     inner.symptoms.set_problem(Problem::SurveyFailing, failure);
-
-    let survey = result.and_then(Result::ok);
-    let remedy = survey.as_ref().and_then(Survey::remedy);
-    inner.discovery.set_survey(survey);
-    if let Some(tag) = remedy_tag(&inner.published.status(), leaderless_for(), remedy.as_ref()) {
-        inner.send(tag).await;
-    }
+    inner.discovery.set_survey(result.and_then(Result::ok));
 }
 
 const SURVEY_EVERY: Duration = Duration::from_secs(1);
