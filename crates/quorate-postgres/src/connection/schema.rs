@@ -34,7 +34,7 @@ pub const SETUP: &str = concat!(
     include_str!("../sql/state.sql"),
     include_str!("../sql/expiry.sql"),
     include_str!("../sql/sweep.sql"),
-    include_str!("../sql/released.sql"),
+    include_str!("../sql/obsolete.sql"),
     include_str!("../sql/settings.sql"),
 );
 

@@ -50,8 +50,7 @@ BEGIN
             -- Waiting for a row that has appeared meanwhile could deadlock, so the caller tries again instead.
             WHERE has_row OR NOT EXISTS (SELECT FROM quorate_locks WHERE name = lock_name)
         ON CONFLICT (name) DO UPDATE
-            -- Schema version 1 draws its tokens without the advisory lock, so draw again now that the row is locked.
-            SET (token, timed_token) = (SELECT drawn, drawn FROM quorate_next_token() AS drawn),
+            SET token = new_token, timed_token = new_token,
                 owner = new_owner, ttl_ms = new_ttl_ms, beat = 0, beat_at = clock_timestamp()
             WHERE held.owner IS NULL OR (held.token, held.beat) = (seen.token, seen.beat);
         RETURN FOUND;
@@ -64,7 +63,7 @@ END $$;
 
 -- Either the token or the owner may be null, and then matches any.
 --
--- The beat -1 lets quorate_sweep_locks delete the row later. An older release needs the row while it uses the lock.
+-- The beat -1 lets quorate_sweep_locks delete the row later.
 CREATE OR REPLACE FUNCTION quorate_try_release(lock_name text, lock_token bigint, lock_owner text)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN

@@ -49,6 +49,8 @@ BEGIN
 END $$;
 
 -- The newest commit and the first keys of a range, in the columns of quorate_load_keys.
+--
+-- `hides_overdue` is unused. Without it, the SETUP of 0.1.3 would add a second function, and each call would be ambiguous.
 CREATE OR REPLACE FUNCTION quorate_range_keys(
     first_key bytea, last_key bytea, keys_max bigint, bytes_max bigint, hides_overdue boolean DEFAULT false
 ) RETURNS TABLE (
@@ -64,7 +66,7 @@ BEGIN
     SELECT 'key', key, value, create_revision, mod_revision, version, session, expires_at, now() FROM (
         SELECT *, sum(length(key) + length(value)) OVER (ORDER BY key ROWS UNBOUNDED PRECEDING)
             - length(key) - length(value) AS bytes_before
-        FROM quorate_keys WHERE key BETWEEN first_key AND last_key AND (hides_overdue AND expires_at <= now()) IS NOT TRUE
+        FROM quorate_keys WHERE key BETWEEN first_key AND last_key
         ORDER BY key LIMIT keys_max
     ) AS page WHERE bytes_before <= bytes_max;
     PERFORM quorate_end_read('quorate_keys');

@@ -84,7 +84,7 @@ async fn a_sweep_deletes_only_locks_that_are_certainly_dead() {
         ) AS rows (name, owner, beat, silent, timed, doubted, since)";
     client.batch_execute(rows).await.unwrap();
     for _ in 0..2 {
-        client.batch_execute("CALL quorate_sweep()").await.unwrap();
+        client.batch_execute("CALL quorate_sweep_locks()").await.unwrap();
     }
     assert_eq!(database.count("quorate_locks").await, 7);
     assert_eq!(database.count("quorate_locks WHERE name LIKE 'gone%'").await, 0);

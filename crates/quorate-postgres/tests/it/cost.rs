@@ -220,18 +220,3 @@ async fn no_session_row_collects_many_versions() {
     assert_eq!(database.count("quorate_sessions WHERE version >= 300").await, 0);
     assert_eq!(database.count("quorate_sessions").await, 2);
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn sessions_with_keys_are_found_without_a_scan_of_all() {
-    let Some(database) = Database::start() else { return };
-    let state = database.state().await;
-    let _without_keys = state.session(HOUR).await.unwrap();
-    let session = state.session(HOUR).await.unwrap();
-    let keep = Op::Keep { session: session.id(), key: "kept".into(), value: "".into() };
-    session.run(1, 0, keep).await.unwrap();
-    database.run("UPDATE quorate_sessions SET used_at = now() - interval '61 min'").await;
-    assert_eq!(database.count("quorate_overdue_sessions(false)").await, 2);
-    let with_keys = "quorate_overdue_sessions(true) LEFT JOIN quorate_keys ON id = session";
-    assert_eq!(database.count(with_keys).await, 1);
-    assert_eq!(database.count(&format!("{with_keys} WHERE key = 'kept'")).await, 1);
-}

@@ -102,16 +102,15 @@ async fn every_statement_refuses_a_read_only_server() {
     let client = database.connect().await;
     client.batch_execute("SET default_transaction_read_only = on").await.unwrap();
     for statement in [
-        "SELECT quorate_load('{}', '{}', '{}', '{}', '{}', '{}')",
-        "SELECT quorate_range('', 'z', 1, 1)",
+        "SELECT quorate_load_keys('{}', '{}', '{}', '{}', '{}', '{}')",
+        "SELECT quorate_range_keys('', 'z', 1, 1)",
         "SELECT quorate_scan(0, 0, 1, '{}', '{}', '{}', '{}', 1, 1)",
         "SELECT quorate_held('', 'z', NULL, 1)",
         "SELECT quorate_read_versions('{a}', '{z}')",
         "SELECT quorate_read_records('{a}', '{z}')",
         "SELECT quorate_read_locks('{a}', '{z}')",
-        "SELECT quorate_overdue_sessions(true)",
         // It would report the holder without writing.
-        "CALL quorate_acquire('x', 'other', 1, NULL, NULL)",
+        &crate::guards::write_lock("acquire", "other", "null", "null"),
     ] {
         let error = client.batch_execute(statement).await.expect_err(statement);
         assert_eq!(error.code(), Some(&SqlState::READ_ONLY_SQL_TRANSACTION), "{error:?}");

@@ -47,46 +47,55 @@ async fn race(database: &Database, sql: &str, blocker: &Client, meanwhile: &str)
 fn commit(lock: &str) -> String {
     const REVISION: &str = "'{4611686018427387905}'";
     format!(
-        "CALL quorate_commit('{{k}}', '{{0}}', {lock}, '{{}}', '{{}}', '{{}}', '{{}}', \
-         {REVISION}, '{{0}}', '{{k}}', '{{v}}', {REVISION}, '{{1}}', '{{null}}', 1, 0)"
+        "CALL quorate_commit_keys('{{k}}', '{{0}}', {lock}, '{{}}', '{{}}', '{{}}', '{{}}', \
+         {REVISION}, '{{0}}', '{{k}}', '{{v}}', {REVISION}, '{{1}}', '{{null}}', '{{null}}', 1, 0)"
     )
 }
 
 const NO_LOCK: &str = "'{}', '{}'";
 
+/// Acquires or releases the lock `x`. `number` is the token to release, or that of a holder with the `silent_beat`.
+pub(crate) fn write_lock(kind: &str, owner: &str, number: &str, silent_beat: &str) -> String {
+    format!(
+        "CALL quorate_write_locks('{{{kind}}}', '{{x}}', '{{{owner}}}', '{{{number}}}', '{{{silent_beat}}}', \
+         '{{1}}', '{{0}}', '{{0}}', '{{null}}')"
+    )
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_is_taken_over_only_on_evidence_about_its_newest_heartbeat() {
     let Some((database, client)) = start().await else { return };
-    let acquire = |silent: &str| format!("CALL quorate_acquire('x', 'next', 1, {silent})");
+    let acquire = |token, beat| write_lock("acquire", "next", token, beat);
     let old_doubt =
         "UPDATE quorate_locks SET doubted_token = 7, doubted_beat = 2, doubted_at = '2000-01-01'";
     client.batch_execute(old_doubt).await.unwrap();
-    for silent in ["7, 2", "6, 3", "NULL, NULL"] {
-        assert_eq!(first(&client, &acquire(silent)).await, "owner", "{silent}");
+    for (token, beat) in [("7", "2"), ("6", "3"), ("null", "null")] {
+        assert_eq!(first(&client, &acquire(token, beat)).await, "{f}", "{token}, {beat}");
     }
     assert_eq!(first(&client, "SELECT doubted_beat FROM quorate_locks").await, "2");
 
-    // A heartbeat commits while the takeover waits for the row.
+    // A heartbeat is being written during the takeover.
     let holder = database.connect().await;
     holder.batch_execute("BEGIN; UPDATE quorate_locks SET beat = 4").await.unwrap();
-    race(&database, &acquire("7, 3"), &holder, "").await;
-    assert_eq!(first(&client, "SELECT owner FROM quorate_locks").await, "owner");
-    assert_eq!(first(&client, &acquire("7, 4")).await, "next");
+    assert_eq!(first(&client, &acquire("7", "3")).await, "{NULL}");
+    holder.batch_execute("COMMIT").await.unwrap();
+    assert_eq!(first(&client, &acquire("7", "3")).await, "{f}");
+    assert_eq!(first(&client, &acquire("7", "4")).await, "{t}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_holder_extends_releases_and_writes_under_a_lock() {
     let Some((_database, client)) = start().await else { return };
-    let poll =
-        |token| format!("CALL quorate_poll('{{x}}', '{{{token}}}', '{{null}}', '{{}}', '{{}}')");
+    let heartbeat =
+        |token| format!("CALL quorate_heartbeat('{{x}}', '{{{token}}}', '{{null}}', false)");
     let load = |token| {
         format!(
-            "SELECT kind FROM quorate_load('{{}}', '{{}}', '{{}}', '{{}}', '{{x}}', '{{{token}}}')"
+            "SELECT kind FROM quorate_load_keys('{{}}', '{{}}', '{{}}', '{{}}', '{{x}}', '{{{token}}}')"
         )
     };
     for (sql, expected) in [
-        (poll(6), "{f}"),
-        (poll(7), "{t}"),
+        (heartbeat(6), "{f}"),
+        (heartbeat(7), "{t}"),
         ("SELECT beat FROM quorate_locks".to_owned(), "4"),
         (load(6), ""),
         (load(7), "lock"),
@@ -94,9 +103,9 @@ async fn only_the_holder_extends_releases_and_writes_under_a_lock() {
         (commit("'{x}', '{7}'"), "0"),
         ("SELECT name FROM quorate_held('', 'z', 'x', 9)".to_owned(), ""),
         ("SELECT name FROM quorate_held('', 'z', 'w', 9)".to_owned(), "x"),
-        ("CALL quorate_release('x', 6, 'owner')".to_owned(), "f"),
-        ("CALL quorate_release('x', 7, 'other')".to_owned(), "f"),
-        ("CALL quorate_release('x', 7, 'owner')".to_owned(), "t"),
+        (write_lock("release", "owner", "6", "null"), "{f}"),
+        (write_lock("release", "other", "7", "null"), "{f}"),
+        (write_lock("release", "owner", "7", "null"), "{t}"),
         ("SELECT name FROM quorate_held('', 'z', NULL, 9)".to_owned(), ""),
     ] {
         assert_eq!(first(&client, &sql).await, expected, "{sql}");
@@ -113,9 +122,9 @@ async fn a_heartbeat_does_not_extend_a_lock_that_has_changed_hands_since_its_sna
         CREATE TRIGGER pause BEFORE UPDATE ON quorate_locks EXECUTE FUNCTION pause()";
     client.batch_execute(trigger).await.unwrap();
     block(&client, "quorate_turns").await;
-    let poll = "CALL quorate_poll('{x}', '{7}', '{owner}', '{}', '{}')";
+    let heartbeat = "CALL quorate_heartbeat('{x}', '{7}', '{owner}', false)";
     let takeover = "UPDATE quorate_locks SET owner = 'next', token = 8, beat = 0";
-    race(&database, poll, &client, takeover).await;
+    race(&database, heartbeat, &client, takeover).await;
     assert_eq!(first(&client, "SELECT beat FROM quorate_locks").await, "0");
 }
 
@@ -125,7 +134,7 @@ async fn a_sweep_leaves_a_lock_whose_heartbeat_is_being_written() {
     let silent = "UPDATE quorate_locks SET timed_token = 7, beat_at = '2000-01-01'";
     client.batch_execute(silent).await.unwrap();
     client.batch_execute("BEGIN; UPDATE quorate_locks SET beat_at = now()").await.unwrap();
-    database.run("CALL quorate_sweep()").await;
+    database.run("CALL quorate_sweep_locks()").await;
     client.batch_execute("COMMIT").await.unwrap();
     assert_eq!(database.count("quorate_locks").await, 1);
 }
@@ -183,7 +192,7 @@ async fn pages_begin_at_their_position_and_end_at_their_limits() {
     assert_eq!(first(&client, &scan("0, 1, 2", "9, 99")).await, "1.1 2.0 2.1");
     assert_eq!(first(&client, &scan("0, 0, 9", "9, 10")).await, "1.0 1.1");
     assert_eq!(first(&client, &scan("0, 0, 9", "3, 99")).await, "1.0 1.1 2.0");
-    let range = "SELECT count(key) FROM quorate_range('', 'z', 9, 10)";
+    let range = "SELECT count(key) FROM quorate_range_keys('', 'z', 9, 10)";
     assert_eq!(first(&client, range).await, "3");
     assert_eq!(
         first(&client, "SELECT quorate_retains(n) FROM generate_series(256, 257) n").await,
@@ -228,6 +237,7 @@ async fn an_acquisition_does_not_wait_for_a_row_that_has_appeared_since_it_looke
     let blocker = database.connect().await;
     let rival = database.connect().await;
     let caller = database.connect().await;
+    let acquire = write_lock("acquire", "a", "null", "null");
     // On a slow machine, the call's lock timeout may end it before the row is there.
     until("the call returns while the row is locked", async || {
         rival.batch_execute("ROLLBACK; DELETE FROM quorate_locks").await.unwrap();
@@ -235,14 +245,17 @@ async fn an_acquisition_does_not_wait_for_a_row_that_has_appeared_since_it_looke
         let interleave = async {
             let waiting = "SELECT FROM pg_locks WHERE NOT granted";
             while rival.query(waiting, &[]).await.unwrap().is_empty() {}
-            rival.batch_execute("INSERT INTO quorate_locks VALUES ('x', NULL, 1, 1, -1)").await.unwrap();
+            rival
+                .batch_execute("INSERT INTO quorate_locks VALUES ('x', NULL, 1, 1, -1)")
+                .await
+                .unwrap();
             rival.batch_execute("BEGIN; SELECT FROM quorate_locks FOR UPDATE").await.unwrap();
             blocker.batch_execute("COMMIT").await.unwrap();
             std::future::pending().await
         };
         tokio::select! {
             biased;
-            called = caller.batch_execute("CALL quorate_acquire('x', 'a', 1, NULL, NULL)") => called.is_ok(),
+            called = caller.batch_execute(&acquire) => called.is_ok(),
             never = interleave => never,
         }
     })
@@ -275,7 +288,7 @@ async fn the_calls_of_a_job_do_not_wait_for_locked_tables_without_limit() {
     for call in [
         "SELECT quorate_read_records('{a}', '{z}')",
         "SELECT quorate_read_locks('{a}', '{z}')",
-        "CALL quorate_acquire('x', 'other', 1, NULL, NULL)",
+        &write_lock("acquire", "other", "null", "null"),
     ] {
         let client = database.connect().await;
         client.batch_execute("SET statement_timeout = '60s'").await.unwrap();
@@ -290,7 +303,7 @@ async fn a_commit_that_has_waited_for_a_restore_fails() {
     let writer = database.connect().await;
     let replace = "BEGIN; LOCK quorate_keys; CREATE TABLE restored (LIKE quorate_commits INCLUDING ALL); \
                    DROP TABLE quorate_commits; ALTER TABLE restored RENAME TO quorate_commits";
-    let commit = format!("CALL quorate_commit({} 1, 0)", "'{}', ".repeat(15));
+    let commit = format!("CALL quorate_commit_keys({} 1, 0)", "'{}', ".repeat(16));
     // On a slow machine, the commit's lock timeout may end it first.
     until("the commit notices", async || {
         restorer.batch_execute(replace).await.unwrap();

@@ -30,7 +30,7 @@ async fn a_backlog_is_swept_in_batches_of_limited_size() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_release_lists_overdue_keys_before_they_are_swept() {
+async fn overdue_keys_are_not_listed_before_they_are_swept() {
     let Some(database) = Database::start() else { return };
     let state = database.state().await;
     state.set_with_ttl("old/z", "", HOUR).await.unwrap();
@@ -38,8 +38,6 @@ async fn no_release_lists_overdue_keys_before_they_are_swept() {
     block(&other_sweeper, "quorate_keys").await;
     add_overdue(&database, 2_500, 1).await;
 
-    let released = "quorate_range('old/', 'p', 1, 1000) WHERE key = 'old/z'";
-    assert_eq!(database.count(released).await, 1);
     assert_eq!(database.count("quorate_keys").await, 2_501);
     assert_eq!(state.list("old/").await.unwrap().items.len(), 1);
     assert_eq!(database.count("quorate_keys").await, 1);

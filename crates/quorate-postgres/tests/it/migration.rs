@@ -1,4 +1,4 @@
-//! Schema version 1, as released in `fda78c76`, is migrated, and its programs keep working beside the new ones.
+//! Schema version 1, as released in `fda78c76`, is migrated.
 
 use quorate_core::{FencingToken, LockService as _};
 use quorate_postgres::{FENCE, FenceError, PostgresLocks};
@@ -35,41 +35,20 @@ async fn the_tables_are_migrated_in_place_once_open_transactions_have_ended() {
     assert_eq!(new.holder("x").await, Ok(Some(("old".to_owned(), FencingToken(1)))));
     assert_eq!(new.get("r").await, Ok(Some((b"v".to_vec(), 7))));
 
-    // The releases take turns, and each fences off the other.
-    let mut last = 1;
-    for is_new in [true, false, true] {
-        new.release("x", FencingToken(last as u64)).await.unwrap();
-        let token = match is_new {
-            true => new.try_lock("x", "new", PATIENCE).await.unwrap().unwrap().0 as i64,
-            false => old.query_one(OLD_ACQUIRE, &[]).await.unwrap().get(0),
-        };
-        old.execute(FENCE, &[&"x", &token]).await.unwrap();
-        let refused = old.execute(FENCE, &[&"x", &last]).await.map_err(FenceError::from);
-        assert!(token > last && matches!(refused, Err(FenceError::Lost)), "{refused:?}");
-        last = token;
-    }
+    new.release("x", FencingToken(1)).await.unwrap();
+    let token = new.try_lock("x", "new", PATIENCE).await.unwrap().unwrap().0 as i64;
+    old.execute(FENCE, &[&"x", &token]).await.unwrap();
+    let refused = old.execute(FENCE, &[&"x", &1_i64]).await.map_err(FenceError::from);
+    assert!(matches!(refused, Err(FenceError::Lost)), "{refused:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn b1_holds_even_if_the_old_release_runs_its_setup_again() {
+async fn the_routines_that_only_older_releases_call_are_dropped() {
     let Some(database) = Database::start() else { return };
+    database.run(include_str!("released/a754b90f.sql")).await;
+    database.run("CREATE SCHEMA other; CREATE FUNCTION other.quorate_poll() RETURNS int LANGUAGE sql AS 'SELECT 1'").await;
+    let obsolete = "pg_proc WHERE proname IN ('quorate_acquire', 'quorate_poll', 'quorate_range')";
+    assert_eq!(database.count(obsolete).await, 4);
     database.state().await;
-    let old = database.connect().await;
-    let new = database.connect().await;
-    old.batch_execute("SELECT quorate_fence('x', 1)").await.unwrap();
-    old.batch_execute("BEGIN; SELECT quorate_fence('x', 1)").await.unwrap();
-    database.run(OLD_SETUP).await;
-    let takeover =
-        tokio::spawn(async move { new.batch_execute("SELECT quorate_fence('x', 2)").await });
-    until("the takeover waits", async || database.count("pg_locks WHERE NOT granted").await == 1)
-        .await;
-    old.batch_execute("COMMIT").await.unwrap();
-    takeover.await.unwrap().unwrap();
-    database.state().await;
-    assert_eq!(
-        database
-            .count("pg_proc WHERE proname = 'quorate_fence' AND prosrc LIKE '%FOR SHARE%'")
-            .await,
-        0
-    );
+    assert_eq!(database.count(obsolete).await, 1, "that of another schema stays");
 }
