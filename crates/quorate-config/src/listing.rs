@@ -1,7 +1,7 @@
 //! Lists all options and flags with their meanings and values, for pages and command lines.
 
 use crate::config::Config;
-use crate::option_table::{ALIASES, KEYS, SPECIAL, Shape};
+use crate::option_table::{KEYS, SPECIAL, Shape};
 use crate::sources::layers::Origin;
 
 /// An option with its current value.
@@ -59,8 +59,7 @@ impl Config {
     /// The short environment variables, each with its option if it stands for exactly that one.
     pub fn variables() -> impl Iterator<Item = (&'static str, Option<&'static str>)> {
         let plain = KEYS.iter().filter_map(|key| Some((key.flat?, Some(key.name))));
-        let others = ALIASES.iter().map(|(alias, _)| alias).chain(SPECIAL);
-        plain.chain(others.map(|variable| (*variable, None)))
+        plain.chain(SPECIAL.iter().map(|variable| (*variable, None)))
     }
 
     /// The flags of `quorated`, for a program that has them too, with the values here as defaults. Pass the flags of

@@ -95,8 +95,5 @@ pub(crate) fn find(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// Alternative names of variables, which people often guess.
-pub(crate) const ALIASES: &[(&str, &str)] = &[("CLUSTER_SEEDS", "cluster.seeds")];
-
 /// Variables that affect an option without holding its value.
 pub(crate) const SPECIAL: &[&str] = &["FAILOVER_MODE", "REPLICATION_ENABLED"];

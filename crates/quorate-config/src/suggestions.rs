@@ -1,6 +1,6 @@
 //! Suggests the option or variable that a misspelt name was meant to be.
 
-use crate::option_table::{ALIASES, KEYS, Key, SPECIAL};
+use crate::option_table::{KEYS, Key, SPECIAL};
 
 /// The option with the most similar name, if one is similar enough: the same name in another section, or a
 /// misspelt one.
@@ -13,8 +13,11 @@ pub(crate) fn nearest(name: &str) -> Option<&'static str> {
 
 /// The variable that `variable` was probably meant to be.
 pub(crate) fn nearest_variable(variable: &str) -> Option<&'static str> {
+    // People often guess this name.
+    if variable == "CLUSTER_SEEDS" {
+        return Some("CLUSTER_SEED_NODES");
+    }
     let known = KEYS.iter().filter_map(|key| key.flat).chain(SPECIAL.iter().copied());
-    let known = known.chain(ALIASES.iter().map(|(alias, _)| *alias));
     let (_, last) = variable.split_once('_').unwrap_or(("", variable));
     most_similar(variable, last, known)
 }

@@ -14,9 +14,6 @@ pub(crate) struct Output {
     /// The output format
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "table", global = true)]
     output: Form,
-    /// The same as `-o json`
-    #[arg(long, hide = true, global = true)]
-    json: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
@@ -30,7 +27,7 @@ pub(crate) enum Form {
 
 impl Output {
     pub(crate) fn is_json(self) -> bool {
-        self.json || self.output == Form::Json
+        self.output == Form::Json
     }
 
     /// Prints `answer` if the user wants JSON. Returns whether it did.

@@ -61,7 +61,7 @@
 //! # store.begin_format(4);
 //! let snapshot = (store.image(), store.image_parts(), store.key_deadlines().cloned());
 //! let (image, parts, deadlines) = serde_json::from_slice(&serde_json::to_vec(&snapshot)?)?;
-//! let restored = Store::restore_with_deadlines(image, parts, deadlines)?;
+//! let restored = Store::restore(image, parts, deadlines)?;
 //! assert_eq!(restored.digest(), store.digest());
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```

@@ -311,6 +311,6 @@ class Managers(Case):
         program = await self.start("await state.enable()", QUORATE__API__TOKEN="")
         self.assertRegex((await program.exit())[2], "ConfigError: api.token is empty")
 
-    async def test_two_empty_lists_of_seeds_are_refused(self):
-        program = await self.start("load_user_config()", CLUSTER_SEED_NODES="", CLUSTER_SEEDS="")
+    async def test_an_empty_list_of_seeds_is_refused(self):
+        program = await self.start("load_user_config()", CLUSTER_SEED_NODES="")
         self.assertRegex((await program.exit())[2], "ConfigError.*seeds")

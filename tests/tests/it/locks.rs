@@ -30,17 +30,17 @@ impl Job {
 
     /// Acquires the lock if this instance does not hold it, then counts once.
     fn step(&mut self) {
-        let Some(lock_id) = self.lock else {
+        let Some(fencing_token) = self.lock else {
             let answer =
                 self.call("/v1/locks/job/acquire", &json!({"ttl_ms": 2_000, "timeout_ms": 1_000}));
-            self.lock = answer.and_then(|(_, answer)| answer["lock_id"].as_u64());
+            self.lock = answer.and_then(|(_, answer)| answer["fencing_token"].as_u64());
             return;
         };
         let read = self.clients.iter().find_map(|client| client.get("count").ok());
         let Some(found) = read else { return };
         let next =
             found.as_ref().map_or(1, |item| item.value.parse::<u64>().expect("it is a number") + 1);
-        let mut conditions = vec![json!({"lock": "job", "lock_id": lock_id})];
+        let mut conditions = vec![json!({"lock": "job", "fencing_token": fencing_token})];
         conditions.push(match found {
             Some(item) => json!({"key": "count", "value": item.value}),
             None => json!({"key": "count", "value": null}),
@@ -120,7 +120,7 @@ fn an_owner_that_asks_again_gets_its_lock_for_the_time_that_it_asks_for() {
         let body = json!({"owner": "job-7", "ttl_ms": hours * hour});
         let client = cluster.client(node % 3);
         let (_, answer) = client.call_with_retry("POST", "/v1/locks/again/acquire", Some(&body));
-        Some((answer["lock_id"].as_u64()?, answer["expires_in_ms"].as_u64()?))
+        Some((answer["fencing_token"].as_u64()?, answer["expires_in_ms"].as_u64()?))
     };
     let has_format_4 = || {
         let (_, status) = cluster.client(0).call("GET", "/v1/status", None)?;
@@ -168,7 +168,7 @@ fn a_rolled_back_write_under_a_lost_lock_stays_listed() {
     let request = json!({"owner": "writer", "ttl_ms": 60 * 60 * 1_000});
     let lock = cluster.until(|| {
         let client = cluster.client(cluster.wait_ready(PATIENCE)?);
-        client.call("POST", "/v1/locks/l/acquire", Some(&request))?.1["lock_id"].as_u64()
+        client.call("POST", "/v1/locks/l/acquire", Some(&request))?.1["fencing_token"].as_u64()
     });
     let write = json!({
         "conditions": [{"lock": "l", "fencing_token": lock}],

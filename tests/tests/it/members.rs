@@ -83,15 +83,20 @@ fn a_witness_waits_at_the_leader(cluster: &Cluster, witness: usize) {
         let client = cluster.client(node).within(PATIENCE);
         client.call("POST", "/v1/locks/w/acquire", Some(&body))
     };
-    let held = wait_until(PATIENCE, || acquire(0, 0)?.1["lock_id"].as_u64()).expect("it is free");
+    let held =
+        wait_until(PATIENCE, || acquire(0, 0)?.1["fencing_token"].as_u64()).expect("it is free");
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| acquire(witness, 50_000));
         let client = cluster.client(1);
         cluster
             .until(|| (client.call("GET", "/v1/locks/w", None)?.1["waiters"] == 1).then_some(()));
-        client.call_with_retry("POST", "/v1/locks/w/release", Some(&json!({"lock_id": held})));
+        client.call_with_retry(
+            "POST",
+            "/v1/locks/w/release",
+            Some(&json!({"fencing_token": held})),
+        );
         let (status, answer) = waits.join().expect("no panic").expect("the witness answers");
-        assert!(status == 200 && answer["lock_id"].as_u64() > Some(held), "{answer}");
+        assert!(status == 200 && answer["fencing_token"].as_u64() > Some(held), "{answer}");
     });
     let watched = cluster.client(witness).call("GET", "/v1/watch?prefix=a", None);
     let (_, answer) = watched.expect("it would be silent for ever");

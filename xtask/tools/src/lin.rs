@@ -26,7 +26,6 @@ pub(crate) struct Lin {
         long,
         value_name = "TIME",
         default_value = "60s",
-        alias = "seconds",
         allow_negative_numbers = true,
         value_parser = time
     )]

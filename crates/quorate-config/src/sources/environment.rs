@@ -6,8 +6,9 @@ use quorate_core::bare;
 
 use super::empty_secrets::gives_secret;
 use super::layers::{Layers, Origin};
+use super::lenient_parsing::truth;
 use crate::error::ConfigError;
-use crate::option_table::{ALIASES, KEYS, Key, SPECIAL, find};
+use crate::option_table::{KEYS, Key, SPECIAL, find};
 use crate::suggestions::{nearest_long_variable, nearest_variable, option_of};
 
 impl Layers {
@@ -42,13 +43,8 @@ impl Layers {
         variables: BTreeMap<String, String>,
         origin: Origin,
     ) -> Result<(), ConfigError> {
-        if ["CLUSTER_SEEDS", "CLUSTER_SEED_NODES"].iter().all(|name| variables.contains_key(*name))
-        {
-            let text = "CLUSTER_SEEDS and CLUSTER_SEED_NODES are both set: remove one of them";
-            return Err(ConfigError::Syntax(text.to_owned()));
-        }
         let flat = KEYS.iter().filter_map(|key| Some((key.flat?, key.name)));
-        for (variable, name) in flat.chain(ALIASES.iter().copied()) {
+        for (variable, name) in flat {
             if let Some(text) = variables.get(variable) {
                 self.set_variable(variable, name, text, origin)?;
             }
@@ -64,7 +60,9 @@ impl Layers {
         origin: Origin,
     ) -> Result<(), ConfigError> {
         // quorate replicates the shared state, so this variable enables that state, too.
-        if variables.get("REPLICATION_ENABLED").is_some_and(|text| is_on(text)) {
+        if let Some(text) = variables.get("REPLICATION_ENABLED")
+            && is_on("REPLICATION_ENABLED", text)?
+        {
             for (variable, name) in [
                 ("CLUSTER_ENABLED", "cluster.enabled"),
                 ("DISTRIBUTED_STATE_ENABLED", "state.enabled"),
@@ -150,16 +148,20 @@ fn remove_services(variables: &mut BTreeMap<String, String>) {
     variables.retain(|variable, _| !services.iter().any(|service| describes(variable, service)));
 }
 
-/// Whether `REPLICATION_ENABLED` is on. Earlier releases accept any value for it.
-fn is_on(text: &str) -> bool {
-    !matches!(bare(text).to_ascii_lowercase().as_str(), "" | "false" | "0" | "no" | "off")
+/// Whether the switch `variable` is on. An empty one counts as not set.
+fn is_on(variable: &str, text: &str) -> Result<bool, ConfigError> {
+    let wrong = || ConfigError::WrongValue {
+        key: variable.to_owned(),
+        value: text.to_owned(),
+        wanted: "true or false".to_owned(),
+    };
+    Ok(!bare(text).is_empty() && truth(bare(text)).ok_or_else(wrong)?)
 }
 
 /// Whether a variable is read as a setting.
 pub(super) fn is_variable(name: &str) -> bool {
     name.starts_with("QUORATE__")
         || KEYS.iter().any(|key| key.flat == Some(name))
-        || ALIASES.iter().any(|(alias, _)| *alias == name)
         || SPECIAL.contains(&name)
 }
 
@@ -247,11 +249,12 @@ mod tests {
         for text in
             ["10.0.0.1,n2:9", "10.0.0.1 n2:9", "'10.0.0.1:7946'; n2:9", "[\"10.0.0.1\",\"n2:9\"]"]
         {
-            for name in ["CLUSTER_SEED_NODES", "CLUSTER_SEEDS"] {
-                let variables =
-                    [(name, text), ("CLUSTER_ADDRESS", "10.0.0.9"), ("CLUSTER_INSECURE", "On")];
-                assert_eq!(value("cluster.seeds", "", &variables).as_deref(), Ok(seeds), "{text}");
-            }
+            let variables = [
+                ("CLUSTER_SEED_NODES", text),
+                ("CLUSTER_ADDRESS", "10.0.0.9"),
+                ("CLUSTER_INSECURE", "On"),
+            ];
+            assert_eq!(value("cluster.seeds", "", &variables).as_deref(), Ok(seeds), "{text}");
         }
         assert!(
             value("health.checks", "", &[("QUORATE__HEALTH__CHECKS", "[1]")])
@@ -337,7 +340,7 @@ mod tests {
             }
         }
         // A list of seeds describes no service, and must not be ignored.
-        let seeds = [("CLUSTER_SEEDS", "tcp://10.0.0.1:7946")];
+        let seeds = [("CLUSTER_SEED_NODES", "tcp://10.0.0.1:7946")];
         assert!(value("cluster.seeds", "", &seeds).unwrap_err().contains("cluster.seeds"));
     }
 
@@ -412,8 +415,8 @@ mod tests {
         assert!(error.contains("CLUSTER_ADDRESS") && error.contains("as \"text\""), "{error}");
         let error = refused("seeds = '10.0.0.1|10.0.0.2'", &[]);
         assert!(error.contains("cluster.seeds") && error.contains("commas"), "{error}");
-        let both = [("CLUSTER_SEEDS", "n1"), ("CLUSTER_SEED_NODES", "n2")];
-        assert!(refused("", &both).contains("both set"));
+        assert!(refused("", &[("CLUSTER_SEEDS", "n1")]).contains("CLUSTER_SEED_NODES"));
+        assert!(refused("", &[("REPLICATION_ENABLED", "flase")]).contains("true or false"));
         let error = refused("seed = 'n1'", &[]);
         assert!(error.contains("unknown option `seed`"), "{error}");
         // Other programs set this one, and a node with another cluster name is refused.

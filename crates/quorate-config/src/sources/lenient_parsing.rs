@@ -38,6 +38,14 @@ pub fn text_of_file(bytes: &[u8]) -> Result<String, &'static str> {
     Ok(text.replace('\u{a0}', " ").replace("\r\n", "\n").replace('\r', "\n"))
 }
 
+pub(crate) fn truth(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "1" | "yes" | "on" => Some(true),
+        "false" | "0" | "no" | "off" => Some(false),
+        _ => None,
+    }
+}
+
 /// A whole number. Spreadsheets write 3 as 3.0.
 pub(crate) fn whole(text: &str) -> Option<i64> {
     text.strip_suffix(".0").unwrap_or(text).parse().ok()

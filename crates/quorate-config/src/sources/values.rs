@@ -3,7 +3,7 @@
 use quorate_core::bare;
 use toml::Value;
 
-use super::lenient_parsing::{duration, element, is_endpoint, size, whole, with_port};
+use super::lenient_parsing::{duration, element, is_endpoint, size, truth, whole, with_port};
 use crate::error::ConfigError;
 use crate::option_table::{Key, Shape};
 use crate::secret::SHOWN;
@@ -25,11 +25,7 @@ pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
     };
     Ok(match key.shape {
         Shape::Text | Shape::Choice | Shape::Time | Shape::Secret => Value::String(text.to_owned()),
-        Shape::Bool => match text.to_ascii_lowercase().as_str() {
-            "true" | "1" | "yes" | "on" => Value::Boolean(true),
-            "false" | "0" | "no" | "off" => Value::Boolean(false),
-            _ => return Err(wrong("true or false")),
-        },
+        Shape::Bool => Value::Boolean(truth(text).ok_or_else(|| wrong("true or false"))?),
         Shape::Number => Value::Integer(whole(text).ok_or_else(|| wrong("a whole number"))?),
         Shape::Size => Value::Integer(size(text).ok_or_else(|| wrong("a size, such as 2GiB"))?),
         // Only an explicit list may be empty.

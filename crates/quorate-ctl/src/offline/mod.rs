@@ -34,11 +34,11 @@ impl From<OfflineError> for CommandError {
             OfflineError::NoCluster
             | OfflineError::NoData
             | OfflineError::Born { .. }
-            | OfflineError::StateMachine(_) => Self::Refused(text),
-            OfflineError::Folder(_)
-            | OfflineError::Unused
-            | OfflineError::Used
-            | OfflineError::Spent => Self::Usage(text),
+            | OfflineError::StateMachine(_)
+            | OfflineError::Used => Self::Refused(text),
+            OfflineError::Folder(_) | OfflineError::Unused | OfflineError::Spent => {
+                Self::Usage(text)
+            }
             _ => Self::Failed(text),
         }
     }

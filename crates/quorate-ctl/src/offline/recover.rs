@@ -38,11 +38,8 @@ pub(crate) struct Recover {
     #[arg(long, value_name = "DIRECTORY", required_unless_present = "live")]
     data_dir: Option<PathBuf>,
     /// Recovers on a running ephemeral node, which then restarts
-    #[arg(long, conflicts_with_all = ["from_this_node", "data_dir", "earlier_recoveries", "confirm"])]
+    #[arg(long, conflicts_with_all = ["from_this_node", "data_dir", "confirm"])]
     live: bool,
-    /// Only for a machine without a clock: how often the cluster was recovered or restored before
-    #[arg(long, value_name = "N", default_value_t = 0, hide = true)]
-    earlier_recoveries: u32,
     /// The name of the node, to confirm without a prompt, for scripts
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
@@ -52,7 +49,7 @@ impl Recover {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         let Some(data_dir) = self.data_dir else { return recover_live(api) };
         debug_assert!(self.from_this_node && !self.live, "clap requires it");
-        let recovery = Recovery::prepare(lock_data_dir(&data_dir)?, self.earlier_recoveries)?;
+        let recovery = Recovery::prepare(lock_data_dir(&data_dir)?, 0)?;
         announce(recovery.statement());
         confirm(self.confirm.as_deref(), &recovery.statement().node)?;
         let Statement { node, cut_off, .. } = recovery.carry_out()?;

@@ -29,16 +29,13 @@ pub(crate) struct Restore {
     /// The new data directory of that node
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: PathBuf,
-    /// Only for a machine without a clock: how often the cluster was recovered or restored before
-    #[arg(long, value_name = "N", default_value_t = 0, hide = true)]
-    earlier_recoveries: u32,
 }
 
 impl Restore {
     pub(crate) fn run(self) -> Result<(), CommandError> {
-        let Self { file, node_id, data_dir, earlier_recoveries } = self;
+        let Self { file, node_id, data_dir } = self;
         let backup = read_backup(&file, "restore - ..").map_err(CommandError::Usage)?;
-        let recovery = restore(&data_dir, node_id, &backup, earlier_recoveries)?;
+        let recovery = restore(&data_dir, node_id, &backup, 0)?;
         let statement = recovery.carry_out()?;
         let node = &statement.node;
         print_line(&format!("Done. {node} is a new cluster with the backup's state. Next steps:"));

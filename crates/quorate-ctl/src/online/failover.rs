@@ -48,7 +48,7 @@ pub(crate) enum Order {
     /// Move the role permanently: the new primary becomes its home
     Switchover,
     /// Fail over now; the role fails back to its home later
-    #[value(name = "trigger", alias = "failover")]
+    #[value(name = "trigger")]
     Failover,
     /// Move the role back to its home
     Failback,

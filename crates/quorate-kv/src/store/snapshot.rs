@@ -23,7 +23,7 @@ use crate::protocol::limits::{Limits, SEQ_WINDOW};
 use crate::protocol::state_machine::StateMachineRecord;
 
 /// The keys and sessions of a store at one time. It shares its memory with the store, and later
-/// commands do not change it. [`Store::restore_with_deadlines`] takes it together with the rest of the state.
+/// commands do not change it. [`Store::restore`] takes it together with the rest of the state.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Image {
     pub(crate) limits: Limits,
@@ -183,58 +183,13 @@ impl Store {
         self.locks.image()
     }
 
-    /// Restores the store from an image of a state without locks, before format 4. For any other, use
-    /// [`restore_parts`](Self::restore_parts). O(state).
-    ///
-    /// # Errors
-    ///
-    /// [`RestoreError`] if the image is damaged or inconsistent.
-    pub fn restore(image: Image) -> Result<Self, RestoreError> {
-        Self::restore_with_locks(image, LockImage::default())
-    }
-
-    /// Restores the store from the images of its state and of its locks, before format 4. O(state).
-    ///
-    /// # Errors
-    ///
-    /// [`RestoreError`] if an image is damaged or inconsistent.
-    pub fn restore_with_locks(image: Image, locks: LockImage) -> Result<Self, RestoreError> {
-        Self::restore_with(image, locks, None)
-    }
-
-    /// Restores the store from the images of its state and of its locks, and the record of the
-    /// program's state machine, all before format 4. O(state).
-    ///
-    /// # Errors
-    ///
-    /// [`RestoreError`] if one of them is damaged or inconsistent.
-    pub fn restore_with(
-        image: Image,
-        locks: LockImage,
-        state_machine: Option<StateMachineRecord>,
-    ) -> Result<Self, RestoreError> {
-        let calls = CallImage::default();
-        let session_keys = SessionKeysImage::default();
-        let parts = ImageParts { format: 3, locks, calls, session_keys, state_machine };
-        Self::restore_parts(image, parts)
-    }
-
-    /// Restores the store from an image and its additional parts, before keys with a TTL are activated. O(state).
-    ///
-    /// # Errors
-    ///
-    /// [`RestoreError`] if one of them is damaged or inconsistent.
-    pub fn restore_parts(image: Image, parts: ImageParts) -> Result<Self, RestoreError> {
-        Self::restore_with_deadlines(image, parts, None)
-    }
-
-    /// Restores any store from an image, its additional parts and the [deadlines of its keys](Self::key_deadlines).
+    /// Restores the store from an image, its additional parts and the [deadlines of its keys](Self::key_deadlines).
     /// O(state).
     ///
     /// # Errors
     ///
     /// [`RestoreError`] if one of them is damaged or inconsistent.
-    pub fn restore_with_deadlines(
+    pub fn restore(
         image: Image,
         parts: ImageParts,
         deadlines: Option<KeyDeadlines>,

@@ -260,7 +260,7 @@ proptest! {
         let (past, future) = script.split_at(at.index(script.len()));
         let (mut store, _) = run(past);
         let image = store.image();
-        let mut restored = Store::restore(image_through_text(&image)).unwrap();
+        let mut restored = crate::restore_keys(image_through_text(&image)).unwrap();
         prop_assert_eq!(restored.digest(), store.digest());
         for (at, command) in future {
             let reply = store.apply(*at, command.clone());
@@ -271,7 +271,7 @@ proptest! {
         }
         prop_assert_eq!(all(&restored), all(&store));
         prop_assert_eq!(restored.session_deadline(), store.session_deadline());
-        let again = Store::restore(image.clone()).unwrap();
+        let again = crate::restore_keys(image.clone()).unwrap();
         prop_assert_eq!(again.digest(), image.digest());
         prop_assert_eq!(all(&again), all(&run(past).0));
     }
@@ -330,7 +330,7 @@ proptest! {
         text[place] = digit;
         if let Ok(image) = serde_json::from_slice::<Image>(&text) {
             let refused = matches!(
-                Store::restore(image),
+                crate::restore_keys(image),
                 Err(RestoreError::Damaged { .. } | RestoreError::Inconsistent { .. })
             );
             prop_assert!(refused);
@@ -352,7 +352,7 @@ fn x11_a_resubmitted_command_applies_once_and_not_if_it_was_committed() {
     assert_eq!(store.apply(at(3, 9), again(1, 5)), Reply::Rejected(Rejection::AlreadyApplied));
     assert_eq!(store.apply(at(3, 10), again(4, 12)), Reply::Rejected(Rejection::BadTag));
     // The same is true after a restore from an image.
-    let mut store = Store::restore(image_through_text(&store.image())).unwrap();
+    let mut store = crate::restore_keys(image_through_text(&store.image())).unwrap();
     assert_eq!(store.apply(at(5, 11), again(1, 5)), Reply::Rejected(Rejection::AlreadyApplied));
     assert!(matches!(store.apply(at(5, 12), again(2, 5)), Reply::Set { version: 4, .. }));
     assert_eq!(store.revision(), Revision(4));

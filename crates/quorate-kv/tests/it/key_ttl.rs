@@ -115,7 +115,7 @@ fn deadlines_count_towards_the_size_and_a_full_state_can_still_refresh_them() {
 #[test]
 fn an_image_without_its_deadlines_is_not_restored() {
     let store = activated().store;
-    assert!(Store::restore_parts(store.image(), store.image_parts()).is_err());
+    assert!(Store::restore(store.image(), store.image_parts(), None).is_err());
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -246,7 +246,7 @@ proptest! {
             let is_sweep = matches!(op, Op::ExpireKeys { .. });
             prop_assert!(!is_sweep || overdue == 0);
             let restored =
-                Store::restore_with_deadlines(store.image(), store.image_parts(), Some(deadlines.clone()));
+                Store::restore(store.image(), store.image_parts(), Some(deadlines.clone()));
             prop_assert_eq!(restored.unwrap().bytes(), store.bytes());
         }
     }

@@ -437,9 +437,7 @@ proptest! {
                 }
                 Step::Restore => {
                     locks.wait(0);
-                    let image = locks.store.image();
-                    let tickets = locks.store.lock_image();
-                    let restored = Store::restore_with_locks(image, tickets).unwrap();
+let restored = Store::restore(locks.store.image(), locks.store.image_parts(), None).unwrap();
                     prop_assert_eq!(restored.digest(), locks.store.digest());
                     locks.store = restored;
                 }
@@ -503,7 +501,7 @@ fn locks_count_towards_the_size_of_the_state() {
     // An image has the name of each lock twice and its owner once, which is 12 KiB.
     let mut locks = Locks::new();
     assert_eq!(fill(&mut locks), 8);
-    let restored = Store::restore_parts(locks.store.image(), locks.store.image_parts());
+    let restored = Store::restore(locks.store.image(), locks.store.image_parts(), None);
     assert_eq!(restored.unwrap().bytes(), locks.store.bytes());
     let set = |bytes| Op::Set { key: "key".into(), value: vec![0; bytes].into() };
     assert_eq!(locks.store.has_room_for(&set(2_000), MAX), Err(Rejection::Full { limit: MAX }));

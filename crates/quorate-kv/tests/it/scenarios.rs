@@ -43,7 +43,8 @@ impl Log {
     }
 
     fn restart(&mut self) {
-        self.store = Store::restore(self.store.image()).expect("the store's own image is valid");
+        self.store =
+            crate::restore_keys(self.store.image()).expect("the store's own image is valid");
     }
 
     fn version(&self, key: &str) -> u64 {
@@ -268,7 +269,7 @@ fn an_invalid_tag_is_refused() {
     assert_eq!(close, rejected(Rejection::BadTag));
     let edge = log.apply(tag(session, u64::MAX, u64::MAX - 1), put("k", "v"));
     assert!(matches!(edge, Reply::Set { .. }));
-    assert!(Store::restore(log.store.image()).is_ok());
+    assert!(crate::restore_keys(log.store.image()).is_ok());
 }
 
 #[test]
@@ -293,7 +294,7 @@ fn an_inconsistent_image_is_refused() {
     let text = serde_json::to_string(&log.store.image()).unwrap();
     let restore = |from: &str, to: &str| {
         assert!(text.contains(from), "{text}");
-        serde_json::from_str::<Image>(&text.replacen(from, to, 1)).map(Store::restore)
+        serde_json::from_str::<Image>(&text.replacen(from, to, 1)).map(crate::restore_keys)
     };
     let inconsistent = |(from, to): (&str, &str)| {
         matches!(restore(from, to), Ok(Err(RestoreError::Inconsistent { .. })))
@@ -319,7 +320,7 @@ fn later_commands_do_not_change_an_image_or_a_clone() {
         log.apply(None, put(&format!("key-{n}"), "new"));
     }
     assert_eq!(reader.get(b"key-7").unwrap().value, "old");
-    assert_eq!(Store::restore(image).unwrap().get(b"key-999").unwrap().value, "old");
+    assert_eq!(crate::restore_keys(image).unwrap().get(b"key-999").unwrap().value, "old");
     assert_eq!(log.store.get(b"key-7").unwrap().value, "new");
     assert_eq!(log.store.len(), 1_000);
 }
@@ -358,5 +359,5 @@ fn a_full_store_accepts_only_commands_that_do_not_make_it_larger() {
     let session = log.open(10_000);
     log.apply(tag(session, 1, 0), put("b", "123"));
     assert_eq!(log.store.bytes(), 3 * 48 + 4);
-    assert_eq!(Store::restore(log.store.image()).unwrap().bytes(), log.store.bytes());
+    assert_eq!(crate::restore_keys(log.store.image()).unwrap().bytes(), log.store.bytes());
 }

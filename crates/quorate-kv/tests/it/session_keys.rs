@@ -247,7 +247,7 @@ proptest! {
                 .map(|(key, _)| (key.clone(), state.store.session_of(&key)))
                 .collect();
             prop_assert_eq!(&found, &keys);
-            let restored = Store::restore_parts(state.store.image(), state.store.image_parts());
+            let restored = Store::restore(state.store.image(), state.store.image_parts(), None);
             let restored = restored.unwrap();
             prop_assert_eq!(restored.digest(), state.store.digest());
             state.store = restored;

@@ -316,7 +316,7 @@ proptest! {
                 }
                 Step::Restore => {
                     locks.wait(0);
-                    let restored = Store::restore_parts(locks.store.image(), locks.store.image_parts());
+                    let restored = Store::restore(locks.store.image(), locks.store.image_parts(), None);
                     let restored = restored.unwrap();
                     prop_assert_eq!(restored.digest(), locks.store.digest());
                     locks.store = restored;

@@ -317,8 +317,7 @@ impl Applier {
             Some(record) => Some(named(self.own.as_ref(), record.name())?.restored(&state)?),
             None => None,
         };
-        self.store =
-            Store::restore_with_deadlines(image, parts, deadlines).map_err(RestoreError::from)?;
+        self.store = Store::restore(image, parts, deadlines).map_err(RestoreError::from)?;
         self.expiry_term = None;
         self.own = own.or_else(|| self.own.take());
         self.applied = snapshot.last;

@@ -76,7 +76,7 @@ impl StateImage {
     pub(super) fn verify(&self) -> Result<(), SnapshotError> {
         let image = Image::clone(&self.image);
         let deadlines = self.deadlines.as_deref().cloned();
-        match Store::restore_with_deadlines(image, self.parts.clone(), deadlines) {
+        match Store::restore(image, self.parts.clone(), deadlines) {
             Err(_) if !mutant!("snapshot-not-verified") => Err(SnapshotError::Damaged),
             _ => Ok(()),
         }

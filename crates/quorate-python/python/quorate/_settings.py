@@ -81,23 +81,15 @@ def from_environment() -> dict[str, Any]:
     known = dict(_native.variables())
     # Surrogates stand for bytes that are not UTF-8, which no setting has.
     readable = [it for it in os.environ.items() if not re.search("[\ud800-\udfff]", "".join(it))]
-    if "CLUSTER_SEEDS" in os.environ and "CLUSTER_SEED_NODES" in os.environ:
-        # Rust refuses the pair, so it checks only the one that takes effect.
-        has_nodes = _bare(os.environ["CLUSTER_SEED_NODES"])
-        unused = "CLUSTER_SEEDS" if has_nodes else "CLUSTER_SEED_NODES"
-        readable = [(key, text) for key, text in readable if key != unused]
     _native.check_environment(readable)
     ours = ((key, text) for key, text in readable if key in known or key.startswith(_LONG))
     bare = ((key, _bare(text)) for key, text in ours)
-    config = {key: _typed(key, text) for key, text in bare if text}
-    if "CLUSTER_SEEDS" in config:
-        config.setdefault("CLUSTER_SEED_NODES", config.pop("CLUSTER_SEEDS"))
-    return config
+    return {key: _typed(key, text) for key, text in bare if text}
 
 
 def names_seeds(config: Mapping[str, object]) -> bool:
     """Whether `config` has a list of seeds, even an empty one."""
-    keys = ("CLUSTER_SEED_NODES", "CLUSTER_SEEDS", f"{_LONG}CLUSTER__SEEDS")
+    keys = ("CLUSTER_SEED_NODES", f"{_LONG}CLUSTER__SEEDS")
     return any(config.get(key) is not None for key in keys)
 
 
@@ -125,7 +117,7 @@ def _typed(key: str, text: str) -> object:
         return text
     if key.endswith(("_ENABLED", "_INSECURE", "_EPHEMERAL")):
         return _TRUTH.get(text.lower(), text)
-    if key.startswith("CLUSTER_SEED"):
+    if key == "CLUSTER_SEED_NODES":
         return re.findall(r"[^\s,\"']+", text[1:-1] if text[0] + text[-1] == "[]" else text)
     if key.endswith(("_PORT", "_THRESHOLD", "_MIN_NODES", "_INTERVAL", "_TIME")):
         for number in (int, float):

@@ -191,12 +191,12 @@ fn a_data_directory_is_restored_or_refused() {
     let data = cluster.data_dir(0).display().to_string();
     let zipped = directory.path().join("b.gz");
     fs::write(&zipped, [0x1f, 0x8b, 8, 0]).expect("a file");
-    for (file, text_of_error) in
-        [(&file, "restore the backup to a new directory"), (&zipped, "gunzip")]
+    for (file, wanted, text_of_error) in
+        [(&file, 3, "restore the backup to a new directory"), (&zipped, 64, "gunzip")]
     {
         let restore = ["restore", text(file), "--node-id", "n1", "--data-dir", &data];
         let (code, said) = ctl(&restore, Stdio::piped(), None);
-        assert!(code == Some(64) && said.contains(text_of_error), "{code:?}: {said}");
+        assert!(code == Some(wanted) && said.contains(text_of_error), "{code:?}: {said}");
     }
 
     // The recovery of the old directory, too, changes all or nothing.

@@ -68,7 +68,7 @@ const PATTERNS: &[Limit] = &[
     ("GET /v1/can-stop/@", "Az0._-", "a:b"),
     ("GET /v1/replication/rejected/@", "0-1", "1-0"),
     ("GET /v1/watch?after=@", "1.2", "1."),
-    ("GET /read-only?max_lag=@", "64KiB", "64kB"),
+    ("GET /read-only?max_lag=@", "1.5kB", "64kX"),
     (r#"POST /v1/keyring/use {"id":"@"}"#, "0123abCD", "0123abc"),
     (
         r#"POST /v1/keyring/install {"key":"@"}"#,
@@ -80,7 +80,6 @@ const PATTERNS: &[Limit] = &[
 const FIELDS: &[Limit] = &[
     (r#"PUT /v1/kv/t {"value":"","ttl_ms":1@}"#, "", r#","session":1"#),
     (r#"PUT /v1/kv/a {"value":""@}"#, "", r#","unknown":1"#),
-    (r#"PUT /v1/kv/a {"value":"","lease":1@}"#, "", r#","session":1"#),
     (r#"POST /v1/kv/a/cas {"value":""@}"#, r#","expected_revision":1"#, ""),
     (r#"POST /v1/kv/a/cas {"value":"","expected":null@}"#, "", r#","expected_revision":1"#),
     ("POST /v1/merged/set/a {@}", r#""remove":"x""#, ""),

@@ -132,7 +132,6 @@ struct PutBody {
     #[serde(default)]
     encoding: Encoding,
     /// The key is deleted when this session ends.
-    #[serde(alias = "lease")]
     session: Option<u64>,
     ttl_ms: Option<u64>,
     consistency: Option<ConsistencyLevel>,

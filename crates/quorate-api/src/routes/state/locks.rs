@@ -41,7 +41,7 @@ struct AcquireBody {
 struct AcquiredBody {
     /// Other systems can reject a token that is lower than one they have seen.
     fencing_token: u64,
-    /// The former name of `fencing_token`.
+    /// The same as `fencing_token`, for the `quoratectl lock` of 0.1.3.
     lock_id: u64,
     /// Less than `ttl_ms` if the owner holds the lock already, for a shorter TTL.
     expires_in_ms: u64,
@@ -50,6 +50,7 @@ struct AcquiredBody {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct TokenBody {
+    /// The `quoratectl lock` of 0.1.3 sends it as `lock_id`.
     #[serde(alias = "lock_id")]
     fencing_token: u64,
 }
@@ -71,7 +72,7 @@ struct LockBody {
     name: String,
     owner: String,
     fencing_token: u64,
-    /// The former name of `fencing_token`.
+    /// The same as `fencing_token`, for the `quoratectl lock` of 0.1.3.
     lock_id: u64,
     expires_in_ms: u64,
     waiters: u64,

@@ -38,7 +38,6 @@ struct TxnBody {
 enum ConditionBody {
     Lock {
         lock: String,
-        #[serde(alias = "lock_id")]
         fencing_token: u64,
     },
     Revision {

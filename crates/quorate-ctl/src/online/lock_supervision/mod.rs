@@ -26,7 +26,7 @@ impl Lock {
         let mut lease = Lease::new(ttl, BootClock.now());
         let acquired = nodes.acquire(&path(&self.name, "acquire"), ttl, self.wait)?;
         let begun = BootClock.now();
-        let body = json!({ "lock_id": acquired["lock_id"] });
+        let body = json!({ "fencing_token": acquired["fencing_token"] });
         let mut lock = HeldLock { name: &self.name, nodes, body };
         if !lease.is_fresh(BootClock.now()) {
             lock.extend(&mut lease, Duration::MAX)?;
