@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::option_table::{ALIASES, KEYS, Key};
+use crate::option_table::{KEYS, Key};
 
 /// A string that no log, status or list of options shows.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
@@ -55,7 +55,5 @@ pub fn remove_secrets(child: &mut Command) {
 /// Whether `variable` is one of the names of the option `key`.
 fn sets(variable: &str, key: &Key) -> bool {
     let long = variable.to_ascii_lowercase().replace("__", ".");
-    long.strip_prefix("quorate.") == Some(key.name)
-        || key.flat == Some(variable)
-        || ALIASES.contains(&(variable, key.name))
+    long.strip_prefix("quorate.") == Some(key.name) || key.flat == Some(variable)
 }

@@ -197,12 +197,12 @@ fn unknown_routes_are_not_reported_as_absent_keys() {
         assert_eq!(reply.header("allow"), Some("GET,HEAD,PUT,DELETE"));
         assert_eq!(reply.header("cache-control"), Some("no-store"));
     }
-    // Planned routes and parameters answer with 501.
-    for (method, target, body) in
-        [("POST", "/v1/leases", r#"{"ttl_ms":1000}"#), ("GET", "/v1/kv/k?revision=1", "")]
-    {
-        let reply = wire.call(method, target, "", body.as_bytes()).expect("an answer");
-        assert_eq!(reply.problem(), failed(501, "feature_disabled"), "{method} {target}");
+    for (target, expected) in [
+        ("/v1/kv/k?revision=1", failed(501, "feature_disabled")),
+        ("/v1/members/n1/typo/typo", failed(404, "bad_request")),
+    ] {
+        let reply = wire.call("GET", target, "", b"").expect("an answer");
+        assert_eq!(reply.problem(), expected, "{target}");
     }
     // The answer to HEAD has no body. Otherwise the next answer on the connection would be garbled.
     wire.send(b"HEAD /nothing HTTP/1.1\r\nhost: localhost\r\n\r\n").expect("sent");

@@ -131,18 +131,7 @@ fn probe<H: Handler<T, App>, T: 'static>(handler: H) -> MethodRouter<App> {
 }
 
 async fn unknown_path(State(app): State<App>, request: Request) -> Problem {
-    let path = request.uri().path();
-    if PLANNED_ROUTES.iter().any(|route| is_below(path, route)) {
-        let sessions = "POST /v1/sessions opens a session; its keys expire with it";
-        let hint = (path == "/v1/leases").then(|| sessions.to_owned());
-        return Problem::not_implemented(&app, path).with_hint(hint);
-    }
-    Problem::no_such_path(&app, path)
-}
-
-/// Whether `path` is `route` itself or lies below it.
-fn is_below(path: &str, route: &str) -> bool {
-    path.strip_prefix(route).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    Problem::no_such_path(&app, request.uri().path())
 }
 
 pub(crate) async fn wrong_method<R: Responder>(State(app): State<R>, request: Request) -> Problem {
@@ -150,7 +139,3 @@ pub(crate) async fn wrong_method<R: Responder>(State(app): State<R>, request: Re
     let path = request.uri().path();
     Problem::bad_request(&app, format!("{path} does not take {method}")).with_status(405)
 }
-
-/// Routes that are specified but not implemented yet. They are answered with 501 instead of 404.
-const PLANNED_ROUTES: &[&str] =
-    &["/v1/leases", "/v1/members", "/v1/writes", "/v1/replication", "/v1/crdt", "/v1/config"];
