@@ -10,13 +10,11 @@ use crate::derived::ephemeral::temporary_data_dir;
 use crate::error::ConfigError;
 use crate::missing_options::ProgramDefaults;
 use crate::option_table::KEYS;
-use crate::secret::{SHOWN, Secret};
 use crate::sections::api::ApiConfig;
 use crate::sections::arbiter::ArbiterConfig;
-use crate::sections::cluster::{ClusterConfig, take_zone};
+use crate::sections::cluster::ClusterConfig;
 use crate::sections::election::ElectionConfig;
-use crate::sections::ephemeral::EphemeralConfig;
-use crate::sections::failover::{FailoverConfig, FailoverStopConfig, take_command};
+use crate::sections::failover::FailoverConfig;
 use crate::sections::ha::HaConfig;
 use crate::sections::health::HealthConfig;
 use crate::sections::limits::LimitsConfig;
@@ -38,20 +36,12 @@ pub struct Config {
     pub node: NodeConfig,
     /// Finding peers, membership and gossip.
     pub cluster: ClusterConfig,
-    /// The option `cluster.zone`: the failure domain of this node.
-    pub zone: Option<String>,
-    /// Nodes that never return, such as the pods of a Deployment.
-    pub ephemeral: EphemeralConfig,
     /// Leader election.
     pub election: ElectionConfig,
     /// The shared state.
     pub state: StateConfig,
     /// Failover.
     pub failover: FailoverConfig,
-    /// The option `failover.command`: what `quorated` runs while this node is the primary.
-    pub failover_command: Option<Secret>,
-    /// How `quorated` stops that command.
-    pub failover_stop: FailoverStopConfig,
     /// Replication.
     pub replication: ReplicationConfig,
     /// The external state of an arbiter.
@@ -106,24 +96,14 @@ impl Config {
         let unreadable = |error: toml::de::Error| {
             ConfigError::Syntax(layers.without_secrets(&plain_error(&error.to_string())))
         };
-        let mut tables = layers.tables();
-        let ephemeral =
-            EphemeralConfig::deserialize(EphemeralConfig::take(&mut tables)).map_err(unreadable)?;
-        let failover_command = take_command(&mut tables, "command")?;
-        let failover_stop = FailoverStopConfig::take(&mut tables)?;
-        let zone = take_zone(&mut tables)?;
-        let sections = Sections::deserialize(tables).map_err(unreadable)?;
+        let sections = Sections::deserialize(layers.tables()).map_err(unreadable)?;
         let mut config = Self {
             ha: sections.ha,
             node: sections.node,
             cluster: sections.cluster,
-            zone,
-            ephemeral,
             election: sections.election,
             state: sections.state,
             failover: sections.failover,
-            failover_command,
-            failover_stop,
             replication: sections.replication,
             arbiter: sections.arbiter,
             store: sections.store,
@@ -138,6 +118,9 @@ impl Config {
         config.api.advertise =
             config.api.advertise.as_deref().map(|url| without_brackets(&without_scheme(url)));
         config.cluster.advertise = config.cluster.advertise.as_deref().map(without_brackets);
+        // Kubernetes passes an empty name for a missing label.
+        let zone = config.cluster.zone.as_deref().map(str::trim).filter(|zone| !zone.is_empty());
+        config.cluster.zone = zone.map(str::to_owned);
         if config.node.data_dir.is_none() {
             let of_program = config.program_defaults.data_dir.clone();
             config.node.data_dir = of_program.or_else(|| temporary_data_dir(&config));
@@ -174,25 +157,7 @@ impl Config {
             storage: self.storage.clone(),
             api: self.api.clone(),
         };
-        let mut table = toml::Table::try_from(sections).unwrap_or_default();
-        self.ephemeral.add_to(&mut table);
-        // A command may contain a password.
-        let hidden = |command: &Option<Secret>| command.as_ref().map(|_| SHOWN.to_owned());
-        let stop_timeout =
-            humantime_serde::re::humantime::format_duration(self.failover_stop.timeout);
-        for (section, option, value) in [
-            ("cluster", "zone", self.zone.clone()),
-            ("failover", "command", hidden(&self.failover_command)),
-            ("failover", "stop", hidden(&self.failover_stop.command)),
-            ("failover", "stop_timeout", Some(stop_timeout.to_string())),
-        ] {
-            if let Some(value) = value
-                && let Some(toml::Value::Table(section)) = table.get_mut(section)
-            {
-                section.insert(option.to_owned(), value.into());
-            }
-        }
-        table
+        toml::Table::try_from(sections).unwrap_or_default()
     }
 
     /// The origin of an option; `None` for a default.

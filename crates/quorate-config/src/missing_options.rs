@@ -157,7 +157,7 @@ fn missing_peers(config: &Config) -> Option<Missing> {
     }
     let text =
         "a new node needs a way to find its peers: set cluster.seeds to the nodes of the cluster";
-    if config.ephemeral.enabled {
+    if config.cluster.ephemeral {
         let setters = "`.seeds(..)`, or `NodeBuilder::peers`";
         return Some(Missing { text: text.to_owned(), setters });
     }
@@ -175,7 +175,7 @@ fn missing_data_dir(config: &Config) -> Option<Missing> {
     let is_default = config.origin("node.data_dir").is_none()
         && config.node.data_dir == config.program_defaults.data_dir;
     // An ephemeral node may lose its directory, and an arbiter has none.
-    if !is_default || config.ephemeral.enabled || config.arbiter.key.is_some() {
+    if !is_default || config.cluster.ephemeral || config.arbiter.key.is_some() {
         return None;
     }
     let text = match &config.node.data_dir {

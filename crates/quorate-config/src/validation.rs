@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use quorate_core::{Durability, bare};
+use quorate_failover::HANDOVER;
 use quorate_wire::ClientToken;
 
 use crate::config::Config;
@@ -11,7 +12,7 @@ use crate::derived::keyring::keyring_of_config;
 use crate::error::ConfigError;
 use crate::sections::api::ApiConfig;
 use crate::sections::cluster::{ClusterConfig, PlainGossip};
-use crate::sections::failover::FailoverStopConfig;
+use crate::sections::failover::FailoverConfig;
 use crate::sections::replication::ReplicationMode;
 
 impl Config {
@@ -24,6 +25,7 @@ impl Config {
         if self.state.enabled && self.cluster.enabled == Some(false) {
             return Err(ConfigError::ClusterOff);
         }
+        self.cluster.check_zone()?;
         self.check_ephemeral()?;
         self.check_timing()?;
         self.check_membership()?;
@@ -41,10 +43,10 @@ impl Config {
     }
 
     fn check_failover_stop(&self) -> Result<(), ConfigError> {
-        let stop = &self.failover_stop;
-        let problem = if self.failover_command.is_none() && *stop != FailoverStopConfig::default() {
+        let FailoverConfig { command, stop, stop_timeout, .. } = &self.failover;
+        let problem = if command.is_none() && (stop.is_some() || *stop_timeout != HANDOVER) {
             "failover.stop and failover.stop_timeout apply to failover.command: set that, or remove them"
-        } else if stop.timeout.is_zero() || stop.timeout.as_secs() > 3_600 {
+        } else if stop_timeout.is_zero() || stop_timeout.as_secs() > 3_600 {
             "failover.stop_timeout must be above zero, and at most 1 h"
         } else {
             return Ok(());

@@ -54,7 +54,7 @@ impl Config {
                     "failover is off, so a check with `primary_only` never runs: set failover.enabled",
                 );
             }
-            if !checks_primary && self.failover_command.is_some() {
+            if !checks_primary && self.failover.command.is_some() {
                 note(
                     "no check is marked as one of failover.command: give the check of that program \
                      `critical = true` and `primary_only = true`, so that it applies only while the program runs",

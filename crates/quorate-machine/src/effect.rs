@@ -8,9 +8,10 @@ use quorate_membership::{Channel, HealthDigest, Packet};
 use quorate_replication::SnapshotHead;
 
 use crate::applier::StateImage;
-use crate::applier::background_work::{BackgroundWork, Done, ReplacedState, WorkResult};
+use crate::applier::background_work::{BackgroundWork, ReplacedState, WorkResult};
 use crate::applier::disk_task::DiskTask;
 use crate::applier::first_state::FirstState;
+use crate::ephemeral::LeavePhase;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
 use crate::request_id::RequestId;
@@ -86,15 +87,12 @@ pub enum NodeInput {
         /// Its new value.
         value: Option<String>,
     },
+    /// Create a cluster with this state, unless the node already belongs to one.
+    Create(Box<FirstState>),
+    /// An ephemeral node is shutting down. Other nodes ignore this.
+    Leaving(LeavePhase),
     /// Stop: transfer leadership and answer all open requests.
     Stop,
-}
-
-impl From<FirstState> for NodeInput {
-    fn from(state: FirstState) -> Self {
-        // `NodeInput` is exhaustive, so it cannot get a variant for this.
-        Self::Decoded(WorkResult(Done::First(Box::new(state))))
-    }
 }
 
 /// Work that a node hands to its driver, to be carried out in this order.
@@ -141,6 +139,9 @@ pub enum Effect {
     Encode(StateImage),
     /// [Run](BackgroundWork::run) this work outside of the node's loop, and answer with [`NodeInput::Decoded`].
     Decode(BackgroundWork),
+    /// Pass this task to the journal, in order with the records. Only a driver that
+    /// [streams large states](crate::internal::stream_large_states) gets it.
+    Disk(DiskTask),
     /// Drop a large state outside of the node's loop.
     Discard(ReplacedState),
     /// Keep a stream to `peer` from now on. A new address replaces the stream. The same address
@@ -173,10 +174,4 @@ pub enum Effect {
     Changed(Vec<KeyChange>),
     /// Publish an event.
     Event(NodeEvent),
-}
-
-impl From<DiskTask> for Effect {
-    fn from(task: DiskTask) -> Self {
-        Self::Decode(BackgroundWork::on_disk(task))
-    }
 }

@@ -3,7 +3,7 @@
 
 pub use quorate_raft::internal::*;
 
-pub use crate::applier::background_work::{STATE_DAMAGED, into_disk_task};
+pub use crate::applier::background_work::STATE_DAMAGED;
 pub use crate::applier::disk_task::{DiskTask, StateToLoad};
 pub use crate::applier::first_state::{Creator, FirstState};
 pub use crate::applier::lazy_snapshot::{encode_for_node, encode_lazily, is_large};

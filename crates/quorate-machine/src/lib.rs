@@ -50,7 +50,7 @@ mod status;
 pub use applier::StateImage;
 pub use applier::background_work::{BackgroundWork, ReplacedState, WorkResult};
 pub use effect::{Effect, NodeInput};
-pub use ephemeral::{Remedy, is_ephemeral, make_ephemeral};
+pub use ephemeral::{LeavePhase, Remedy, is_ephemeral, make_ephemeral};
 pub use event::{EventDescription, NodeEvent, TransferReason};
 pub use limit_usage::LimitUsage;
 pub use message::PeerMessage;

@@ -67,20 +67,13 @@ pub enum Input {
         /// Its last known address, `host:port`.
         address: String,
     },
+    /// Announces this node once to each of these addresses at which it knows no live member. Repeat the input as long as
+    /// the addresses are current. A contact never counts as a seed.
+    Contacts(Vec<SocketAddr>),
     /// Leaves the cluster. [`Event::LeaveSpread`] reports when the process may exit.
     Leave,
     /// Joins again after [`Leave`](Self::Leave), in the same process.
     Join,
-}
-
-impl Input {
-    /// Announces this node once to each of the `addresses` at which it knows no live member. Repeat the input as long as
-    /// the addresses are current. A contact never counts as a seed.
-    #[must_use]
-    pub const fn contacts(addresses: Vec<SocketAddr>) -> Self {
-        // `Input` cannot get a new variant, and no host has an empty name.
-        Self::Resolved { name: String::new(), addresses }
-    }
 }
 
 /// An action for the driver.

@@ -590,8 +590,8 @@ impl Machine for Membership {
             }
             Input::Refused { address } => self.connection_refused(address),
             Input::Broadcast { payload } => gossip::broadcast(payload, node),
-            // An empty name marks `Input::contacts`.
-            Input::Resolved { name, addresses } if name.is_empty() => {
+            // An empty name marks `Input::Contacts`.
+            Input::Contacts(addresses) => {
                 if self.leaving.is_none() {
                     self.contacts.announce(addresses, node);
                 }

@@ -55,8 +55,8 @@ impl ShutdownWaits {
         let disk = drain.max(DISK_WAIT);
         let clients = config.api.drain_grace.saturating_add(drain);
         let leave =
-            if config.ephemeral.enabled { config.ephemeral.leave_timeout } else { Duration::ZERO };
-        let program = if config.failover_command.is_some() {
+            if config.cluster.ephemeral { config.cluster.leave_timeout } else { Duration::ZERO };
+        let program = if config.failover.command.is_some() {
             failover_stop_max(node)
         } else {
             Duration::ZERO
@@ -82,7 +82,7 @@ async fn shut_down(
         () = signals.next() => tracing::info!("second signal: no longer waiting for clients"),
     }
     stop_without_drain(node);
-    if node.config().ephemeral.enabled {
+    if node.config().cluster.ephemeral {
         tracing::info!("still leaving the cluster; a third signal stops this node at once");
         tokio::select! {
             biased;

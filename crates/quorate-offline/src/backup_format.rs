@@ -1,7 +1,7 @@
-//! The backup file format: a header with the format version, the encoded [`Backup`], and a CRC-32C of both.
+//! The backup file format: a header with the format version, a [`Head`], the state, and a CRC-32C of them all.
 //!
-//! The state is the last field of the encoding, so the file is written and read as a stream. In version 2, the length of
-//! the multi-master data and that data follow. A backup without such data has version 1, which older releases read.
+//! The file is written and read as a stream. In version 2, the length of the multi-master data and that data follow the
+//! state. A backup without such data has version 1.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -18,8 +18,7 @@ use crate::error::OfflineError;
 /// The shared state of a cluster at one moment, and its multi-master data: see `State::backup` in the crate `quorate`.
 ///
 /// It shares its keys and values with the node that it comes from, so drop it once it is written.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(try_from = "Encoded", into = "Encoded")]
+#[derive(Debug, Clone)]
 pub struct Backup {
     /// The cluster.
     cluster: ClusterId,
@@ -30,17 +29,7 @@ pub struct Backup {
     pub(crate) multi_master: Option<Bytes>,
 }
 
-/// A [`Backup`] with its whole state encoded. This type can't get another field, so with multi-master data, the whole
-/// file takes the place of the state.
-#[derive(PartialEq, Serialize, Deserialize)]
-#[serde(rename = "Backup")]
-struct Encoded {
-    cluster: ClusterId,
-    revision: Revision,
-    snapshot: Snapshot,
-}
-
-/// What precedes the state in the encoding of [`Encoded`].
+/// What precedes the state in the file.
 #[derive(Serialize, Deserialize)]
 struct Head {
     cluster: ClusterId,
@@ -315,32 +304,9 @@ impl<R: Read> Read for Summed<R> {
     }
 }
 
-impl From<Backup> for Encoded {
-    fn from(backup: Backup) -> Self {
-        let snapshot = if backup.has_multi_master_data() {
-            let state = backup_file(&backup).collect::<Vec<_>>().concat().into();
-            Snapshot { state, ..backup.snapshot.metadata().clone() }
-        } else {
-            backup.snapshot.into_source(drop).encode()
-        };
-        Self { cluster: backup.cluster, revision: backup.revision, snapshot }
-    }
-}
-
-impl TryFrom<Encoded> for Backup {
-    type Error = InvalidBackup;
-
-    fn try_from(Encoded { cluster, revision, snapshot }: Encoded) -> Result<Self, InvalidBackup> {
-        if snapshot.state.starts_with(HEADER_2) {
-            return Self::from_bytes(&snapshot.state);
-        }
-        Ok(new_backup(cluster, revision, snapshot))
-    }
-}
-
 impl PartialEq for Backup {
     fn eq(&self, other: &Self) -> bool {
-        Encoded::from(self.clone()) == Encoded::from(other.clone())
+        backup_file(self).eq(backup_file(other))
     }
 }
 

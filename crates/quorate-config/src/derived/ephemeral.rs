@@ -10,7 +10,7 @@ use crate::sections::replication::ReplicationMode;
 
 impl Config {
     pub(crate) fn check_ephemeral(&self) -> Result<(), ConfigError> {
-        if !self.ephemeral.enabled {
+        if !self.cluster.ephemeral {
             return Ok(());
         }
         let conflicts = [
@@ -43,7 +43,7 @@ impl Config {
 /// How long this node may be unreachable before it is replaced; `None` unless it is ephemeral.
 #[must_use]
 pub fn ephemeral_replace_after(config: &Config) -> Option<Duration> {
-    if !config.ephemeral.enabled {
+    if !config.cluster.ephemeral {
         return None;
     }
     let ClusterConfig { replace_after, stabilisation, .. } = config.cluster;
@@ -64,7 +64,7 @@ pub fn ephemeral_min_nodes(config: &Config) -> Option<u32> {
 /// The data directory of an ephemeral node that has no other.
 #[must_use]
 pub fn temporary_data_dir(config: &Config) -> Option<PathBuf> {
-    if !config.ephemeral.enabled {
+    if !config.cluster.ephemeral {
         return None;
     }
     let is_plain = |c: char| c.is_alphanumeric() || matches!(c, '.' | '_' | '-');
@@ -76,7 +76,7 @@ pub fn temporary_data_dir(config: &Config) -> Option<PathBuf> {
 /// Checks that an ephemeral node can find its cluster. A program may plug in its discovery after `build`.
 pub fn check_ephemeral_peers(config: &Config) -> Result<(), ConfigError> {
     let fix = "`cluster.ephemeral` needs seeds or peer discovery to find the other nodes";
-    if config.ephemeral.enabled && !config.finds_peers() {
+    if config.cluster.ephemeral && !config.finds_peers() {
         return Err(ConfigError::Missing { key: "cluster.seeds", fix });
     }
     Ok(())
@@ -94,7 +94,7 @@ mod tests {
         let config = build("name = '../shop'\nleave_timeout = '9s'").unwrap();
         assert_eq!(config.node.data_dir, Some(std::env::temp_dir().join("quorate-.._shop-7946")));
         assert_eq!(
-            (config.ephemeral.leave_timeout.as_secs(), ephemeral_replace_after(&config)),
+            (config.cluster.leave_timeout.as_secs(), ephemeral_replace_after(&config)),
             (9, Some(Duration::from_secs(5)))
         );
         assert!(

@@ -33,7 +33,7 @@ impl Config {
             None => policy.for_elections(election_max),
             Some(_) => policy,
         };
-        if self.failover_command.is_none() || self.has_failover_timing(preset) {
+        if self.failover.command.is_none() || self.has_failover_timing(preset) {
             return policy;
         }
         let for_command = FailoverPolicy {
@@ -125,7 +125,7 @@ mod tests {
         }
         let config =
             build("command = 'serve hunter2'\nstop = 'halt hunter2'\nstop_timeout = 20").unwrap();
-        assert_eq!(config.failover_stop.timeout, Duration::from_secs(20));
+        assert_eq!(config.failover.stop_timeout, Duration::from_secs(20));
         assert!(config.options().all(|option| !option.value.contains("hunter2")));
     }
 

@@ -23,7 +23,7 @@ impl Config {
     /// create one.
     #[must_use]
     pub fn min_nodes(&self) -> u32 {
-        if self.cluster.join || self.ephemeral.enabled {
+        if self.cluster.join || self.cluster.ephemeral {
             return 1;
         }
         let has_source = self.store.uses.contains(&StoreUse::Peers);

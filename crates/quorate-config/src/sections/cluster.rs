@@ -29,6 +29,8 @@ pub struct ClusterConfig {
     /// an empty data directory creates a cluster of its own, but beyond loopback only with `min_nodes` = 1.
     /// So also set them on the first node once there are others.
     pub seeds: Vec<String>,
+    /// The failure domain of this node, such as its availability zone; at most 64 bytes.
+    pub zone: Option<String>,
     /// How many nodes create the cluster together; absent: 1 without seeds, 2 with one seed,
     /// otherwise 3.
     pub min_nodes: Option<u32>,
@@ -47,6 +49,12 @@ pub struct ClusterConfig {
     /// Run as an observer, which holds data but never votes. Default off. Applies only when the
     /// node joins.
     pub observer: bool,
+    /// Whether this node never returns once it has stopped, like a pod of a Deployment. Default off. See
+    /// `docs/operations/ephemeral.md`.
+    pub ephemeral: bool,
+    /// How long an ephemeral node that stops waits until it has handed over its vote and is removed. Default 20 s.
+    #[serde(with = "humantime_serde")]
+    pub leave_timeout: Duration,
     /// How long a learner must be healthy before it becomes a voter; above zero. Default 5 s.
     #[serde(with = "humantime_serde")]
     pub stabilisation: Duration,
@@ -96,12 +104,15 @@ impl Default for ClusterConfig {
             port: 7946,
             advertise: None,
             seeds: Vec::new(),
+            zone: None,
             min_nodes: None,
             join: false,
             max_voters: 5,
             autopilot: true,
             witness: false,
             observer: false,
+            ephemeral: false,
+            leave_timeout: Duration::from_secs(20),
             stabilisation: AutopilotConfig::default().stabilisation,
             replace_after: AutopilotConfig::default().replace_after,
             lone_voter: AutopilotConfig::default().lone_voter,
@@ -123,24 +134,21 @@ impl ClusterConfig {
     pub(crate) const fn has_keyring(&self) -> bool {
         !self.keyring.is_empty() || self.keyring_file.is_some()
     }
-}
 
-/// Removes `cluster.zone` from `tables`. A field for it would break programs that construct a [`ClusterConfig`].
-///
-/// An empty name means no zone, because that is what Kubernetes passes for a missing label.
-pub(crate) fn take_zone(tables: &mut toml::Table) -> Result<Option<String>, ConfigError> {
-    let section = tables.get_mut("cluster").and_then(toml::Value::as_table_mut);
-    let Some(value) = section.and_then(|section| section.remove("zone")) else { return Ok(None) };
-    match value.as_str().map(str::trim) {
-        Some("") => Ok(None),
-        Some(zone) if zone.len() <= Tags::ZONE_MAX && !zone.contains(char::is_control) => {
-            Ok(Some(zone.to_owned()))
+    pub(crate) fn check_zone(&self) -> Result<(), ConfigError> {
+        match &self.zone {
+            Some(zone) if zone.len() > Tags::ZONE_MAX || zone.contains(char::is_control) => {
+                Err(ConfigError::WrongValue {
+                    key: "cluster.zone".to_owned(),
+                    value: format!("{zone:?}"),
+                    wanted: format!(
+                        "one name of at most {} bytes, such as eu-west-1a",
+                        Tags::ZONE_MAX
+                    ),
+                })
+            }
+            _ => Ok(()),
         }
-        _ => Err(ConfigError::WrongValue {
-            key: "cluster.zone".to_owned(),
-            value: value.to_string(),
-            wanted: format!("one name of at most {} bytes, such as eu-west-1a", Tags::ZONE_MAX),
-        }),
     }
 }
 
@@ -186,11 +194,13 @@ mod tests {
             (Config::builder().environment(variable("")), None),
             (Config::builder().flag("zone", ""), None),
         ] {
-            assert_eq!(config.build().unwrap().zone.as_deref(), zone);
+            assert_eq!(config.build().unwrap().cluster.zone.as_deref(), zone);
         }
-        for wrong in ["['a', 'b']".to_owned(), r#""a\nb""#.to_owned(), format!("'{:065}'", 0)] {
+        for wrong in [r#""a\nb""#.to_owned(), format!("'{:065}'", 0)] {
             let error = Config::builder().file(&format!("cluster.zone = {wrong}")).build();
             assert!(error.unwrap_err().to_string().contains("at most 64 bytes"), "{wrong}");
         }
+        let list = Config::builder().file("cluster.zone = ['a', 'b']").build().unwrap_err();
+        assert!(list.to_string().contains("expected a string in `cluster.zone`"), "{list}");
     }
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use quorate_failover::{FailoverPolicy, FailoverRole, HANDOVER};
 use serde::{Deserialize, Serialize};
 
-use crate::error::ConfigError;
 use crate::secret::Secret;
 
 /// Failover: one of the nodes is the primary.
@@ -30,6 +29,13 @@ pub struct FailoverConfig {
     /// The nodes with the same text here have one primary. Default empty. Name the service if several services
     /// share the cluster.
     pub group: String,
+    /// A shell command that `quorated` runs while this node is the primary.
+    pub command: Option<Secret>,
+    /// A shell command that stops that program, in place of SIGTERM.
+    pub stop: Option<Secret>,
+    /// How long the program may take to stop in a planned move. Default 10 s.
+    #[serde(with = "humantime_serde")]
+    pub stop_timeout: Duration,
 }
 
 impl Default for FailoverConfig {
@@ -43,58 +49,9 @@ impl Default for FailoverConfig {
             health_check_interval: None,
             recovery_wait_time: policy.recovery_wait_time,
             group: String::new(),
+            command: None,
+            stop: None,
+            stop_timeout: HANDOVER,
         }
     }
-}
-
-/// How `quorated` stops `failover.command`. In a file, these options belong to the section `failover`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct FailoverStopConfig {
-    /// The option `failover.stop`: a shell command that stops the program, in place of SIGTERM.
-    pub command: Option<Secret>,
-    /// The option `failover.stop_timeout`: how long the program may take to stop in a planned move. Default 10 s.
-    pub timeout: Duration,
-}
-
-impl Default for FailoverStopConfig {
-    fn default() -> Self {
-        Self { command: None, timeout: HANDOVER }
-    }
-}
-
-impl FailoverStopConfig {
-    /// Removes these options from `tables`.
-    pub(crate) fn take(tables: &mut toml::Table) -> Result<Self, ConfigError> {
-        let timeout = match take(tables, "stop_timeout") {
-            None => HANDOVER,
-            Some(value) => humantime_serde::deserialize(value.clone()).map_err(|_| {
-                ConfigError::WrongValue {
-                    key: "failover.stop_timeout".to_owned(),
-                    value: value.to_string(),
-                    wanted: "a duration, such as 30s".to_owned(),
-                }
-            })?,
-        };
-        Ok(Self { command: take_command(tables, "stop")?, timeout })
-    }
-}
-
-/// Removes the shell command `failover.NAME` from `tables`.
-pub(crate) fn take_command(
-    tables: &mut toml::Table,
-    name: &str,
-) -> Result<Option<Secret>, ConfigError> {
-    match take(tables, name) {
-        None => Ok(None),
-        Some(toml::Value::String(command)) => Ok(Some(command.into())),
-        Some(_) => Err(ConfigError::Syntax(format!(
-            "failover.{name} must be a shell command, as one string"
-        ))),
-    }
-}
-
-/// A field for the option `failover.NAME` would break programs that construct a [`FailoverConfig`].
-fn take(tables: &mut toml::Table, name: &str) -> Option<toml::Value> {
-    tables.get_mut("failover")?.as_table_mut()?.remove(name)
 }

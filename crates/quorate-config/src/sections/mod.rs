@@ -5,7 +5,6 @@ pub(crate) mod api;
 pub(crate) mod arbiter;
 pub(crate) mod cluster;
 pub(crate) mod election;
-pub(crate) mod ephemeral;
 pub(crate) mod failover;
 pub(crate) mod ha;
 pub(crate) mod health;

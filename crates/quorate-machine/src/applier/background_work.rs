@@ -1,15 +1,11 @@
 //! Work on the state that is too slow for the node's loop. The driver runs it on another thread, and passes the result
 //! back as an input.
 
-use std::mem::discriminant;
-
 use quorate_core::{LogId, Snapshot};
 use quorate_kv::Limits;
 
 use super::Applier;
 use super::batch::{Batch, FinishedBatch};
-use super::disk_task::DiskTask;
-use super::first_state::FirstState;
 use super::lazy_snapshot::LazySnapshot;
 use crate::state_machine::{NamedStateMachine, Unreadable};
 
@@ -23,8 +19,6 @@ enum Work {
     /// With the state machine of this program.
     Snapshot(Snapshot, Option<NamedStateMachine>),
     Batch(Box<Batch>),
-    /// `Effect` is exhaustive, so it cannot get a variant for this.
-    Disk(DiskTask),
 }
 
 impl BackgroundWork {
@@ -34,10 +28,6 @@ impl BackgroundWork {
 
     pub(crate) fn of_batch(batch: Batch) -> Self {
         Self(Work::Batch(Box::new(batch)))
-    }
-
-    pub(crate) const fn on_disk(task: DiskTask) -> Self {
-        Self(Work::Disk(task))
     }
 
     /// Does the work. O(state).
@@ -52,18 +42,7 @@ impl BackgroundWork {
                 )
             }
             Work::Batch(batch) => Done::Batch(Box::new(batch.run())),
-            Work::Disk(_) => unreachable!("a driver that asked for disk tasks carries them out"),
         })
-    }
-}
-
-/// The task, if this is one for a driver that [streams large states](crate::internal::stream_large_states).
-/// Otherwise the work to [`run`](BackgroundWork::run).
-#[expect(clippy::result_large_err, reason = "the error is the usual case")]
-pub fn into_disk_task(work: BackgroundWork) -> Result<DiskTask, BackgroundWork> {
-    match work.0 {
-        Work::Disk(task) => Ok(task),
-        Work::Snapshot(..) | Work::Batch(_) => Err(work),
     }
 }
 
@@ -72,7 +51,6 @@ impl PartialEq for BackgroundWork {
         match (&self.0, &other.0) {
             (Work::Snapshot(one, _), Work::Snapshot(other, _)) => one == other,
             (Work::Batch(one), Work::Batch(other)) => one.after() == other.after(),
-            (Work::Disk(one), Work::Disk(other)) => discriminant(one) == discriminant(other),
             _ => false,
         }
     }
@@ -94,8 +72,6 @@ pub(crate) enum Done {
     Batch(Box<FinishedBatch>),
     /// The result of [`StateImage::encode_lazily`](crate::internal::encode_lazily).
     Lazy(Box<LazySnapshot>),
-    /// The state of a cluster that the node is to create.
-    First(Box<FirstState>),
     /// An image of the state did not match its digest.
     Damaged,
 }
@@ -108,7 +84,6 @@ impl PartialEq for WorkResult {
             }
             (Done::Batch(one), Done::Batch(other)) => one.after == other.after,
             (Done::Lazy(one), Done::Lazy(other)) => one.source.last() == other.source.last(),
-            (Done::First(one), Done::First(other)) => one == other,
             (Done::Damaged, Done::Damaged) => true,
             _ => false,
         }

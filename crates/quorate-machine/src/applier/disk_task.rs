@@ -2,6 +2,7 @@
 //! [streams such states](crate::internal::stream_large_states).
 
 use std::io::{self, Read};
+use std::mem::discriminant;
 
 use quorate_core::internal::{SnapshotPiece, SnapshotSource};
 use quorate_core::{RestoreError, Snapshot};
@@ -25,6 +26,15 @@ pub enum DiskTask {
     /// Open the snapshot of the last record, and answer with [`StateToLoad::load`].
     Load(Box<StateToLoad>),
 }
+
+/// Compares only the kind of task, because a state is too large to compare.
+impl PartialEq for DiskTask {
+    fn eq(&self, other: &Self) -> bool {
+        discriminant(self) == discriminant(other)
+    }
+}
+
+impl Eq for DiskTask {}
 
 /// A detached snapshot that replaces the state of the node.
 #[derive(Debug, Clone)]

@@ -14,8 +14,7 @@ use crate::applier::split_snapshot::split_snapshot;
 use crate::state_machine::NamedStateMachine;
 use crate::status::NodeStatus;
 
-/// A new cluster with one member. As a [`NodeInput`](crate::NodeInput), it makes that node create the cluster, unless
-/// it already has one.
+/// A new cluster with one member: see [`NodeInput::Create`](crate::NodeInput::Create).
 #[derive(Debug, Clone)]
 pub struct FirstState {
     pub(crate) cluster: ClusterId,

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_core::{Change, ChangeRefused, ClusterId, Instant, Lane, Outbox, Rng};
+use quorate_core::{Change, ChangeRefused, Instant, Lane, Outbox};
 use quorate_kv::{Answer, Failure, Request};
 
-use super::{CREATE, DRAINED, LEAVING};
+use super::LeavePhase;
 use crate::effect::Effect;
 use crate::message::PeerMessage;
 use crate::replica::raft::RaftReplica;
@@ -15,8 +15,6 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 /// The state of an ephemeral node.
 #[derive(Debug)]
 pub(crate) struct Lifecycle {
-    /// The ID of a cluster that this node creates.
-    new_cluster: ClusterId,
     /// The ID that all its requests for removal carry.
     request: u64,
     removal: Removal,
@@ -31,31 +29,13 @@ enum Removal {
 }
 
 impl Lifecycle {
-    pub(crate) fn new(seed: u64, request: u64) -> Self {
-        let mut rng = Rng::stream(seed, "new cluster");
-        let new_cluster =
-            ClusterId(u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64().max(1)));
-        Self { new_cluster, request, removal: Removal::NotWanted }
-    }
-
-    /// Whether this tag is one of the inputs that only ephemeral nodes take.
-    pub(crate) fn takes(name: &str) -> bool {
-        name == LEAVING || name == CREATE
-    }
-
-    /// Whether this input tells the node to create a cluster. The other one announces that it is leaving.
-    pub(crate) fn is_order_to_create(name: &str) -> bool {
-        name == CREATE
-    }
-
-    /// The ID of a cluster that this node creates.
-    pub(crate) const fn new_cluster(&self) -> ClusterId {
-        self.new_cluster
+    pub(crate) const fn new(request: u64) -> Self {
+        Self { request, removal: Removal::NotWanted }
     }
 
     /// The node is shutting down, and has reached `phase`. Once it has drained, it asks for its removal.
-    pub(crate) fn leaving(&mut self, now: Instant, phase: &str) {
-        if phase == DRAINED && self.removal == Removal::NotWanted {
+    pub(crate) fn leaving(&mut self, now: Instant, phase: LeavePhase) {
+        if phase == LeavePhase::Drained && self.removal == Removal::NotWanted {
             self.removal = Removal::Wanted(now);
         }
     }

@@ -16,18 +16,12 @@ use quorate_membership::Tags;
 pub(crate) use self::lifecycle::Lifecycle;
 pub use self::operator_advice::Remedy;
 pub use self::survey::{LEADERLESS_MIN, Report, Response, Survey};
-use crate::effect::NodeInput;
 
 /// The tag of an ephemeral node: after how many milliseconds without contact it may be replaced.
 const EPHEMERAL: &str = "ephemeral";
 
-/// The tag of an ephemeral node that is shutting down: [`DRAINING`], and then [`DRAINED`].
-const LEAVING: &str = "leaving";
-const DRAINING: &str = "draining";
-const DRAINED: &str = "drained";
-
-/// Not a tag, but the order to create a cluster. [`NodeInput`] is exhaustive, so it cannot get a variant for that.
-const CREATE: &str = "\0create";
+/// The tag of an ephemeral node that is shutting down, with its [`LeavePhase`].
+pub(crate) const LEAVING: &str = "leaving";
 
 /// Makes the node with these tags ephemeral. The leader replaces it when it has been unreachable for `replace_after`.
 pub fn make_ephemeral(tags: &mut Tags, replace_after: Duration) {
@@ -48,25 +42,21 @@ pub(crate) fn is_leaving(tags: &Tags) -> bool {
     tags.extra.contains_key(LEAVING)
 }
 
-/// The inputs of an ephemeral node. Other nodes ignore them.
-impl NodeInput {
-    /// Creates an empty cluster with this node as its only member, unless gossip knows a node with data. Its log index
-    /// and revision start at the Unix time `since_1970` in microseconds, above those of all earlier clusters.
-    #[must_use]
-    pub fn create_cluster(since_1970: Duration) -> Self {
-        Self::Tag { name: CREATE.to_owned(), value: Some(since_1970.as_micros().to_string()) }
-    }
-
-    /// The node begins to shut down. It gives up its vote, and keeps serving requests.
-    #[must_use]
-    pub fn draining() -> Self {
-        Self::Tag { name: LEAVING.to_owned(), value: Some(DRAINING.to_owned()) }
-    }
-
-    /// The node has finished its work, and asks for its removal. Send [`Stop`](Self::Stop) once it
+/// How far an ephemeral node has come in its shutdown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeavePhase {
+    /// The node gives up its vote, and keeps serving requests.
+    Draining,
+    /// The node has finished its work, and asks for its removal. Send [`Stop`](crate::NodeInput::Stop) once it
     /// [has left](crate::NodeMachine::has_left).
-    #[must_use]
-    pub fn drained() -> Self {
-        Self::Tag { name: LEAVING.to_owned(), value: Some(DRAINED.to_owned()) }
+    Drained,
+}
+
+impl LeavePhase {
+    pub(crate) const fn tag(self) -> &'static str {
+        match self {
+            Self::Draining => "draining",
+            Self::Drained => "drained",
+        }
     }
 }

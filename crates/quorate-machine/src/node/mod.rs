@@ -16,7 +16,6 @@ use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
 use crate::applier::background_work::{Done, WorkResult};
-use crate::applier::first_state::{Creator, FirstState};
 use crate::cluster::autopilot::Autopilot;
 use crate::cluster::bootstrapping::Bootstrapping;
 use crate::cluster::leadership_transfer::LeadershipTransfer;
@@ -25,6 +24,7 @@ use crate::cluster::peers::Peers;
 use crate::cluster::state_cap::CapAgreement;
 use crate::cluster::state_machine_compatibility::publish_active_version;
 use crate::effect::{Effect, NodeInput};
+use crate::ephemeral::LEAVING;
 use crate::ephemeral::Lifecycle;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
@@ -346,33 +346,6 @@ impl NodeMachine {
         }
     }
 
-    /// Handles an input that only ephemeral nodes take.
-    fn ephemeral_input(
-        &mut self,
-        now: Instant,
-        name: String,
-        value: Option<String>,
-        out: &mut Outbox<Effect>,
-    ) {
-        let Some(lifecycle) = &mut self.lifecycle else { return };
-        let Some(value) = value else { return };
-        if !Lifecycle::is_order_to_create(&name) {
-            lifecycle.leaving(now, &value);
-            self.peers.set_tag(now, &name, Some(&value));
-            return;
-        }
-        let cluster = lifecycle.new_cluster();
-        let Ok(micros) = value.parse() else { return };
-        let since_1970 = Duration::from_micros(micros);
-        let status = self.status();
-        let creator = Creator { status: &status, disk: self.raft.disk(), since_1970 };
-        if status.nodes_with_data(now).next().is_none()
-            && let Ok(state) = FirstState::empty(cluster, creator)
-        {
-            self.bootstrapping.create_alone(now, state, &mut self.raft, &mut self.peers, out);
-        }
-    }
-
     /// Runs after every input and wake-up: takes the steps that a change anywhere in the node may have made possible.
     fn finish(&mut self, now: Instant, out: &mut Outbox<Effect>) {
         let (requests, mut ctx) = self.requests(now, out);
@@ -428,7 +401,7 @@ impl Machine for NodeMachine {
             NodeInput::Described(head) => {
                 self.raft.replicate(now, replication::Input::Described(head));
             }
-            NodeInput::Decoded(WorkResult(Done::First(state))) => {
+            NodeInput::Create(state) => {
                 self.bootstrapping.create_alone(now, *state, &mut self.raft, &mut self.peers, out);
             }
             NodeInput::Decoded(state) => {
@@ -461,8 +434,11 @@ impl Machine for NodeMachine {
                 let health = if is_diverged { HealthDigest::Unhealthy } else { health };
                 self.peers.set_health(now, health);
             }
-            NodeInput::Tag { name, value } if Lifecycle::takes(&name) => {
-                self.ephemeral_input(now, name, value, out);
+            NodeInput::Leaving(phase) => {
+                if let Some(lifecycle) = &mut self.lifecycle {
+                    lifecycle.leaving(now, phase);
+                    self.peers.set_tag(now, LEAVING, Some(phase.tag()));
+                }
             }
             NodeInput::Tag { name, value } => self.peers.set_optional_tag(now, name, value),
             NodeInput::Stop => self.stop(now, out),

@@ -111,7 +111,7 @@ pub fn start_loaded(
     let held_bytes_max = setup.replication.uncommitted_bytes;
     let mut requests =
         Requests::new(setup.limits, held_bytes_max, &recovered.rejected, first_forward);
-    let lifecycle = is_ephemeral(&tags).then(|| Lifecycle::new(seed, requests.reserve_number()));
+    let lifecycle = is_ephemeral(&tags).then(|| Lifecycle::new(requests.reserve_number()));
     let is_managed = setup.autopilot.is_some() && lifecycle.is_none();
     let mut node = NodeMachine {
         raft,

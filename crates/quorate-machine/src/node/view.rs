@@ -231,7 +231,7 @@ pub const fn run_commands_in_batches(machine: &mut NodeMachine) {
 }
 
 /// From now on, large states are never encoded as a whole. The driver must use
-/// [`encode_for_node`](crate::internal::encode_for_node), and carry out [disk tasks](crate::internal::into_disk_task).
+/// [`encode_for_node`](crate::internal::encode_for_node), and carry out [disk tasks](crate::Effect::Disk).
 pub fn stream_large_states(machine: &mut NodeMachine) {
     machine.raft.stream_large_states();
 }

@@ -12,7 +12,7 @@ use quorate_core::{
 use quorate_election::Role;
 use quorate_kv::{Answer, Command, Found, Limits, Op, Query, ReadLevel, Request, Revision};
 use quorate_machine::internal::{
-    Applier, DiskTask, StateToLoad, copy_state, encode_lazily, into_disk_task, is_large, read_view,
+    Applier, DiskTask, StateToLoad, copy_state, encode_lazily, is_large, read_view,
     stream_large_states,
 };
 use quorate_machine::{Effect, NodeInput, PeerMessage, StateImage};
@@ -65,7 +65,7 @@ fn follower() -> TestNode {
 impl TestNode {
     fn disk_tasks(&self) -> Vec<DiskTask> {
         let tasks = self.effects.iter().filter_map(|effect| match effect {
-            Effect::Decode(work) => into_disk_task(work.clone()).ok(),
+            Effect::Disk(task) => Some(task.clone()),
             _ => None,
         });
         tasks.collect()
@@ -113,10 +113,8 @@ fn the_pieces_go_to_the_disk_before_the_record_and_the_acknowledgement_waits_for
     let mut is_installed = false;
     for effect in &node.effects {
         match effect {
-            Effect::Decode(work) => match into_disk_task(work.clone()) {
-                Ok(DiskTask::Receive(piece)) => file.extend_from_slice(&piece.data),
-                other => assert!(is_installed && matches!(other, Ok(DiskTask::Load(_)))),
-            },
+            Effect::Disk(DiskTask::Receive(piece)) => file.extend_from_slice(&piece.data),
+            Effect::Disk(other) => assert!(is_installed && matches!(other, DiskTask::Load(_))),
             Effect::Persist { record: Record::Snapshot(detached), .. } => {
                 assert!(is_detached(detached) && file == snapshot.state);
                 is_installed = true;

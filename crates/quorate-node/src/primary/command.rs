@@ -31,7 +31,7 @@ pub(super) async fn run_while_primary(node: &Node) {
                 tracing::error!(%error, "failover is not running");
             }
         }
-        () = repeat_failed_stops(node, &is_clean), if node.config().failover_stop.command.is_some() => {}
+        () = repeat_failed_stops(node, &is_clean), if node.config().failover.stop.is_some() => {}
     }
 }
 

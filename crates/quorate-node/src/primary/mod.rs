@@ -24,7 +24,7 @@ pub(crate) async fn run(node: Node) {
 /// Takes the role whenever it is this node's turn, until the node stops.
 async fn hold(node: &Node) {
     #[cfg(target_os = "linux")]
-    if node.config().failover_command.is_some() {
+    if node.config().failover.command.is_some() {
         return command::run_while_primary(node).await;
     }
     hold_for_polling_service(node).await;

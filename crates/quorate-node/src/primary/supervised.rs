@@ -22,7 +22,7 @@ pub(crate) fn run_supervisor() -> Option<ExitCode> {
 
 /// Runs `failover.stop` once, to remove what a crash may have left behind.
 pub(super) async fn clean_up(config: &Config) {
-    if config.failover_stop.command.is_none() {
+    if config.failover.stop.is_none() {
         return;
     }
     tracing::info!("running failover.stop, in case an earlier run has left something behind");
@@ -47,9 +47,9 @@ pub(super) async fn run_stop_command(config: &Config, report: &(dyn Fn(&str) + S
 pub(super) fn program_spec(config: &Config) -> ProgramSpec {
     let text = |command: &Secret| command.reveal().to_owned();
     ProgramSpec {
-        command: config.failover_command.as_ref().map(text),
-        stop_command: config.failover_stop.command.as_ref().map(text),
-        stop_timeout: config.failover_stop.timeout,
+        command: config.failover.command.as_ref().map(text),
+        stop_command: config.failover.stop.as_ref().map(text),
+        stop_timeout: config.failover.stop_timeout,
         lease: config.failover_policy().lease(),
     }
 }

@@ -48,7 +48,8 @@ fn u7_a_restored_cluster_has_the_old_state_under_new_ids_and_higher_numbers() {
 #[test]
 fn the_streamed_file_is_the_encoded_backup_between_its_header_and_its_checksum() {
     let mut expected = b"quorate backup 1\n".to_vec();
-    quorate_wire::encode_into(&backup(), &mut expected).unwrap();
+    let snapshot = backup_snapshot(&backup()).clone().into_source(drop).encode();
+    quorate_wire::encode_into(&(OLD, backup().revision(), snapshot), &mut expected).unwrap();
     expected.extend(crc32c::crc32c(&expected).to_le_bytes());
     let read = Backup::read_from(&*expected).unwrap();
     assert_eq!(read, backup());
@@ -62,12 +63,11 @@ fn a_damaged_cut_or_extended_file_is_no_backup() {
 }
 
 #[test]
-fn multi_master_data_survives_the_file_and_serde() {
+fn multi_master_data_survives_the_file() {
     let backup = with_multi_master_data();
     let file = backup.to_bytes().unwrap();
     assert!(file.starts_with(b"quorate backup 2\n") && file.len() == backup_file(&backup).size());
-    let serialized = quorate_wire::encode(&Backup::from_bytes(&file).unwrap()).unwrap();
-    let backup = quorate_wire::decode(&serialized).unwrap();
+    let backup = Backup::from_bytes(&file).unwrap();
     let disk = SimDisk::new();
     restore_to(disk.attach(), id("a"), &backup, 0, None).unwrap().carry_out().unwrap();
     assert_eq!(multi_master::read(&mut *disk.attach()).unwrap(), b"carts");

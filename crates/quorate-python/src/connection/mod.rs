@@ -139,8 +139,8 @@ impl Connection {
 
     /// How long a stop may wait for another node to take over.
     fn leave_timeout(&self) -> Duration {
-        match self.node.as_ref().map(|node| &node.config().ephemeral) {
-            Some(ephemeral) if ephemeral.enabled => ephemeral.leave_timeout,
+        match self.node.as_ref().map(|node| &node.config().cluster) {
+            Some(cluster) if cluster.ephemeral => cluster.leave_timeout,
             _ => Duration::ZERO,
         }
     }

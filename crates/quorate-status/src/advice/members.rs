@@ -38,7 +38,7 @@ fn bring_back(view: &View<'_>, names: &str, start: String) -> Option<String> {
     if view.status.leader.is_none() && votes.writable == votes.reachable {
         return None;
     }
-    if view.facts.config.ephemeral.enabled {
+    if view.facts.config.cluster.ephemeral {
         return Some(format!(
             "Start another node if none is starting. It replaces {names} automatically."
         ));

@@ -49,7 +49,7 @@ pub fn size_advice(config: &Config, members: &Configuration) -> Vec<String> {
 }
 
 fn third_vote(config: &Config, members: &Configuration) -> String {
-    if config.ephemeral.enabled {
+    if config.cluster.ephemeral {
         return "Start a third node".to_owned();
     }
     let mut seeds = config.cluster.seeds.clone();

@@ -128,7 +128,7 @@ async fn failover_is_off_until_it_is_enabled() {
 async fn an_embedded_node_refuses_a_command_that_it_would_not_run() {
     let config = local("a").enable_failover().option("failover.command", r#""a b" "c""#);
     let config = config.build().expect("it is valid");
-    assert_eq!(config.failover_command, Some(r#""a b" "c""#.to_owned().into()));
+    assert_eq!(config.failover.command, Some(r#""a b" "c""#.to_owned().into()));
     let error = Node::builder(config).start().await.expect_err("only quorated runs it");
     assert!(error.to_string().contains("Failover::try_run"), "{error}");
 }

@@ -31,7 +31,7 @@ pub(crate) async fn restore(
 
 /// Why this node cannot take a backup, if that is clear before the backup has arrived.
 pub(crate) fn refuse_backup(app: &App) -> Option<Problem> {
-    if !app.node.config().ephemeral.enabled {
+    if !app.node.config().cluster.ephemeral {
         return Some(not_created(app, &InitError::NotEphemeral));
     }
     let exists = InitError::Exists(app.node.id().clone());

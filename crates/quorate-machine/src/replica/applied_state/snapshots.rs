@@ -34,7 +34,7 @@ impl State {
             let replaced = self.applier.unload();
             self.forget_lag();
             let state = StateToLoad { snapshot, own, replaced };
-            return out.push(DiskTask::Load(Box::new(state)).into());
+            return out.push(Effect::Disk(DiskTask::Load(Box::new(state))));
         }
         let is_large = snapshot.state.len() as u64 > INLINE_STATE_BYTES_MAX;
         let work = BackgroundWork::new(snapshot, own);
@@ -60,7 +60,7 @@ impl State {
                 }
             }
             Done::Damaged => self.found_damage(out),
-            Done::Lazy(_) | Done::First(_) => unreachable!("the log takes it"),
+            Done::Lazy(_) => unreachable!("the log takes it"),
         }
     }
 
@@ -173,7 +173,7 @@ impl State {
     pub(crate) fn store(&mut self, snapshot: &LazySnapshot, out: &mut Outbox<Effect>) {
         if snapshot.is_for_journal {
             self.journal.measured(snapshot.source.state_len() as u64, snapshot.other_bytes);
-            out.push(DiskTask::Store(snapshot.source.clone()).into());
+            out.push(Effect::Disk(DiskTask::Store(snapshot.source.clone())));
         }
     }
 }

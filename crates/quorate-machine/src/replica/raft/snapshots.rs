@@ -92,7 +92,7 @@ impl RaftReplica {
     pub(crate) fn write_pieces(&mut self, out: &mut Outbox<Effect>) {
         for piece in take_pieces(replicator_mut(&mut self.consensus)) {
             if !self.disk_trust.is_abandoned() {
-                out.push(DiskTask::Receive(piece).into());
+                out.push(Effect::Disk(DiskTask::Receive(piece)));
             }
         }
     }
@@ -108,7 +108,7 @@ impl RaftReplica {
             bootstrap_at(&mut self.consensus, now, source.encode());
         } else if self.log().tip() == LogId::ZERO {
             bootstrap_at(&mut self.consensus, now, source.detached());
-            out.push(DiskTask::ReceiveWhole(source).into());
+            out.push(Effect::Disk(DiskTask::ReceiveWhole(source)));
         }
     }
 
@@ -126,7 +126,7 @@ impl RaftReplica {
     pub(crate) fn finish_work(&mut self, state: WorkResult, out: &mut Outbox<Effect>) {
         match state.0 {
             Done::Lazy(snapshot) => self.encoded_lazily(&snapshot, out),
-            Done::Snapshot(..) | Done::Batch(_) | Done::First(_) | Done::Damaged => {
+            Done::Snapshot(..) | Done::Batch(_) | Done::Damaged => {
                 self.state.finish_work(state, out);
             }
         }

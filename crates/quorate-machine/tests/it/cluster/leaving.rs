@@ -7,6 +7,7 @@ use quorate_core::{
     Recovered, Term,
 };
 use quorate_kv::Answer;
+use quorate_machine::LeavePhase;
 use quorate_machine::{NodeInput, PeerMessage, make_ephemeral};
 
 use crate::test_node::{TestNode, id};
@@ -29,7 +30,7 @@ fn drained_node(configuration: Configuration) -> TestNode {
     node.sync();
     node.connect("b");
     node.follow("b", Term(1));
-    node.handle(NodeInput::drained());
+    node.handle(NodeInput::Leaving(LeavePhase::Drained));
     node
 }
 

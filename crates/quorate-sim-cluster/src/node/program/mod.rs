@@ -12,7 +12,7 @@ use quorate_core::{
     Outbox, Record, Rng, Term, Token, inject_divergence,
 };
 use quorate_kv::{Answer, Query, ReadLevel, Request};
-use quorate_machine::internal::{DiskTask, into_disk_task, read_view};
+use quorate_machine::internal::{DiskTask, read_view};
 use quorate_machine::{
     Effect as NodeEffect, NodeEvent, NodeInput, NodeMachine, PeerMessage, RequestId,
 };
@@ -161,13 +161,13 @@ impl NodeProgram {
                 NodeEffect::Encode(image) => {
                     self.background.start(self.now, Job::Encode(image.into()));
                 }
-                NodeEffect::Decode(work) => match into_disk_task(work) {
-                    Ok(task) => {
-                        self.queue.push(DiskWork::Task(task));
-                        out.persist();
-                    }
-                    Err(work) => self.background.start(self.now, Job::Decode(work.into())),
-                },
+                NodeEffect::Decode(work) => {
+                    self.background.start(self.now, Job::Decode(work.into()))
+                }
+                NodeEffect::Disk(task) => {
+                    self.queue.push(DiskWork::Task(task));
+                    out.persist();
+                }
                 // The simulator connects all nodes and runs one cluster.
                 NodeEffect::Connect { .. }
                 | NodeEffect::Disconnect { .. }

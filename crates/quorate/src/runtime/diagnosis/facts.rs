@@ -26,7 +26,7 @@ pub(super) fn collect(node: &Node, failover: Option<&FailoverStatus>) -> Facts {
         lacks_datagrams: node.lacks_datagrams(),
         refusals: inner.symptoms.refusals().recent(now),
         silent_seeds: inner.symptoms.silent_seeds(),
-        discovery: inner.config.ephemeral.enabled.then(|| Discovery {
+        discovery: inner.config.cluster.ephemeral.then(|| Discovery {
             survey: inner.discovery.survey(),
             obstacle: inner.discovery.obstacle(),
             awaits_source: inner.discovery.awaits_source(),

@@ -46,7 +46,7 @@ impl Parts {
     /// would create a cluster of its own.
     pub(super) fn check(&self, config: &Config) -> Result<(), ConfigError> {
         check_ephemeral_peers(config)?;
-        if config.failover_command.is_some() && !self.runs_command {
+        if config.failover.command.is_some() && !self.runs_command {
             let text = "only quorated on Linux runs failover.command: remove it, and run the primary's work with \
                         `Failover::try_run`";
             return Err(ConfigError::Syntax(text.to_owned()));

@@ -235,7 +235,7 @@ impl Performer {
             && is_alone
             && cluster.seeds.is_empty()
             && cluster.min_nodes.is_none()
-            && !self.inner.config.ephemeral.enabled
+            && !self.inner.config.cluster.ephemeral
         {
             tracing::warn!(
                 "this node has created a cluster alone, because no seeds are set. If there are other \
@@ -281,7 +281,8 @@ impl Perform<NodeMachine> for Performer {
                 tokio::spawn(resolve(name, resolver, lookups, self.inner.clone()));
             }
             Effect::Encode(image) => self.snapshots.take(now, image, self.inner.clone()),
-            Effect::Decode(work) => self.start_work(now, work)?,
+            Effect::Decode(work) => self.start_work(work),
+            Effect::Disk(task) => self.run_on_disk(now, task)?,
             Effect::Discard(state) => drop(tokio::spawn(blocking(|| drop(state)))),
             Effect::Connect { peer, address } => {
                 self.inner.network.transport().set_peer(peer, address);

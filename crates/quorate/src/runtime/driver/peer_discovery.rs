@@ -152,11 +152,11 @@ impl<'a> Poller<'a> {
             self.restrict_joining(record.as_ref().ok().copied()).await?;
         }
         // After a failure, the last addresses are better than none.
-        let contacts = Input::contacts(self.inner.discovery.contacts());
+        let contacts = Input::Contacts(self.inner.discovery.contacts());
         self.inner.send(NodeInput::Gossip(contacts)).await;
         match cluster {
             Some(cluster) => self.keep_record(record?, cluster).await,
-            None if self.inner.config.ephemeral.enabled => self.create_if_first(record?).await,
+            None if self.inner.config.cluster.ephemeral => self.create_if_first(record?).await,
             None => self.allow_bootstrap(record?).await,
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::Instant;
 use quorate_core::internal::{SnapshotPiece, state_bytes_of};
-use quorate_machine::internal::{DiskTask, into_disk_task};
+use quorate_machine::internal::DiskTask;
 use quorate_machine::{BackgroundWork, Effect, NodeInput, NodeMachine, WorkResult};
 use quorate_offline::internal::{OpenedState, run_disk_task};
 use quorate_status::Problem;
@@ -22,19 +22,14 @@ use crate::runtime::inner::Inner;
 const TRANSFER_SHOWN_FOR: Duration = Duration::from_secs(5);
 
 impl Performer {
-    /// Passes `work` to the storage thread if it needs the disk, and to another thread if not.
-    pub(super) fn start_work(&self, now: Instant, work: BackgroundWork) -> Result<(), StopReason> {
-        match into_disk_task(work) {
-            Ok(task) => self.run_on_disk(now, task),
-            Err(work) => {
-                let stop_sender = self.stop_sender.clone();
-                tokio::spawn(run_in_background(|| work.run(), self.inner.clone(), stop_sender));
-                Ok(())
-            }
-        }
+    /// Passes `work` to another thread.
+    pub(super) fn start_work(&self, work: BackgroundWork) {
+        let stop_sender = self.stop_sender.clone();
+        tokio::spawn(run_in_background(|| work.run(), self.inner.clone(), stop_sender));
     }
 
-    fn run_on_disk(&self, now: Instant, task: DiskTask) -> Result<(), StopReason> {
+    /// Passes `task` to the storage thread.
+    pub(super) fn run_on_disk(&self, now: Instant, task: DiskTask) -> Result<(), StopReason> {
         let (sender, opened) = oneshot::channel();
         match &task {
             DiskTask::Store(snapshot) => self.snapshots.submitted(now, snapshot.last().index),

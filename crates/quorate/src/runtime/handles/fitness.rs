@@ -30,7 +30,7 @@ impl NodeHost {
         Self {
             node: Arc::downgrade(node),
             is_outside,
-            stop_timeout: config.failover_command.as_ref().map(|_| config.failover_stop.timeout),
+            stop_timeout: config.failover.command.as_ref().map(|_| config.failover.stop_timeout),
             is_primary: false,
             program: ProgramHistory::default(),
         }

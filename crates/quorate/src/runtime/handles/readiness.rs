@@ -53,7 +53,7 @@ impl Inner {
         Readiness {
             status,
             is_stopping: self.stop.has_begun() || self.stop.ended().is_set(),
-            is_ephemeral: self.config.ephemeral.enabled,
+            is_ephemeral: self.config.cluster.ephemeral,
             failed_check: self.check_components(Wanted::Ready).err(),
             multi_master: self.multi_master_state(),
             multi_master_level: self.config.multi_master_consistency(),

@@ -47,7 +47,7 @@ impl<S> Node<S> {
     /// It still transfers its leadership and completes its writes. An ephemeral node keeps its vote, as in a crash.
     pub fn stop_now(&self) {
         let Inner { config, published, me, .. } = &*self.inner;
-        if config.ephemeral.enabled && published.status().configuration.votes(me) {
+        if config.cluster.ephemeral && published.status().configuration.votes(me) {
             tracing::warn!(
                 "this node stops without handing over its vote, so the cluster treats that as a crash"
             );
@@ -67,7 +67,7 @@ pub fn hold_port<S>(node: &Node<S>) -> watch::Receiver<bool> {
 /// Asks the node to stop without waiting for the servers, locks and the primary of this process. An ephemeral node
 /// still hands over its vote, within `cluster.leave_timeout`.
 pub fn stop_without_drain<S>(node: &Node<S>) {
-    if node.inner.config.ephemeral.enabled {
+    if node.inner.config.cluster.ephemeral {
         node.inner.stop.skip_drain();
     } else {
         node.stop_now();

@@ -20,9 +20,8 @@ pub(crate) struct NodeHooks {
 
 impl NodeHooks {
     pub(crate) const fn new(config: &Config, health: Arc<NodeHealth>, stop: Arc<Stop>) -> Self {
-        let ephemeral = &config.ephemeral;
-        let leave_timeout =
-            if ephemeral.enabled { ephemeral.leave_timeout } else { Duration::ZERO };
+        let cluster = &config.cluster;
+        let leave_timeout = if cluster.ephemeral { cluster.leave_timeout } else { Duration::ZERO };
         Self { health, stop, drain_grace: config.api.drain_grace, leave_timeout }
     }
 }

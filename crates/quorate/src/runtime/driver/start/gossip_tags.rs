@@ -12,7 +12,7 @@ pub(super) fn gossip_tags(config: &Config, api: Option<String>, has_peer_source:
     let mut tags = Tags {
         priority: config.election.priority,
         api_address: api.or_else(|| config.api.advertise.clone()).unwrap_or_default(),
-        zone: config.zone.clone().unwrap_or_default(),
+        zone: config.cluster.zone.clone().unwrap_or_default(),
         kind: match (config.cluster.witness, config.cluster.observer) {
             (true, _) => MemberKind::Witness,
             (false, true) => MemberKind::Observer,

@@ -39,7 +39,7 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
 const fn is_empty_pod(config: &Config, recovered: &Recovered) -> bool {
     let Recovered { snapshot, entries, pledge, .. } = recovered;
     let is_empty = snapshot.is_none() && entries.is_empty() && pledge.accepted.is_none();
-    config.ephemeral.enabled && is_empty
+    config.cluster.ephemeral && is_empty
 }
 
 /// `host-xxxxxx`, generated once and kept in the data directory.

@@ -240,7 +240,7 @@ fn spawn_pollers(node: &Node, master: Option<Part<dyn MasterSource>>, is_record_
             .tasks
             .spawn("discovering peers", peer_discovery::run(inner.clone(), is_record_settled));
     }
-    if inner.config.ephemeral.enabled {
+    if inner.config.cluster.ephemeral {
         inner.tasks.spawn("surveying the other nodes", ephemeral::keep_surveying(inner.clone()));
     }
 }

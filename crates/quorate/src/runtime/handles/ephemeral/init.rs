@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_config::LimitsConfig;
 use quorate_core::{BootClock, Clock as _, ClusterId, ClusterRecord, NodeId, entropy, since_1970};
+use quorate_machine::NodeInput;
 use quorate_machine::internal::{Creator, FirstState};
 use quorate_offline::Backup;
 use quorate_offline::internal::backup_snapshot;
@@ -87,7 +88,7 @@ fn start_init(
 }
 
 async fn init(inner: Arc<Inner>, backup: Option<Backup>) -> Result<ClusterId, InitError> {
-    if !inner.config.ephemeral.enabled || inner.config.cluster.observer {
+    if !inner.config.cluster.ephemeral || inner.config.cluster.observer {
         return Err(InitError::NotEphemeral);
     }
     let _alone = inner.discovery.lock_creation().await;
@@ -174,7 +175,7 @@ pub(crate) async fn create(
     state: FirstState,
 ) -> Result<ClusterId, InitError> {
     intent.keep();
-    inner.send(state.into()).await;
+    inner.send(NodeInput::Create(Box::new(state))).await;
     let multiple = inner.config.limits.state_bytes.div_ceil(LimitsConfig::default().state_bytes);
     let end = BootClock.now() + CREATE_MAX * multiple as u32;
     while BootClock.now() < end && !inner.stop.ended().is_set() {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant, mutant};
+use quorate_machine::LeavePhase;
 use quorate_machine::NodeInput;
 use tokio::time::{sleep, timeout};
 
@@ -11,20 +12,20 @@ use crate::runtime::inner::Inner;
 /// Waits until the node begins to stop, and gives up its vote. Returns the time by which it must have left.
 pub(crate) async fn begin_leaving(inner: &Inner) -> Option<Instant> {
     inner.stop.steps().stopping().await;
-    if !inner.config.ephemeral.enabled || inner.stop.is_recovering() {
+    if !inner.config.cluster.ephemeral || inner.stop.is_recovering() {
         return None;
     }
     if mutant!("ephemeral-node-just-exits") {
         return None;
     }
-    let end = BootClock.now() + inner.config.ephemeral.leave_timeout;
-    inner.send(NodeInput::draining()).await;
+    let end = BootClock.now() + inner.config.cluster.leave_timeout;
+    inner.send(NodeInput::Leaving(LeavePhase::Draining)).await;
     Some(end)
 }
 
 /// Asks for the removal of this node, and waits for it until `end`.
 pub(crate) async fn leave(inner: &Inner, end: Instant) {
-    inner.send(NodeInput::drained()).await;
+    inner.send(NodeInput::Leaving(LeavePhase::Drained)).await;
     let progress = async {
         sleep(Duration::from_secs(2)).await;
         tracing::info!("waiting up to `cluster.leave_timeout` for another node to take over");

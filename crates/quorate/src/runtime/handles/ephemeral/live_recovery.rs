@@ -52,7 +52,7 @@ impl<S> Node<S> {
     ///
     /// Safe: if the future is dropped, nothing is changed.
     pub async fn recover_live(&self) -> Result<(), RecoverError> {
-        if !self.config().ephemeral.enabled {
+        if !self.config().cluster.ephemeral {
             return Err(RecoverError::NotEphemeral);
         }
         let survey = start_survey(&self.inner).await.unwrap_or_else(|error| Err(error.to_string()));
