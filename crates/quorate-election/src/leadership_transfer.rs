@@ -1,9 +1,9 @@
 //! Leadership transfer: a leader lets another voter take over at once (Ongaro 2014, section 3.10).
 //!
-//! 1. The leader reports [`Event::HandingOver`], and its driver stops appending.
+//! 1. The leader reports [`Event::TransferStarted`], and its driver stops appending.
 //! 2. The driver reports [`Input::CaughtUp`](crate::Input::CaughtUp) when the target holds the whole
 //!    log.
-//! 3. The leader tells the target to campaign without a pre-vote ([`Message::StandNow`]).
+//! 3. The leader tells the target to campaign without a pre-vote ([`Message::TimeoutNow`]).
 //!
 //! Safety does not depend on this: the target needs the same votes as any candidate.
 //!
@@ -63,13 +63,13 @@ impl Voter {
     ) {
         let electable = log.configuration().is_electable(&to) && to != self.me;
         if self.role() != Role::Leader || self.transfer.is_some() || !electable {
-            return out.push(Output::Event(Event::NotHandedOver { to, told: false }));
+            return out.push(Output::Event(Event::TransferFailed { to, told: false }));
         }
         let until = now + self.config.election_max;
         let term = self.term();
         let tell_at = None;
         self.transfer = Some(Transfer { to: to.clone(), term, until, tell_at, told: false });
-        out.push(Output::Event(Event::HandingOver { to }));
+        out.push(Output::Event(Event::TransferStarted { to }));
     }
 
     /// The target holds the whole log of this leader, so it may campaign.
@@ -102,7 +102,7 @@ impl Voter {
             let to = transfer.to.clone();
             let told = transfer.told;
             self.transfer = None;
-            return out.push(Output::Event(Event::NotHandedOver { to, told }));
+            return out.push(Output::Event(Event::TransferFailed { to, told }));
         }
         // After the end of the term, the target or another candidate campaigns already.
         let tells = leads && transfer.term == term;
@@ -111,7 +111,7 @@ impl Voter {
         if tells {
             // The message must leave even if this leader's disk hangs. It makes no promise that a
             // crash could break.
-            let message = Message::StandNow { term, tip: log.tip() };
+            let message = Message::TimeoutNow { term, tip: log.tip() };
             out.push(Output::Send { to: transfer.to.clone(), message, overtakes: true });
         }
     }
@@ -123,9 +123,9 @@ impl Voter {
         let to = transfer.to;
         let told = transfer.told;
         let event = if to == *leader {
-            Event::HandedOver { to, term }
+            Event::TransferCompleted { to, term }
         } else {
-            Event::NotHandedOver { to, told }
+            Event::TransferFailed { to, told }
         };
         out.push(Output::Event(event));
     }

@@ -56,8 +56,7 @@ pub enum Message {
     },
     /// The leader of `term` transfers leadership to the receiver, which campaigns at once. This is
     /// `TimeoutNow` in Ongaro 2014, section 3.10.
-    #[doc(alias = "TimeoutNow")]
-    StandNow {
+    TimeoutNow {
         /// The leader's term.
         term: Term,
         /// The sender's newest entry, which the receiver holds.
@@ -89,7 +88,7 @@ impl Message {
             Self::PreVote { .. }
                 | Self::Vote { .. }
                 | Self::VoteAtOnce { .. }
-                | Self::StandNow { .. }
+                | Self::TimeoutNow { .. }
         )
     }
 
@@ -106,7 +105,7 @@ impl Message {
             | Self::VoteReply { term, .. }
             | Self::Heartbeat { term, .. }
             | Self::HeartbeatReply { term }
-            | Self::StandNow { term, .. }
+            | Self::TimeoutNow { term, .. }
             | Self::VoteAtOnce { term, .. } => *term,
         }
     }

@@ -34,7 +34,7 @@ impl Voter {
             | Message::VoteReply { .. }
             | Message::Heartbeat { .. }
             | Message::HeartbeatReply { .. }
-            | Message::StandNow { .. } => {
+            | Message::TimeoutNow { .. } => {
                 self.adopt_term_and_receive(now, from, message, log, out);
             }
         }
@@ -77,7 +77,7 @@ impl Voter {
                 }
             }
             Message::HeartbeatReply { .. } => self.hear_peer(now, from, log),
-            Message::StandNow { tip, .. } => self.receive_timeout_now(now, from, tip, log, out),
+            Message::TimeoutNow { tip, .. } => self.receive_timeout_now(now, from, tip, log, out),
             Message::PreVote { .. } | Message::Vote { .. } | Message::VoteAtOnce { .. } => {}
         }
     }

@@ -34,7 +34,7 @@ impl PeerMemory {
     pub const fn from_message(message: &Message) -> Self {
         let (voted, held) = match message {
             Message::Heartbeat { held, .. } => (true, *held),
-            Message::Vote { .. } | Message::VoteAtOnce { .. } | Message::StandNow { .. } => {
+            Message::Vote { .. } | Message::VoteAtOnce { .. } | Message::TimeoutNow { .. } => {
                 (true, LogIndex::ZERO)
             }
             Message::VoteReply { granted, .. } => (*granted, LogIndex::ZERO),

@@ -80,7 +80,7 @@ pub enum RollbackCheckOutput {
     /// This node may exchange election and log messages with this peer from now on.
     Ready(NodeId),
     /// The disk was restored from an old copy.
-    SetBack {
+    RestoredFromOldCopy {
         /// The peer that remembers more than the disk holds.
         witness: NodeId,
         /// Whether the other voters are a quorum without this node. If so, it must stop at once,
@@ -177,7 +177,7 @@ impl RollbackCheck {
         match self.stage {
             Stage::New => true,
             Stage::Over => self.answered.contains(peer),
-            Stage::Asking | Stage::RolledBack => mutant!("speaks-before-the-muster"),
+            Stage::Asking | Stage::RolledBack => mutant!("speaks-before-rollback-check"),
         }
     }
 
@@ -322,7 +322,7 @@ impl RollbackCheck {
 
     fn reject_disk(&mut self, out: &mut Outbox<RollbackCheckOutput>) {
         let Some(witness) = self.witness.take() else { return };
-        out.push(RollbackCheckOutput::SetBack { witness, leaves: true });
+        out.push(RollbackCheckOutput::RestoredFromOldCopy { witness, leaves: true });
         self.stage = Stage::RolledBack;
         self.unanswered.clear();
         self.all_until = None;
@@ -334,7 +334,7 @@ impl RollbackCheck {
     /// counts on the missing entries has stepped down.
     fn report_kept_disk(&mut self, out: &mut Outbox<RollbackCheckOutput>) {
         if let Some(witness) = self.witness.take() {
-            out.push(RollbackCheckOutput::SetBack { witness, leaves: false });
+            out.push(RollbackCheckOutput::RestoredFromOldCopy { witness, leaves: false });
         }
     }
 

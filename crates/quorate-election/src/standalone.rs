@@ -100,7 +100,7 @@ impl Machine for StandaloneElection {
     fn handle(&mut self, now: Instant, input: Input, out: &mut Outbox<Output>) {
         // Without a log, the transfer target has always caught up.
         let target = match &input {
-            Input::HandOver { to } => Some(to.clone()),
+            Input::TransferLeadership { to } => Some(to.clone()),
             _ => None,
         };
         self.voter.step(now, input, &self.log, out);

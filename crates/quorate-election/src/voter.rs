@@ -184,7 +184,7 @@ impl Voter {
             Input::Persisted(ballot) => self.persisted(now, ballot, log, out),
             Input::Resign => self.resign(now, out),
             Input::LeaderLost { leader } => self.lost_leader(now, &leader, log),
-            Input::HandOver { to } => self.begin_transfer(now, to, log, out),
+            Input::TransferLeadership { to } => self.begin_transfer(now, to, log, out),
             Input::CaughtUp { peer } => self.caught_up(now, &peer, log, out),
         }
     }

@@ -44,10 +44,9 @@ pub enum Input {
         leader: NodeId,
     },
     /// Transfer leadership to this voter as soon as it has [`CaughtUp`](Self::CaughtUp). The voter
-    /// answers with [`Event::HandingOver`] if the transfer can begin, and at its end with
-    /// [`Event::HandedOver`] or [`Event::NotHandedOver`].
-    #[doc(alias = "TransferLeadership")]
-    HandOver {
+    /// answers with [`Event::TransferStarted`] if the transfer can begin, and at its end with
+    /// [`Event::TransferCompleted`] or [`Event::TransferFailed`].
+    TransferLeadership {
         /// The transfer target: a voter with a priority above 0.
         to: NodeId,
     },
@@ -72,7 +71,7 @@ pub enum Output {
         /// The message.
         message: Message,
         /// Whether the message may leave before earlier records are durable: heartbeats, their
-        /// replies and [`Message::StandNow`], which claim nothing that is not yet durable.
+        /// replies and [`Message::TimeoutNow`], which claim nothing that is not yet durable.
         overtakes: bool,
     },
     /// This node won the election. The log needs the proof to append entries as leader.
@@ -106,12 +105,12 @@ pub enum Event {
     /// After [`QuorumLost`](Self::QuorumLost): a quorum answers again, or a leader was heard.
     QuorumRegained,
     /// This leader began a leadership transfer. Append nothing until the transfer ends.
-    HandingOver {
+    TransferStarted {
         /// The transfer target.
         to: NodeId,
     },
     /// The leadership transfer succeeded.
-    HandedOver {
+    TransferCompleted {
         /// The new leader.
         to: NodeId,
         /// The term of the new leader.
@@ -119,7 +118,7 @@ pub enum Event {
     },
     /// The leadership transfer could not begin, or the target did not lead within an election
     /// timeout. If this node is still the leader, it continues to lead.
-    NotHandedOver {
+    TransferFailed {
         /// The transfer target.
         to: NodeId,
         /// Whether the target was told to campaign, and may still do so.

@@ -55,21 +55,21 @@ pub enum NodeEvent {
     /// A change of a gossip member, or a problem that gossip found.
     Member(MemberEvent),
     /// This leader transfers its leadership; writes wait until the end of the transfer.
-    HandingOver {
+    TransferStarted {
         /// The target.
         to: NodeId,
         /// The reason.
         why: TransferReason,
     },
     /// The transfer succeeded: the target leads.
-    HandedOver {
+    TransferCompleted {
         /// The new leader.
         to: NodeId,
         /// Its term.
         term: Term,
     },
     /// A transfer failed within an election timeout.
-    NotHandedOver {
+    TransferFailed {
         /// The target.
         to: NodeId,
     },
@@ -95,8 +95,7 @@ pub enum NodeEvent {
         disk: DiskId,
     },
     /// This node's disk was restored from an old copy: a peer remembers more than it holds.
-    #[doc(alias = "restored from an old copy")]
-    SetBack {
+    RestoredFromOldCopy {
         /// The peer that remembers more.
         witness: NodeId,
         /// Whether the node restarts as one that lost its disk and becomes a learner. If not, the
@@ -261,14 +260,14 @@ impl NodeEvent {
             Self::BecameFollower { leader: None, .. } => {
                 (INFO, "became_follower", "this node is waiting for a leader".to_owned())
             }
-            Self::HandingOver { to, why } => {
+            Self::TransferStarted { to, why } => {
                 let text = format!("leadership moves to {to}, because {}", reason(*why));
                 (INFO, "handing_over", text)
             }
-            Self::HandedOver { to, .. } => {
+            Self::TransferCompleted { to, .. } => {
                 (INFO, "handed_over", format!("{to} has taken over the leadership"))
             }
-            Self::NotHandedOver { to } => {
+            Self::TransferFailed { to } => {
                 (INFO, "not_handed_over", format!("{to} did not take over the leadership"))
             }
             Self::QuorumLost => {
@@ -293,7 +292,7 @@ impl NodeEvent {
                 (ERROR, "older_release", format!("{peer} is refused, because {TOO_OLD}"))
             }
             Self::AnotherDisk { peer, .. } => describe_another_disk(peer),
-            Self::SetBack { witness, leaves } => describe_set_back(witness, *leaves),
+            Self::RestoredFromOldCopy { witness, leaves } => describe_old_copy(witness, *leaves),
             Self::Diverged { at, leaves } => describe_diverged(*at, *leaves),
             Self::StateDamaged => describe_state_damaged(),
             Self::StatesDiffer { peer, at } => describe_states_differ(peer, *at),
@@ -338,7 +337,7 @@ fn describe_another_disk(peer: &NodeId) -> Parts {
     (Level::WARN, "another_disk", text)
 }
 
-fn describe_set_back(witness: &NodeId, leaves: bool) -> Parts {
+fn describe_old_copy(witness: &NodeId, leaves: bool) -> Parts {
     let next = if leaves {
         "It restarts as a node that lost its disk, and joins again by itself"
     } else {

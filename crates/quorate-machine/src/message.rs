@@ -30,8 +30,7 @@ pub enum PeerMessage {
     /// The bootstrap of the cluster.
     Bootstrap(quorate_election::BootstrapMessage),
     /// The rollback check of a restarted node's disk.
-    #[doc(alias = "RollbackCheck")]
-    Muster(quorate_election::RollbackCheckMessage),
+    RollbackCheck(quorate_election::RollbackCheckMessage),
 }
 
 impl PeerMessage {
@@ -41,9 +40,10 @@ impl PeerMessage {
         match self {
             Self::Election(message) => Some(message.term()),
             Self::Replication(message) => Some(message.term()),
-            Self::Forward { .. } | Self::Answer { .. } | Self::Bootstrap(_) | Self::Muster(_) => {
-                None
-            }
+            Self::Forward { .. }
+            | Self::Answer { .. }
+            | Self::Bootstrap(_)
+            | Self::RollbackCheck(_) => None,
         }
     }
 }

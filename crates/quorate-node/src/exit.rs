@@ -61,7 +61,7 @@ impl Exit {
             | StartError::NoSrv { .. }
             | StartError::Keyring(_)
             | StartError::Id(_) => Self::Usage,
-            StartError::Folder(error) | StartError::Merged(merged::StartError::DataDir(error)) => {
+            StartError::DataDir(error) | StartError::Merged(merged::StartError::DataDir(error)) => {
                 Self::of_data_dir(error)
             }
             StartError::Journal(error) | StartError::Merged(merged::StartError::Journal(error)) => {

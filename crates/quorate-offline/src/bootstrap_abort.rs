@@ -19,7 +19,7 @@ use crate::error::OfflineError;
 pub struct BootstrapAbort {
     disk: Box<dyn Disk>,
     identity: Identity,
-    pledge: BootstrapPromise,
+    promise: BootstrapPromise,
 }
 
 impl BootstrapAbort {
@@ -35,7 +35,7 @@ impl BootstrapAbort {
         if has_log || identity.cluster != ClusterId::NONE {
             return Err(OfflineError::Born { cluster: identity.cluster });
         }
-        Ok(Self { disk, identity, pledge: recovered.pledge })
+        Ok(Self { disk, identity, promise: recovered.promise })
     }
 
     /// The identity of the node that owns the directory.
@@ -47,7 +47,7 @@ impl BootstrapAbort {
     /// The accepted proposal; `None` if there is nothing to withdraw.
     #[must_use]
     pub fn accepted(&self) -> Option<&BootstrapProposal> {
-        self.pledge.accepted.as_ref().map(|(_, proposal)| proposal)
+        self.promise.accepted.as_ref().map(|(_, proposal)| proposal)
     }
 
     /// Withdraws the accepted proposal, durably, and keeps the promised ballot.
@@ -58,10 +58,10 @@ impl BootstrapAbort {
     pub fn carry_out(self) -> Result<(), OfflineError> {
         // Higher than all ballots of the aborted rounds, and lower than all later ones. If a
         // proposer of an aborted round still runs, its messages can no longer be accepted.
-        let round = self.pledge.promised.round.saturating_add(1);
+        let round = self.promise.promised.round.saturating_add(1);
         let promised = BootstrapBallot { round, priority: 0, proposer: None };
         let (mut journal, _) = Journal::open(self.disk, Options::default())?;
-        journal.write(&Record::Pledge(BootstrapPromise { promised, accepted: None }))?;
+        journal.write(&Record::BootstrapPromise(BootstrapPromise { promised, accepted: None }))?;
         journal.mark_durable()?;
         Ok(())
     }
@@ -69,6 +69,6 @@ impl BootstrapAbort {
 
 impl fmt::Debug for BootstrapAbort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BootstrapAbort").field("pledge", &self.pledge).finish_non_exhaustive()
+        f.debug_struct("BootstrapAbort").field("promise", &self.promise).finish_non_exhaustive()
     }
 }

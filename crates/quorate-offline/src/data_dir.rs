@@ -15,7 +15,7 @@ use crate::load_state::streaming;
 ///
 /// # Errors
 ///
-/// [`OfflineError::Folder`] if it does not exist or is in use, [`OfflineError::Unused`] if no node
+/// [`OfflineError::DataDir`] if it does not exist or is in use, [`OfflineError::Unused`] if no node
 /// has ever run on it.
 pub fn lock(path: impl AsRef<Path>) -> Result<Box<dyn Disk>, OfflineError> {
     if !DataDirView::open(&path)?.has_journal()? {

@@ -16,7 +16,7 @@ use crate::load_state::LoadError;
 pub enum OfflineError {
     /// The directory does not exist, is in use, or belongs to another user.
     #[error(transparent)]
-    Folder(#[from] DataDirError),
+    DataDir(#[from] DataDirError),
     /// No node has ever run on it.
     #[error("no node has ever run on this directory: pass the `--data-dir` of a node")]
     Unused,

@@ -30,7 +30,7 @@ pub struct Inspection {
     /// The highest term promised, and the vote in it.
     pub ballot: Ballot,
     /// The node's promise and accepted proposal in the bootstrap of the cluster.
-    pub pledge: BootstrapPromise,
+    pub promise: BootstrapPromise,
     /// The last entry of the log.
     pub tip: LogId,
     /// The highest commit index on the disk; later entries may be committed, too.
@@ -66,7 +66,7 @@ pub struct Aside {
 ///
 /// # Errors
 ///
-/// [`OfflineError::Folder`] if it does not exist or cannot be read, [`OfflineError::Unused`] if no
+/// [`OfflineError::DataDir`] if it does not exist or cannot be read, [`OfflineError::Unused`] if no
 /// node has ever run on it.
 pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, OfflineError> {
     let mut view = DataDirView::open(path)?;
@@ -109,7 +109,7 @@ impl Inspection {
                 .map(|(last, bytes)| (last, usize::try_from(bytes).unwrap_or(usize::MAX))),
             identity: recovered.identity,
             ballot: recovered.ballot,
-            pledge: recovered.pledge,
+            promise: recovered.promise,
             aside: aside(disk),
             recoveries: statements(disk),
         }

@@ -40,7 +40,7 @@ pub struct Recovery {
     has_state_machine: bool,
     identity: Identity,
     ballot: Ballot,
-    pledge: BootstrapPromise,
+    promise: BootstrapPromise,
     snapshot: SnapshotSource,
     statement: Statement,
 }
@@ -142,12 +142,12 @@ impl Recovery {
                 && members.accepts_disk(&before.node, before.disk),
             torn,
         };
-        applier.begin_anew(last, next_revision, sole_member(members, &identity));
+        applier.reset(last, next_revision, sole_member(members, &identity));
         let snapshot = split_snapshot(applier.image()).map_err(|why| RestoreError(why.to_string()));
         let snapshot = snapshot.map_err(OfflineError::Unsaved)?.into_source(drop);
         let ballot = Ballot { term: next_term, vote: None };
         // Keep the promised round, and drop the accepted proposal of the old cluster's bootstrap.
-        let pledge = BootstrapPromise { promised: recovered.pledge.promised, accepted: None };
+        let promise = BootstrapPromise { promised: recovered.promise.promised, accepted: None };
         Ok(Self {
             disk,
             is_disk_new: false,
@@ -155,7 +155,7 @@ impl Recovery {
             has_state_machine,
             identity,
             ballot,
-            pledge,
+            promise,
             snapshot,
             statement,
         })
@@ -187,7 +187,7 @@ impl Recovery {
             has_state_machine,
             identity,
             ballot,
-            pledge,
+            promise,
             snapshot,
             statement,
         } = self;
@@ -202,13 +202,13 @@ impl Recovery {
                     Ok(record_statement(&mut *disk, &statement)?)
                 })
                 .and_then(|()| {
-                    finish_restore_from(&mut *disk, identity, ballot, pledge, &snapshot)
+                    finish_restore_from(&mut *disk, identity, ballot, promise, &snapshot)
                 });
             return restored.map(|()| statement).map_err(OfflineError::Restore);
         }
         record_statement(&mut *disk, &statement)?;
         let (journal, _) = Journal::open(disk, streaming())?;
-        replace_from(journal, identity, ballot, pledge, &snapshot)?;
+        replace_from(journal, identity, ballot, promise, &snapshot)?;
         Ok(statement)
     }
 }

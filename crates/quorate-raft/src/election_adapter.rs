@@ -35,7 +35,7 @@ impl Leadership for Elected {
 
     fn step(&mut self, now: Instant, input: Input, log: &Replicator, out: &mut Outbox<Output>) {
         // The voter would refuse a second transfer, and the log would take that for the end of the first.
-        if matches!(input, Input::HandOver { .. }) && self.0.transfer_target().is_some() {
+        if matches!(input, Input::TransferLeadership { .. }) && self.0.transfer_target().is_some() {
             return;
         }
         self.0.step(now, input, log.log(), out);
@@ -78,7 +78,7 @@ impl Leadership for Elected {
     }
 
     fn nominated(to: NodeId) -> Input {
-        Input::HandOver { to }
+        Input::TransferLeadership { to }
     }
 
     fn task(output: Output) -> LeadershipTask<Message, Event> {
@@ -92,13 +92,13 @@ impl Leadership for Elected {
         };
         let log = match &event {
             Event::BecameFollower { .. } => Some(LogInput::StepDown),
-            Event::HandingOver { to } => Some(LogInput::HandOver { to: to.clone() }),
-            Event::NotHandedOver { .. } => Some(LogInput::CancelTransfer),
+            Event::TransferStarted { to } => Some(LogInput::TransferLeadership { to: to.clone() }),
+            Event::TransferFailed { .. } => Some(LogInput::CancelTransfer),
             Event::BecameLeader { .. }
             | Event::BecameCandidate { .. }
             | Event::QuorumLost
             | Event::QuorumRegained
-            | Event::HandedOver { .. } => None,
+            | Event::TransferCompleted { .. } => None,
         };
         LeadershipTask::Tell { log, news: Some(event) }
     }

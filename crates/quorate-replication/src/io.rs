@@ -78,8 +78,7 @@ pub enum Input {
     /// Begins a leadership transfer. The leader refuses proposals until
     /// [`CancelTransfer`](Self::CancelTransfer). [`Output::CaughtUp`] tells when the target may
     /// campaign.
-    #[doc(alias = "TransferLeadership")]
-    HandOver {
+    TransferLeadership {
         /// The transfer target.
         to: NodeId,
     },

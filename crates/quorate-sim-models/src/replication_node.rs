@@ -308,11 +308,11 @@ fn write_record(disk: &mut Recovered, record: &Record) {
         }
         Record::Commit(index) => disk.commit = disk.commit.max(*index),
         Record::Identity(_)
-        | Record::Pledge(_)
+        | Record::BootstrapPromise(_)
         | Record::Snapshot(_)
         | Record::Rejected(_)
         | Record::Settled(_)
-        | Record::Anew(_) => {}
+        | Record::Reset(_) => {}
     }
 }
 

@@ -118,7 +118,7 @@ fn fields(event: &NodeEvent) -> Option<Value> {
         }
         NodeEvent::BecameLeader { term } => json!({ "term": term.0 }),
         NodeEvent::BecameFollower { term, leader } => json!({ "term": term.0, "leader": leader }),
-        NodeEvent::HandingOver { to, why } => {
+        NodeEvent::TransferStarted { to, why } => {
             let why = match why {
                 TransferReason::Asked => "asked",
                 TransferReason::Stopping => "stopping",
@@ -128,8 +128,8 @@ fn fields(event: &NodeEvent) -> Option<Value> {
             };
             json!({ "to": to, "why": why })
         }
-        NodeEvent::HandedOver { to, term } => json!({ "to": to, "term": term.0 }),
-        NodeEvent::NotHandedOver { to } => json!({ "to": to }),
+        NodeEvent::TransferCompleted { to, term } => json!({ "to": to, "term": term.0 }),
+        NodeEvent::TransferFailed { to } => json!({ "to": to }),
         NodeEvent::DowntimeCounted { downtime } => json!({ "downtime_ms": millis(*downtime) }),
         NodeEvent::QuorumLost | NodeEvent::QuorumRegained | NodeEvent::StateDamaged => json!({}),
         NodeEvent::Founded { cluster } => json!({ "cluster_id": cluster.to_string() }),
@@ -141,7 +141,9 @@ fn fields(event: &NodeEvent) -> Option<Value> {
             let disks = json!({ "named": named.to_string(), "disk": disk.to_string() });
             json!({ "node_id": peer, "disks": disks })
         }
-        NodeEvent::SetBack { witness, leaves } => json!({ "known_by": witness, "leaves": leaves }),
+        NodeEvent::RestoredFromOldCopy { witness, leaves } => {
+            json!({ "known_by": witness, "leaves": leaves })
+        }
         NodeEvent::Diverged { at, leaves } => json!({ "index": at.0, "leaves": leaves }),
         NodeEvent::StatesDiffer { peer, at } => json!({ "node_id": peer, "index": at.0 }),
         NodeEvent::Distrusted { peer, why } => json!({ "node_id": peer, "why": why.to_string() }),

@@ -78,8 +78,7 @@ pub enum Record {
     /// Replaces the earlier ballot.
     Ballot(Ballot),
     /// Replaces the earlier bootstrap promise.
-    #[doc(alias = "BootstrapPromise")]
-    Pledge(BootstrapPromise),
+    BootstrapPromise(BootstrapPromise),
     /// Entries with consecutive indexes, at least one. They replace all entries from the first
     /// index on.
     Entries(Vec<Entry>),
@@ -96,8 +95,7 @@ pub enum Record {
     Settled(LogId),
     /// Puts the journal aside because its content is unreliable, and starts an empty journal with
     /// this identity. After this record, the journal must be opened again before the next write.
-    #[doc(alias = "Reset")]
-    Anew(Identity),
+    Reset(Identity),
 }
 
 impl Record {
@@ -111,11 +109,11 @@ impl Record {
             Self::Snapshot(snapshot) => snapshot.format(),
             Self::Identity(_)
             | Self::Ballot(_)
-            | Self::Pledge(_)
+            | Self::BootstrapPromise(_)
             | Self::Commit(_)
             | Self::Rejected(_)
             | Self::Settled(_)
-            | Self::Anew(_) => 2,
+            | Self::Reset(_) => 2,
         }
     }
 }
@@ -128,7 +126,7 @@ pub struct Recovered {
     /// The last ballot.
     pub ballot: Ballot,
     /// The last bootstrap promise.
-    pub pledge: BootstrapPromise,
+    pub promise: BootstrapPromise,
     /// The newest snapshot.
     pub snapshot: Option<Snapshot>,
     /// The log entries, with consecutive indexes. Some of them may be in the snapshot, too.

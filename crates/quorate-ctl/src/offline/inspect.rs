@@ -108,7 +108,7 @@ fn rows(inspection: &Inspection) -> Vec<(&'static str, String)> {
         row("", "joint configuration: a change of the voters is in progress".to_owned());
     }
     if inspection.configuration.is_empty() {
-        row("bootstrap", format!("promised round {}", inspection.pledge.promised.round));
+        row("bootstrap", format!("promised round {}", inspection.promise.promised.round));
         if let Some(proposal) = accepted(inspection) {
             let named = join_names(proposal.configuration.members.keys());
             row("", format!("accepted cluster {} with {named}", proposal.cluster));
@@ -164,7 +164,7 @@ const fn kind_name(kind: MemberKind) -> &'static str {
 }
 
 fn accepted(inspection: &Inspection) -> Option<&BootstrapProposal> {
-    inspection.pledge.accepted.as_ref().map(|(_, proposal)| proposal)
+    inspection.promise.accepted.as_ref().map(|(_, proposal)| proposal)
 }
 
 /// The JSON output. Ids are strings, because many JSON readers round large numbers.
@@ -200,7 +200,7 @@ fn json(inspection: &Inspection) -> Value {
             "vote": inspection.ballot.vote.as_ref().map(NodeId::as_str),
         },
         "birth": {
-            "promised_round": inspection.pledge.promised.round,
+            "promised_round": inspection.promise.promised.round,
             "accepted": accepted(inspection).map(|proposal| {
                 let named: Vec<&str> =
                     proposal.configuration.members.keys().map(NodeId::as_str).collect();

@@ -27,7 +27,7 @@ impl From<OfflineError> for CommandError {
     fn from(error: OfflineError) -> Self {
         let text = with_causes(&error);
         match error {
-            OfflineError::Folder(DataDirError::Locked { path }) => Self::Refused(format!(
+            OfflineError::DataDir(DataDirError::Locked { path }) => Self::Refused(format!(
                 "{} is in use by a running node: stop the node first",
                 path.display()
             )),
@@ -36,7 +36,7 @@ impl From<OfflineError> for CommandError {
             | OfflineError::Born { .. }
             | OfflineError::StateMachine(_)
             | OfflineError::Used => Self::Refused(text),
-            OfflineError::Folder(_) | OfflineError::Unused | OfflineError::Spent => {
+            OfflineError::DataDir(_) | OfflineError::Unused | OfflineError::Spent => {
                 Self::Usage(text)
             }
             _ => Self::Failed(text),

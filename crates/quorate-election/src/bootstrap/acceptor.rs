@@ -3,37 +3,37 @@
 use quorate_core::{BootstrapBallot, BootstrapPromise, BootstrapProposal, mutant};
 
 /// Promises `ballot`. Returns `false` if a higher ballot was promised.
-pub(crate) fn promise(pledge: &mut BootstrapPromise, ballot: &BootstrapBallot) -> bool {
-    if *ballot < pledge.promised && !mutant!("bootstrap-promises-backwards") {
+pub(crate) fn prepare(promise: &mut BootstrapPromise, ballot: &BootstrapBallot) -> bool {
+    if *ballot < promise.promised && !mutant!("bootstrap-promises-backwards") {
         return false;
     }
-    pledge.promised = ballot.clone();
+    promise.promised = ballot.clone();
     true
 }
 
 /// Accepts `proposal` in `ballot`. Returns `false` if a higher ballot was promised.
 pub(crate) fn accept(
-    pledge: &mut BootstrapPromise,
+    promise: &mut BootstrapPromise,
     ballot: &BootstrapBallot,
     proposal: &BootstrapProposal,
 ) -> bool {
-    if !promise(pledge, ballot) {
+    if !prepare(promise, ballot) {
         return false;
     }
-    pledge.accepted = Some((ballot.clone(), proposal.clone()));
+    promise.accepted = Some((ballot.clone(), proposal.clone()));
     true
 }
 
 /// Stores the chosen proposal, so that this node can report it to every node that asks later.
 pub(crate) fn learn(
-    pledge: &mut BootstrapPromise,
+    promise: &mut BootstrapPromise,
     ballot: &BootstrapBallot,
     proposal: &BootstrapProposal,
 ) {
-    if pledge.promised < *ballot {
-        pledge.promised = ballot.clone();
+    if promise.promised < *ballot {
+        promise.promised = ballot.clone();
     }
-    pledge.accepted = Some((ballot.clone(), proposal.clone()));
+    promise.accepted = Some((ballot.clone(), proposal.clone()));
 }
 
 /// The accepted proposal with the highest ballot. A later proposer must propose it again, since it

@@ -69,7 +69,7 @@ pub struct Bootstrap {
     reported_cluster: Option<ClusterId>,
     /// The newest promise, durable or not. Every change is a [`BootstrapOutput::Persist`] in the
     /// same step.
-    pledge: BootstrapPromise,
+    promise: BootstrapPromise,
     durable: bool,
     formed: Option<ClusterId>,
     /// The chosen proposal, once it is known.
@@ -92,21 +92,21 @@ impl Bootstrap {
     pub fn new(
         me: NodeId,
         config: BootstrapConfig,
-        pledge: BootstrapPromise,
+        promise: BootstrapPromise,
         formed: Option<ClusterId>,
         rng: Rng,
         now: Instant,
     ) -> Self {
-        let seen = pledge.promised.round;
+        let seen = promise.promised.round;
         let chosen =
-            pledge.accepted.clone().filter(|(_, proposal)| Some(proposal.cluster) == formed);
+            promise.accepted.clone().filter(|(_, proposal)| Some(proposal.cluster) == formed);
         Self {
             me,
             config,
             rng,
             discovery: Discovery::default(),
             reported_cluster: None,
-            pledge,
+            promise,
             durable: true,
             formed,
             chosen,
@@ -126,8 +126,8 @@ impl Bootstrap {
 
     /// The newest promise of this node, durable or not.
     #[must_use]
-    pub const fn pledge(&self) -> &BootstrapPromise {
-        &self.pledge
+    pub const fn promise(&self) -> &BootstrapPromise {
+        &self.promise
     }
 
     /// The state, for operators.
@@ -182,7 +182,7 @@ impl Bootstrap {
     /// Whether `cluster` is the proposal that this node has accepted. Its proposer may be gone
     /// permanently, so this node continues until it knows that the proposal was chosen.
     fn accepted_cluster(&self, cluster: ClusterId) -> bool {
-        self.pledge.accepted.as_ref().is_some_and(|(_, proposal)| proposal.cluster == cluster)
+        self.promise.accepted.as_ref().is_some_and(|(_, proposal)| proposal.cluster == cluster)
     }
 
     fn received(
@@ -270,15 +270,15 @@ impl Bootstrap {
         if !self.observe_round(ballot) {
             return;
         }
-        let is_new = *ballot != self.pledge.promised;
-        if !acceptor::promise(&mut self.pledge, ballot) {
+        let is_new = *ballot != self.promise.promised;
+        if !acceptor::prepare(&mut self.promise, ballot) {
             return self.refuse(from, ballot, out);
         }
-        if is_new && !mutant!("bootstrap-pledge-not-durable") {
+        if is_new && !mutant!("bootstrap-promise-not-durable") {
             self.persist(out);
         }
         let ballot = ballot.clone();
-        let accepted = self.pledge.accepted.clone();
+        let accepted = self.promise.accepted.clone();
         out.push(BootstrapOutput::Send {
             to: from,
             message: Message::Promise { ballot, accepted },
@@ -296,15 +296,15 @@ impl Bootstrap {
             return;
         }
         // The node does not answer, so that the status of the proposer shows it as missing.
-        if *ballot >= self.pledge.promised && self.lacks_quorum_of_disks(proposal) {
+        if *ballot >= self.promise.promised && self.lacks_quorum_of_disks(proposal) {
             return;
         }
-        let before = self.pledge.accepted.as_ref().map(|(ballot, _)| ballot);
+        let before = self.promise.accepted.as_ref().map(|(ballot, _)| ballot);
         let is_new = before != Some(ballot);
-        if !acceptor::accept(&mut self.pledge, ballot, proposal) {
+        if !acceptor::accept(&mut self.promise, ballot, proposal) {
             return self.refuse(from, ballot, out);
         }
-        if is_new && !mutant!("bootstrap-pledge-not-durable") {
+        if is_new && !mutant!("bootstrap-promise-not-durable") {
             self.persist(out);
         }
         let message = Message::Accepted { ballot: ballot.clone() };
@@ -325,13 +325,13 @@ impl Bootstrap {
 
     fn refuse(&self, to: NodeId, ballot: &BootstrapBallot, out: &mut Outbox<BootstrapOutput>) {
         let ballot = ballot.clone();
-        let promised = self.pledge.promised.clone();
+        let promised = self.promise.promised.clone();
         out.push(BootstrapOutput::Send { to, message: Message::Refused { ballot, promised } });
     }
 
     fn persist(&mut self, out: &mut Outbox<BootstrapOutput>) {
         self.durable = false;
-        out.push(BootstrapOutput::Persist(self.pledge.clone()));
+        out.push(BootstrapOutput::Persist(self.promise.clone()));
     }
 
     // Proposer.
@@ -359,7 +359,7 @@ impl Bootstrap {
         }
         // An accepted proposal may have been chosen, so it is completed even if fewer nodes are
         // discovered.
-        let carried = self.pledge.accepted.as_ref().map(|(_, proposal)| proposal.clone());
+        let carried = self.promise.accepted.as_ref().map(|(_, proposal)| proposal.clone());
         carried.or_else(|| {
             let configuration = self.discovery.best(self.config.min_nodes)?;
             Some(BootstrapProposal { cluster: ClusterId::NONE, configuration })
@@ -371,7 +371,7 @@ impl Bootstrap {
     fn single_node(&self) -> Option<Configuration> {
         let is_unbound = self.discovery.seeds.is_empty()
             && self.config.min_nodes == 1
-            && self.pledge == BootstrapPromise::default();
+            && self.promise == BootstrapPromise::default();
         let me = self.discovery.candidates.get(&self.me)?;
         if !is_unbound || me.kind != MemberKind::Voter {
             return None;
@@ -395,7 +395,7 @@ impl Bootstrap {
             BootstrapBallot { round: self.seen, priority, proposer: Some(self.me.clone()) };
         // The promise is durable before the round is announced, so that a restarted node does not
         // use the ballot for another proposal.
-        let promised = acceptor::promise(&mut self.pledge, &ballot);
+        let promised = acceptor::prepare(&mut self.promise, &ballot);
         debug_assert!(promised, "the round is higher than every promised round");
         self.persist(out);
         self.round = Some(Round::new(ballot, self.discovery.seeds.clone(), proposal));
@@ -447,7 +447,7 @@ impl Bootstrap {
         self.send_request(out);
         // If this node has promised a higher ballot meanwhile, this round has ended.
         if !self.lacks_quorum_of_disks(&proposal)
-            && acceptor::accept(&mut self.pledge, &ballot, &proposal)
+            && acceptor::accept(&mut self.promise, &ballot, &proposal)
         {
             self.persist(out);
         }
@@ -501,7 +501,7 @@ impl Bootstrap {
             }
             return;
         }
-        acceptor::learn(&mut self.pledge, &ballot, &proposal);
+        acceptor::learn(&mut self.promise, &ballot, &proposal);
         self.persist(out);
         self.round = None;
         self.chosen = Some((ballot, proposal.clone()));
@@ -517,23 +517,23 @@ impl Bootstrap {
         self.act_at = now + self.rng.duration(self.config.retry, self.config.round_max);
     }
 
-    fn persisted(&mut self, pledge: &BootstrapPromise, out: &mut Outbox<BootstrapOutput>) {
-        if *pledge != self.pledge {
+    fn persisted(&mut self, promise: &BootstrapPromise, out: &mut Outbox<BootstrapOutput>) {
+        if *promise != self.promise {
             return;
         }
         self.durable = true;
         // The answers of this node to itself count once they are durable, like those of the others.
         let Some(round) = &self.round else { return };
-        if round.ballot != self.pledge.promised {
+        if round.ballot != self.promise.promised {
             return;
         }
         let ballot = round.ballot.clone();
         let accepted_now =
-            self.pledge.accepted.as_ref().is_some_and(|(accepted_in, _)| *accepted_in == ballot);
+            self.promise.accepted.as_ref().is_some_and(|(accepted_in, _)| *accepted_in == ballot);
         if round.is_accepting() && accepted_now {
             self.accepted(self.me.clone(), out);
         } else if !round.is_accepting() {
-            self.promised(self.me.clone(), self.pledge.accepted.clone(), out);
+            self.promised(self.me.clone(), self.promise.accepted.clone(), out);
         }
     }
 }
@@ -556,7 +556,7 @@ impl Machine for Bootstrap {
                 }
             }
             BootstrapInput::Received { from, message } => self.received(now, from, message, out),
-            BootstrapInput::Persisted(pledge) => self.persisted(&pledge, out),
+            BootstrapInput::Persisted(promise) => self.persisted(&promise, out),
             BootstrapInput::Formed(cluster) => {
                 self.formed = Some(cluster);
                 self.round = None;

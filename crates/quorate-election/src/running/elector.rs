@@ -83,7 +83,7 @@ impl Elector {
     pub(super) fn transfer_before_stop(&mut self, now: Instant, out: &mut Outbox<Effect>) -> bool {
         let best = self.transfer_candidates().into_iter().max_by_key(|(_, priority)| *priority);
         if let Some((to, _)) = best {
-            self.step(now, Input::HandOver { to }, out);
+            self.step(now, Input::TransferLeadership { to }, out);
         }
         self.election.voter().transfer_target().is_some()
     }
@@ -125,8 +125,8 @@ impl Elector {
                     self.check_at = now + self.config.heartbeat;
                 }
                 Output::Event(event) => {
-                    let failed = matches!(event, Event::NotHandedOver { .. });
-                    let is_over = failed || matches!(event, Event::HandedOver { .. });
+                    let failed = matches!(event, Event::TransferFailed { .. });
+                    let is_over = failed || matches!(event, Event::TransferCompleted { .. });
                     // If another transfer is in progress, the refused one changes nothing.
                     if is_over && self.election.voter().transfer_target().is_none() {
                         let was_automatic = std::mem::take(&mut self.is_automatic);
@@ -172,7 +172,7 @@ impl Machine for Elector {
             )
         {
             self.is_automatic = true;
-            self.step(now, Input::HandOver { to }, out);
+            self.step(now, Input::TransferLeadership { to }, out);
         }
     }
 

@@ -22,7 +22,7 @@ pub enum StartError {
     },
     /// The data directory cannot be used, most likely because another process uses it.
     #[error(transparent)]
-    Folder(#[from] DataDirError),
+    DataDir(#[from] DataDirError),
     /// The data directory cannot be read or written.
     #[error("the data directory cannot be read or written: check its disk and permissions")]
     Disk(#[from] io::Error),

@@ -235,7 +235,7 @@ impl Election {
             return false;
         }
         let mut leader = self.shared.leader.subscribe();
-        let input = ElectorInput::Election(Input::HandOver { to: to.clone() });
+        let input = ElectorInput::Election(Input::TransferLeadership { to: to.clone() });
         // An error means that the election has ended.
         let _ = self.shared.inputs.send(input.into()).await;
         let target_leads = |leader: &Option<Leader>| is_leader(leader.as_ref(), to);

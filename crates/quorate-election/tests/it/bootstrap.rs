@@ -209,8 +209,8 @@ fn a_node_that_knows_a_cluster_creates_none_and_reports_it() {
         let message = BootstrapMessage::Prepare { ballot };
         let received = BootstrapInput::Received { from: id(1), message };
         bootstrap.handle(Instant::from_millis(5_001), received, &mut out);
-        let pledged = BootstrapOutput::Persist(bootstrap.pledge().clone());
-        let answer = known.map_or(pledged, |cluster| BootstrapOutput::Send {
+        let promised = BootstrapOutput::Persist(bootstrap.promise().clone());
+        let answer = known.map_or(promised, |cluster| BootstrapOutput::Send {
             to: id(1),
             message: BootstrapMessage::Exists { cluster },
         });
@@ -228,7 +228,7 @@ fn a_round_too_far_ahead_is_not_promised() {
     let received = BootstrapInput::Received { from: id(1), message };
     bootstrap.handle(Instant::ZERO, received, &mut out);
     assert!(out.is_empty());
-    assert_eq!(*bootstrap.pledge(), BootstrapPromise::default());
+    assert_eq!(*bootstrap.promise(), BootstrapPromise::default());
 }
 
 /// The only node that knows the chosen proposal is gone, and only gossip about the cluster remains.
@@ -317,8 +317,8 @@ fn drive(bootstrap: &mut Bootstrap, until: Instant) -> Vec<(NodeId, BootstrapMes
     loop {
         for output in out.drain().collect::<Vec<_>>() {
             match output {
-                BootstrapOutput::Persist(pledge) => {
-                    bootstrap.handle(until, BootstrapInput::Persisted(pledge), &mut out);
+                BootstrapOutput::Persist(promise) => {
+                    bootstrap.handle(until, BootstrapInput::Persisted(promise), &mut out);
                 }
                 BootstrapOutput::Send { to, message } => sent.push((to, message)),
                 _ => {}
@@ -337,12 +337,12 @@ fn drive(bootstrap: &mut Bootstrap, until: Instant) -> Vec<(NodeId, BootstrapMes
 #[test]
 fn e12_all_proposed_members_must_accept() {
     let mut bootstrap = proposer(3);
-    let ballot = bootstrap.pledge().promised.clone();
+    let ballot = bootstrap.promise().promised.clone();
     for other in 1..3 {
         let message = BootstrapMessage::Promise { ballot: ballot.clone(), accepted: None };
         received_from(&mut bootstrap, other, message);
     }
-    let durable = BootstrapInput::Persisted(bootstrap.pledge().clone());
+    let durable = BootstrapInput::Persisted(bootstrap.promise().clone());
     bootstrap.handle(Instant::from_millis(2), durable, &mut Outbox::new());
     let accepted = || BootstrapMessage::Accepted { ballot: ballot.clone() };
     let bootstraps = |outputs: &[BootstrapOutput]| {
@@ -443,7 +443,7 @@ fn invalid_messages_are_ignored() {
             assert_eq!(received(&mut bootstrap, message.clone()), [], "{message:?}");
         }
         assert_eq!(bootstrap.status(), before);
-        assert_eq!(*bootstrap.pledge(), BootstrapPromise::default());
+        assert_eq!(*bootstrap.promise(), BootstrapPromise::default());
     }
 }
 
@@ -453,13 +453,13 @@ fn a_higher_round_is_always_possible() {
         let mut bootstrap = new_node(0, BootstrapConfig::new(2));
         let ballot = BootstrapBallot { round, priority: 255, proposer: Some(id(1)) };
         received(&mut bootstrap, BootstrapMessage::Prepare { ballot: ballot.clone() });
-        let pledge = bootstrap.pledge().clone();
+        let promise = bootstrap.promise().clone();
         let mut out = Outbox::new();
         let now = Instant::from_millis(2);
-        bootstrap.handle(now, BootstrapInput::Persisted(pledge.clone()), &mut out);
+        bootstrap.handle(now, BootstrapInput::Persisted(promise.clone()), &mut out);
         bootstrap.handle(now, BootstrapInput::Saw(discovery_of(2, DiskId::NONE)), &mut out);
         bootstrap.wake(Instant::from_millis(5_000), &mut out);
-        assert!(bootstrap.pledge().promised > pledge.promised, "no round is higher than {round}");
+        assert!(bootstrap.promise().promised > promise.promised, "no round is higher than {round}");
     }
 }
 
@@ -495,7 +495,7 @@ fn every_seeded_bug_of_the_bootstrap_is_found() {
         "bootstrap-seeds-not-asked",
         "bootstrap-promises-backwards",
         "bootstrap-forgets-accepted",
-        "bootstrap-pledge-not-durable",
+        "bootstrap-promise-not-durable",
     ] {
         quorate_core::choose_mutant(Some(name));
         let caught = (0..4_000).any(|seed| catch_violation(|| run_with_faults(seed)).is_err());

@@ -84,7 +84,10 @@ fn x10_a_disk_that_lacks_remembered_records_is_given_up() {
         let mut node = TestNode::new(&["a", "b", "c"]);
         assert!(!node.check.is_over());
         let outputs = node.answer("b", promised);
-        assert_eq!(outputs, [RollbackCheckOutput::SetBack { witness: id("b"), leaves: true }]);
+        assert_eq!(
+            outputs,
+            [RollbackCheckOutput::RestoredFromOldCopy { witness: id("b"), leaves: true }]
+        );
         node.answer("c", PeerMemory::default());
         node.advance(wait_max() * 2);
         assert!(!node.check.is_over() && !node.check.may_send_to(&id("c")), "{promised:?}");
@@ -98,7 +101,7 @@ fn x10_a_voter_neither_votes_nor_campaigns_during_the_check() {
     let tip = LogId::new(3, 7);
     script.receive("b", Message::Vote { term: Term(9), tip });
     script.receive("b", Message::PreVote { term: Term(9), tip });
-    script.heartbeat("c", 3).receive("c", Message::StandNow { term: Term(3), tip: LogId::ZERO });
+    script.heartbeat("c", 3).receive("c", Message::TimeoutNow { term: Term(3), tip: LogId::ZERO });
     script.until(2_000);
     let text = script.take();
     assert!(!text.contains(" yes") && !text.contains(" no,"), "{text}");
@@ -122,7 +125,10 @@ fn answers_of_all_voters_end_the_check_and_a_quorum_does_after_two_timeouts() {
     assert!(node.advance(Duration::from_millis(1)).contains(&RollbackCheckOutput::Over));
     assert!(node.check.may_send_to(&id("b")) && !node.check.may_send_to(&id("c")));
     let outputs = node.answer("c", memory(4, true, 0));
-    assert_eq!(outputs, [RollbackCheckOutput::SetBack { witness: id("c"), leaves: true }]);
+    assert_eq!(
+        outputs,
+        [RollbackCheckOutput::RestoredFromOldCopy { witness: id("c"), leaves: true }]
+    );
     let mut node = TestNode::new(&["a", "b", "c"]);
     node.advance(wait_max() * 9);
     assert!(!node.check.is_over(), "no peer has answered");
@@ -179,7 +185,12 @@ fn one_of_two_voters_continues_after_a_pause() {
     let mut node = TestNode::new(&["a", "b"]);
     assert_eq!(node.answer("b", memory(3, true, 9)), []);
     let outputs = node.advance(wait_max());
-    assert!(outputs.contains(&RollbackCheckOutput::SetBack { witness: id("b"), leaves: false }));
+    assert!(
+        outputs.contains(&RollbackCheckOutput::RestoredFromOldCopy {
+            witness: id("b"),
+            leaves: false
+        })
+    );
     assert!(node.check.is_over());
 }
 

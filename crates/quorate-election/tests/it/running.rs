@@ -123,7 +123,7 @@ fn a_node_does_not_start_with_an_unreadable_vote() {
         let first = wait_for_leader(&node, |_| true).await;
         assert_eq!(node.leads(), Some(first.term));
         let mut events = node.events();
-        assert!(matches!(begin("a").await, Err(StartError::Folder(_))));
+        assert!(matches!(begin("a").await, Err(StartError::DataDir(_))));
         let handle = node.clone();
         within_limit(node.stop()).await;
         assert_eq!((handle.leader(), handle.changed(None).await), (None, Err(End::Asked)));

@@ -375,7 +375,7 @@ fn the_machine_contract_holds() {
                 2 => Message::Vote { term, tip },
                 3 => Message::VoteReply { term, granted, tip },
                 4 => Message::Heartbeat { term, held: LogIndex::ZERO },
-                5 => Message::StandNow { term, tip },
+                5 => Message::TimeoutNow { term, tip },
                 6 => Message::VoteAtOnce { term, tip },
                 _ => Message::HeartbeatReply { term },
             };
@@ -384,7 +384,7 @@ fn the_machine_contract_holds() {
                 1 => Input::LeaderHeard { leader: from, term },
                 2 => Input::PeerHeard { peer: from },
                 3 => Input::Resign,
-                12 => Input::HandOver { to: from },
+                12 => Input::TransferLeadership { to: from },
                 13 => Input::CaughtUp { peer: from },
                 14 => Input::LeaderLost { leader: from },
                 4 | 5 => Input::Persisted(ballot(rng.below(4), granted.then_some("a"))),
@@ -412,7 +412,7 @@ fn the_machine_contract_holds() {
 }
 
 fn transfer_to(to: &str) -> Input {
-    Input::HandOver { to: id(to) }
+    Input::TransferLeadership { to: id(to) }
 }
 
 #[test]
@@ -477,7 +477,7 @@ fn only_an_electable_voter_can_be_the_transfer_target() {
 fn a_transfer_target_campaigns_without_a_pre_vote() {
     let mut script = Script::three(3);
     script.heartbeat("b", 3).take();
-    let told = Message::StandNow { term: Term(3), tip: LogId::ZERO };
+    let told = Message::TimeoutNow { term: Term(3), tip: LogId::ZERO };
     script.receive("b", told).persisted();
     check(
         &mut script,
@@ -495,7 +495,7 @@ fn a_transfer_target_campaigns_without_a_pre_vote() {
 
 #[test]
 fn only_the_leader_can_start_a_transfer_and_only_to_a_node_with_its_log() {
-    let told = |term, tip| Message::StandNow { term: Term(term), tip };
+    let told = |term, tip| Message::TimeoutNow { term: Term(term), tip };
     let mut script = Script::three(3);
     script.heartbeat("b", 3);
     script.receive("b", told(3, LogId::new(3, 1)));

@@ -142,7 +142,7 @@ fn render_input(input: &Input) -> String {
         Input::Persisted(ballot) => format!("durable {}", render_ballot(ballot)),
         Input::Resign => "resign".to_owned(),
         Input::LeaderLost { leader } => format!("lost leader {leader}"),
-        Input::HandOver { to } => format!("transfer to {to}"),
+        Input::TransferLeadership { to } => format!("transfer to {to}"),
         Input::CaughtUp { peer } => format!("{peer} has caught up"),
     }
 }
@@ -156,9 +156,9 @@ fn render_event(event: &Event) -> String {
         Event::BecameCandidate { term } => format!("campaigns {term:?}"),
         Event::QuorumLost => "quorum lost".to_owned(),
         Event::QuorumRegained => "quorum regained".to_owned(),
-        Event::HandingOver { to } => format!("transfer to {to} begins"),
-        Event::HandedOver { to, term } => format!("{to} leads {term:?} after transfer"),
-        Event::NotHandedOver { to, .. } => format!("{to} did not become leader"),
+        Event::TransferStarted { to } => format!("transfer to {to} begins"),
+        Event::TransferCompleted { to, term } => format!("{to} leads {term:?} after transfer"),
+        Event::TransferFailed { to, .. } => format!("{to} did not become leader"),
     }
 }
 
@@ -175,7 +175,7 @@ fn render_message(message: &Message) -> String {
         }
         Message::Heartbeat { term, .. } => format!("heartbeat {term:?}"),
         Message::HeartbeatReply { term } => format!("heartbeat reply {term:?}"),
-        Message::StandNow { term, tip } => format!("timeout now {term:?} tip {tip}"),
+        Message::TimeoutNow { term, tip } => format!("timeout now {term:?} tip {tip}"),
         Message::VoteAtOnce { term, tip } => format!("vote at once {term:?} tip {tip}"),
     }
 }

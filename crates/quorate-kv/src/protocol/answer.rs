@@ -48,7 +48,7 @@ pub enum Answer {
         configuration: Configuration,
     },
     /// Leadership was transferred.
-    HandedOver {
+    TransferCompleted {
         /// The new leader.
         leader: NodeId,
         /// Its term.
@@ -135,7 +135,7 @@ impl Answer {
             | Self::Failed(_)
             | Self::Unknown(_)
             | Self::Changed { .. }
-            | Self::HandedOver { .. }
+            | Self::TransferCompleted { .. }
             | Self::Status(_)
             | Self::Replicas { .. }
             | Self::Rejected(_) => None,

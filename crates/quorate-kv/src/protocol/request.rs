@@ -29,7 +29,7 @@ pub enum Request {
     /// Change the membership. Acknowledged when the change is complete and committed.
     Change(Change),
     /// Transfer leadership.
-    HandOver {
+    TransferLeadership {
         /// The target; `None` for the best one.
         to: Option<NodeId>,
     },
@@ -58,7 +58,7 @@ impl Request {
     /// Whether the request can change the cluster, so that its outcome can be unknown.
     #[must_use]
     pub const fn mutates(&self) -> bool {
-        matches!(self, Self::Write { .. } | Self::Change(_) | Self::HandOver { .. })
+        matches!(self, Self::Write { .. } | Self::Change(_) | Self::TransferLeadership { .. })
     }
 
     /// Whether the response may take as long as the slowest voter.

@@ -86,7 +86,7 @@ impl FirstState {
         // The clock may be behind that of the cluster which wrote a backup.
         let index = now.max(state.applied().index.0 + 1);
         let revision = now.max(state.store().revision().0 + 1);
-        state.begin_anew(LogId::new(0, index), Revision(revision), members);
+        state.reset(LogId::new(0, index), Revision(revision), members);
         let image = state.image();
         let snapshot = if is_large(&image) {
             split_snapshot(image).map_err(|why| why.to_string())?.into_source(drop)

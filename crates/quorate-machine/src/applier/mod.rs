@@ -285,7 +285,7 @@ impl Applier {
     }
 
     /// Makes the applied state the start of another log, which continues after `last`.
-    pub fn begin_anew(
+    pub fn reset(
         &mut self,
         last: LogId,
         revision: quorate_kv::Revision,

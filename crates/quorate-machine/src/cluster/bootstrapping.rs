@@ -26,7 +26,7 @@ pub(crate) struct Bootstrapping {
     outputs: Outbox<BootstrapOutput>,
     /// Holds back messages until the Paxos promises that they depend on are durable.
     barrier: PersistBarrier<Effect>,
-    pledges: VecDeque<(Token, BootstrapPromise)>,
+    promises: VecDeque<(Token, BootstrapPromise)>,
     /// The identity record with the cluster, until it is durable.
     joined_with: Option<Token>,
 }
@@ -45,14 +45,14 @@ impl Bootstrapping {
         let has_log = !raft.configuration().is_empty();
         // A crash may have interrupted a bootstrap between the cluster's record and its first
         // entry.
-        let pledged = recovered.pledge.accepted.as_ref().map(|(_, proposal)| proposal.clone());
-        let interrupted = pledged.filter(|proposal| Some(proposal.cluster) == cluster);
+        let promised = recovered.promise.accepted.as_ref().map(|(_, proposal)| proposal.clone());
+        let interrupted = promised.filter(|proposal| Some(proposal.cluster) == cluster);
         let proposal = if has_log { None } else { interrupted.or_else(|| setup.founders.clone()) };
         let formed = if has_log || proposal.is_some() { cluster } else { None };
         let mut protocol = Bootstrap::new(
             setup.me.clone(),
             setup.bootstrap.clone(),
-            recovered.pledge.clone(),
+            recovered.promise.clone(),
             formed,
             Rng::stream(seed, "bootstrap"),
             now,
@@ -64,7 +64,7 @@ impl Bootstrapping {
             protocol,
             outputs: Outbox::new(),
             barrier: PersistBarrier::new(Token(0)),
-            pledges: VecDeque::new(),
+            promises: VecDeque::new(),
             joined_with: None,
         };
         (this, proposal)
@@ -129,10 +129,12 @@ impl Bootstrapping {
         let mut outputs = std::mem::take(&mut self.outputs);
         for output in outputs.drain() {
             match output {
-                BootstrapOutput::Persist(pledge) => {
-                    if let Some(token) = raft.persist(Record::Pledge(pledge.clone()), out) {
+                BootstrapOutput::Persist(promise) => {
+                    if let Some(token) =
+                        raft.persist(Record::BootstrapPromise(promise.clone()), out)
+                    {
                         self.barrier.depend_on(token);
-                        self.pledges.push_back((token, pledge));
+                        self.promises.push_back((token, promise));
                     }
                 }
                 BootstrapOutput::Send { to, message } => {
@@ -213,14 +215,14 @@ impl Bootstrapping {
         out: &mut Outbox<Effect>,
     ) -> bool {
         self.barrier.release(token, |effect| out.push(effect));
-        let mut pledge = None;
-        while self.pledges.front().is_some_and(|(written, _)| *written <= token)
-            && let Some((_, written)) = self.pledges.pop_front()
+        let mut promise = None;
+        while self.promises.front().is_some_and(|(written, _)| *written <= token)
+            && let Some((_, written)) = self.promises.pop_front()
         {
-            pledge = Some(written);
+            promise = Some(written);
         }
-        if let Some(pledge) = pledge {
-            self.step(now, BootstrapInput::Persisted(pledge));
+        if let Some(promise) = promise {
+            self.step(now, BootstrapInput::Persisted(promise));
         }
         self.joined_with.take_if(|written| *written <= token).is_some()
     }

@@ -78,7 +78,7 @@ impl NodeMachine {
         }
         match message {
             // A stopping node accepts no leadership.
-            PeerMessage::Election(election::Message::StandNow { .. })
+            PeerMessage::Election(election::Message::TimeoutNow { .. })
                 if self.leadership.is_stopping() => {}
             PeerMessage::Election(message) => {
                 let counts = counts || mutant!("another-disk-votes");
@@ -130,7 +130,7 @@ impl NodeMachine {
                 let is_member = self.raft.cluster().is_none() && self.peers.has_configuration();
                 self.bootstrapping.received(now, from, message, is_member);
             }
-            PeerMessage::Muster(message) => {
+            PeerMessage::RollbackCheck(message) => {
                 let input = RollbackCheckInput::Received { from, disk, message };
                 self.raft.check_rollback(now, input, out);
             }
@@ -200,20 +200,25 @@ impl NodeMachine {
             election::Event::QuorumLost => NodeEvent::QuorumLost,
             election::Event::QuorumRegained => NodeEvent::QuorumRegained,
             election::Event::BecameCandidate { .. } => return,
-            election::Event::HandingOver { to } => {
-                NodeEvent::HandingOver { to, why: self.leadership.reason() }
+            election::Event::TransferStarted { to } => {
+                NodeEvent::TransferStarted { to, why: self.leadership.reason() }
             }
-            election::Event::HandedOver { to, term } => {
-                let answer = Answer::HandedOver { leader: to.clone(), term };
-                return self.transfer_ended(now, &answer, NodeEvent::HandedOver { to, term }, out);
+            election::Event::TransferCompleted { to, term } => {
+                let answer = Answer::TransferCompleted { leader: to.clone(), term };
+                return self.transfer_ended(
+                    now,
+                    &answer,
+                    NodeEvent::TransferCompleted { to, term },
+                    out,
+                );
             }
-            election::Event::NotHandedOver { to, told } => {
+            election::Event::TransferFailed { to, told } => {
                 let answer = match (self.raft.is_leading(), told) {
                     (false, _) => Answer::Unknown(UnknownOutcome::Deposed { at: None }),
                     (true, true) => Answer::Unknown(UnknownOutcome::TransferPending),
                     (true, false) => Answer::Failed(Failure::TransferTimedOut),
                 };
-                return self.transfer_ended(now, &answer, NodeEvent::NotHandedOver { to }, out);
+                return self.transfer_ended(now, &answer, NodeEvent::TransferFailed { to }, out);
             }
         };
         out.push(Effect::Event(event));
@@ -226,7 +231,7 @@ impl NodeMachine {
         event: NodeEvent,
         out: &mut Outbox<Effect>,
     ) {
-        let failed = matches!(event, NodeEvent::NotHandedOver { .. });
+        let failed = matches!(event, NodeEvent::TransferFailed { .. });
         // If the next transfer has begun already, the requests wait for its end.
         let is_last = self.leadership.target(&self.raft).is_none();
         if is_last {

@@ -221,7 +221,8 @@ impl Requests {
             return ctx.reply(origin, Answer::Failed(Failure::Overloaded));
         }
         // A diverged node leads only until another voter can, and must not answer from its state.
-        let needs_no_state = matches!(request, Request::HandOver { .. } | Request::Change(_));
+        let needs_no_state =
+            matches!(request, Request::TransferLeadership { .. } | Request::Change(_));
         if ctx.raft.is_diverged() && !needs_no_state {
             return match origin {
                 Origin::Client(client) if !self.forwards.is_full_for(&request) => {
@@ -248,7 +249,7 @@ impl Requests {
                 let id = ProposalId(self.pending.add(origin, deadline, Stage::Changing));
                 ctx.raft.replicate(ctx.now, replication::Input::Change { id, change });
             }
-            Request::HandOver { to } => {
+            Request::TransferLeadership { to } => {
                 match ctx.leadership.requested(ctx.now, to, ctx.raft, ctx.peers) {
                     Some(answer) => ctx.reply(origin, answer),
                     None => {

@@ -92,7 +92,7 @@ fn x20_a_diverged_leader_serves_no_request_and_leads_until_another_voter_can() {
                 PeerMessage::Election(Vote::Heartbeat { term, .. }) => {
                     node.receive("b", PeerMessage::Election(Vote::HeartbeatReply { term }));
                 }
-                PeerMessage::Election(Vote::StandNow { .. }) => transferred = true,
+                PeerMessage::Election(Vote::TimeoutNow { .. }) => transferred = true,
                 PeerMessage::Replication(Log::Append { term, prev, attempt, entries, .. }) => {
                     let matched = entries.last().map_or(prev.index, |last| last.id.index);
                     let commit = LogIndex(3);

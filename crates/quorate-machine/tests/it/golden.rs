@@ -13,8 +13,8 @@ use quorate_core::{
 use quorate_election::{BootstrapMessage, Message as Vote, PeerMemory, RollbackCheckMessage};
 use quorate_kv::{
     Answer, ClientCall, ClientRequest, Command, Expected, Failure, FencingToken, Found, Item,
-    KeyChange, LimitKind, LockError, NodeMessage, Op, Query, ReadLevel, Rejection, Reply, Request,
-    Revision, Seen, SessionId, Tag, UnknownOutcome, WaitCall, Watched,
+    KeyChange, LimitKind, NodeMessage, Op, Query, ReadLevel, Rejection, Reply, Request, Revision,
+    Seen, SessionId, Tag, UnknownOutcome, WaitCall, Watched,
 };
 use quorate_machine::PeerMessage;
 use quorate_membership::{
@@ -148,7 +148,7 @@ fn w4_election() {
         Vote::VoteReply { term: Term(4), granted: false, tip: TIP },
         Vote::Heartbeat { term: Term(4), held: LogIndex(9) },
         Vote::HeartbeatReply { term: Term(4) },
-        Vote::StandNow { term: Term(4), tip: TIP },
+        Vote::TimeoutNow { term: Term(4), tip: TIP },
         Vote::VoteAtOnce { term: Term(5), tip: TIP },
     ];
     check(&messages.map(PeerMessage::Election), ELECTION);
@@ -163,7 +163,7 @@ fn w4_rollback_check() {
         RollbackCheckMessage::Tell { boot, promised, tip: TIP, configuration: configuration() },
         RollbackCheckMessage::Ready,
     ];
-    check(&messages.map(PeerMessage::Muster), ROLLBACK_CHECK);
+    check(&messages.map(PeerMessage::RollbackCheck), ROLLBACK_CHECK);
 }
 
 #[test]
@@ -229,8 +229,8 @@ fn w4_forwards() {
         Request::Read { query: range(None), level: ReadLevel::Local },
         Request::Read { query: range(Some(key.clone())), level: ReadLevel::Local },
         Request::Read { query: Query::Get { key: key.clone() }, level: ReadLevel::Lease },
-        Request::HandOver { to: None },
-        Request::HandOver { to: Some(id("b")) },
+        Request::TransferLeadership { to: None },
+        Request::TransferLeadership { to: Some(id("b")) },
         Request::Write { command: command.clone(), level: strong },
         Request::Write { command, level: ConsistencyLevel::Eventual },
         Request::AwaitLevel { log_id: TIP, level: strong },
@@ -355,7 +355,7 @@ fn w4_answers() {
         Answer::Unknown(UnknownOutcome::Stopping),
         Answer::Unknown(UnknownOutcome::Session(Rejection::SessionExpired)),
         Answer::Unknown(UnknownOutcome::TransferPending),
-        Answer::HandedOver { leader: id("b"), term: Term(300) },
+        Answer::TransferCompleted { leader: id("b"), term: Term(300) },
         Answer::Failed(unavailable),
         Answer::Failed(Failure::LevelNotOffered { level: ConsistencyLevel::Eventual }),
         Answer::Unknown(indeterminate),

@@ -92,10 +92,10 @@ fn start_transfer(node: &mut TestNode) {
     let end = node.now;
     node.run_until(end, true);
     assert_eq!(node.node.log().commit(), node.node.log().tip().index);
-    node.ask(1, LATE, Request::HandOver { to: None });
+    node.ask(1, LATE, Request::TransferLeadership { to: None });
     node.run_until(end, true);
     let told = |effect: &Effect| {
-        let campaign = PeerMessage::Election(Vote::StandNow { term, tip: node.node.log().tip() });
+        let campaign = PeerMessage::Election(Vote::TimeoutNow { term, tip: node.node.log().tip() });
         matches!(effect, Effect::Send { to, message, .. } if *to == id("b") && *message == campaign)
     };
     assert!(node.effects.iter().any(told), "b is told to campaign");
@@ -112,7 +112,7 @@ fn a_write_during_a_transfer_is_forwarded_to_the_new_leader() {
     node.sync();
     assert_eq!(node.node.log().tip(), tip, "nothing was appended");
     node.receive("b", PeerMessage::Election(Vote::Heartbeat { term, held: LogIndex::ZERO }));
-    assert_eq!(node.answers(1), [&Answer::HandedOver { leader: id("b"), term }]);
+    assert_eq!(node.answers(1), [&Answer::TransferCompleted { leader: id("b"), term }]);
     assert!(node.answers(2).is_empty(), "{:?}", node.answers(2));
     assert_eq!(node.forwards("b").len(), 1);
 }
@@ -220,7 +220,7 @@ fn a_stopping_node_accepts_no_leadership() {
     let tip = LogId::new(0, 1);
     node.follow("b", term);
     node.handle(NodeInput::Stop);
-    node.receive("b", PeerMessage::Election(Vote::StandNow { term, tip }));
+    node.receive("b", PeerMessage::Election(Vote::TimeoutNow { term, tip }));
     node.sync();
     let term = Term(2);
     let granted = true;
@@ -238,7 +238,7 @@ fn a_request_waits_for_the_end_of_its_own_transfer() {
     let tip = node.node.log().tip();
     node.receive("c", PeerMessage::Election(Vote::VoteAtOnce { term, tip }));
     node.sync();
-    node.ask(2, LATE, Request::HandOver { to: Some(id("b")) });
+    node.ask(2, LATE, Request::TransferLeadership { to: Some(id("b")) });
     elect(&mut node, "b");
     assert_eq!(node.node.voter().transfer_target(), Some(&id("b")), "the second one has begun");
     assert!(node.answers(2).is_empty(), "{:?}", node.answers(2));

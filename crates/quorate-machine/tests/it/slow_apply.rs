@@ -127,14 +127,14 @@ fn a_stuck_follower_is_not_chosen_as_successor() {
     let [stuck, healthy] = followers(leader);
     block(&mut cluster, &[stuck]);
     cluster.run(3_000);
-    let named = cluster.call(leader, Request::HandOver { to: Some(name(stuck)) });
+    let named = cluster.call(leader, Request::TransferLeadership { to: Some(name(stuck)) });
     assert_eq!(named, Answer::Failed(Failure::TransferTimedOut));
-    cluster.call(leader, Request::HandOver { to: None });
+    cluster.call(leader, Request::TransferLeadership { to: None });
     assert_eq!(cluster.leader(), healthy);
 
     block(&mut cluster, &[leader]);
     cluster.run(3_000);
-    let any = cluster.call(healthy, Request::HandOver { to: None });
+    let any = cluster.call(healthy, Request::TransferLeadership { to: None });
     assert_eq!(any, Answer::Failed(Failure::NoTransferTarget));
 }
 
@@ -209,7 +209,7 @@ fn a_planned_transfer_leaves_no_write_unknown() {
             cluster.input(leader, NodeInput::Stop);
             assert!(cluster.node(leader).transfer_patience() > Duration::from_secs(1));
         } else {
-            cluster.ask(leader, Request::HandOver { to: None });
+            cluster.ask(leader, Request::TransferLeadership { to: None });
         }
         for _ in 0..20 {
             writes.push(cluster.ask(follower, work(5)));
@@ -290,7 +290,7 @@ fn queued_commands_reach_the_next_leader() {
         if stops {
             cluster.input(leader, NodeInput::Stop);
         } else {
-            cluster.ask(leader, Request::HandOver { to: None });
+            cluster.ask(leader, Request::TransferLeadership { to: None });
         }
         cluster.run(1_000);
         assert_ne!(cluster.leader(), leader);
@@ -316,8 +316,8 @@ fn a_stuck_leader_hands_over_to_a_degraded_node() {
 fn the_only_voter_applies_its_commands_before_leadership_follows_its_vote() {
     let (mut cluster, leader) = Cluster::with_voters(1);
     let commands: Vec<_> = (0..4).map(|_| cluster.ask(leader, work(200))).collect();
-    let transfer = cluster.call(leader, Request::HandOver { to: None });
-    assert!(matches!(transfer, Answer::HandedOver { .. }), "{transfer:?}");
+    let transfer = cluster.call(leader, Request::TransferLeadership { to: None });
+    assert!(matches!(transfer, Answer::TransferCompleted { .. }), "{transfer:?}");
     assert_eq!(count(&cluster, &commands, is_written), 4);
 }
 

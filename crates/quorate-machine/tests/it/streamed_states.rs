@@ -40,7 +40,7 @@ fn snapshot(keys: u8, fill: u8, index: u64) -> Snapshot {
         state.apply(&Entry { id, time: ClusterTime::ZERO, payload }).expect("it is readable");
     }
     let members = Configuration::of_voters(["a", "b", "c"].map(id));
-    state.begin_anew(LogId::new(1, index), Revision(index), members);
+    state.reset(LogId::new(1, index), Revision(index), members);
     state.image().encode().expect("it fits")
 }
 

@@ -272,7 +272,7 @@ impl World for Cluster {
                 }
                 assert!(self.answers.insert(id, answer).is_none(), "each is answered once");
             }
-            Effect::Event(NodeEvent::HandingOver { .. }) => self.seen.transfers += 1,
+            Effect::Event(NodeEvent::TransferStarted { .. }) => self.seen.transfers += 1,
             Effect::Event(NodeEvent::BecameLeader { .. }) => self.seen.elections += 1,
             _ => {}
         }

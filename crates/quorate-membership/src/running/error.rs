@@ -47,7 +47,7 @@ pub enum StartError {
     Bind(#[from] BindError),
     /// The data directory cannot be used. Most likely another process uses it.
     #[error(transparent)]
-    Folder(#[from] DataDirError),
+    DataDir(#[from] DataDirError),
     /// The data directory cannot be read or written.
     #[error("the data directory cannot be read or written: check its disk and permissions")]
     Disk(#[from] io::Error),

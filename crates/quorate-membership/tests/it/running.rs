@@ -369,7 +369,7 @@ async fn a_data_directory_serves_one_process_and_one_node() {
     let directory = tempfile::tempdir().unwrap();
     let a = start(with_data_dir("a", directory.path())).await;
     let second = Membership::start(with_data_dir("a", directory.path())).await.unwrap_err();
-    assert!(matches!(second, StartError::Folder(_)), "{second:?}");
+    assert!(matches!(second, StartError::DataDir(_)), "{second:?}");
     assert!(second.to_string().contains("locked by another process"), "{second}");
     patiently(a.leave()).await.unwrap();
     let other = Membership::start(with_data_dir("b", directory.path())).await.unwrap_err();

@@ -21,9 +21,12 @@ fn proposal_of_b(round: u64) -> (BootstrapBallot, BootstrapProposal) {
 /// The data directory of a node that has accepted the proposal of `b`.
 fn accepted(ballot: &BootstrapBallot, proposal: &BootstrapProposal) -> SimDisk {
     let accepted = Some((ballot.clone(), proposal.clone()));
-    let pledge = BootstrapPromise { promised: ballot.clone(), accepted };
+    let promise = BootstrapPromise { promised: ballot.clone(), accepted };
     let disk = SimDisk::new();
-    write(disk.attach(), &[identity("a", ClusterId::NONE, DISK_A), Record::Pledge(pledge)]);
+    write(
+        disk.attach(),
+        &[identity("a", ClusterId::NONE, DISK_A), Record::BootstrapPromise(promise)],
+    );
     disk
 }
 
@@ -50,7 +53,7 @@ fn u6_an_interrupted_abort_changes_all_or_nothing_and_can_be_repeated() {
             }
         }
         again.carry_out().expect("the disk works");
-        let BootstrapPromise { promised, accepted } = read(&disk).pledge;
+        let BootstrapPromise { promised, accepted } = read(&disk).promise;
         assert!(accepted.is_none() && promised > ballot, "seed {seed}: {promised:?}");
         // The power now lasts for the whole abort, so later cuts would repeat the same runs.
         finished += u32::from(done.is_ok());

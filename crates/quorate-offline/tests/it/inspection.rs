@@ -13,8 +13,8 @@ fn u5_a_damaged_directory_is_inspected_but_not_changed() {
     let path = temporary.path();
     assert!(matches!(inspect(path), Err(OfflineError::Unused)));
     assert!(matches!(lock(path), Err(OfflineError::Unused)));
-    assert!(matches!(inspect(path.join("absent")), Err(OfflineError::Folder(_))));
-    assert!(matches!(lock(path.join("absent")), Err(OfflineError::Folder(_))));
+    assert!(matches!(inspect(path.join("absent")), Err(OfflineError::DataDir(_))));
+    assert!(matches!(lock(path.join("absent")), Err(OfflineError::DataDir(_))));
     assert!(!path.join("absent").exists(), "it is not created");
 
     write(Box::new(FileDisk::open(path).expect("it is free")), &records());
@@ -59,7 +59,7 @@ fn u5_a_directory_in_use_is_inspected_but_not_changed() {
     assert!(found.in_use && found.damage.is_none());
     assert_eq!((found.tip, found.commit), (LogId::new(3, 6), LogIndex(4)));
     let refused = lock(temporary.path()).map(drop);
-    assert!(matches!(refused, Err(OfflineError::Folder(DataDirError::Locked { .. }))));
+    assert!(matches!(refused, Err(OfflineError::DataDir(DataDirError::Locked { .. }))));
     drop(journal);
     assert!(!inspect(temporary.path()).expect("it can be read").in_use);
     assert!(lock(temporary.path()).is_ok());

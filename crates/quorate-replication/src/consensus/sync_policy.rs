@@ -46,10 +46,10 @@ impl SyncPolicy {
             }
             Record::Identity(_)
             | Record::Ballot(_)
-            | Record::Pledge(_)
+            | Record::BootstrapPromise(_)
             | Record::Rejected(_)
             | Record::Settled(_)
-            | Record::Anew(_) => true,
+            | Record::Reset(_) => true,
         }
     }
 }

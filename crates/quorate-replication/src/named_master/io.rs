@@ -52,8 +52,8 @@ pub enum MastershipOutput {
     },
     /// A quorum has promised the term: pass this to [`Input::Lead`](crate::Input::Lead).
     Elected(LeadershipProof),
-    /// Begin a leadership transfer with [`Input::HandOver`](crate::Input::HandOver).
-    HandOver {
+    /// Begin a leadership transfer with [`Input::TransferLeadership`](crate::Input::TransferLeadership).
+    TransferLeadership {
         /// The transfer target.
         to: NodeId,
     },

@@ -81,7 +81,7 @@ impl Leadership for Mastership {
                 return LeadershipTask::Send { to, message, overtakes };
             }
             MastershipOutput::Elected(proof) => return LeadershipTask::Lead(proof),
-            MastershipOutput::HandOver { to } => Input::HandOver { to },
+            MastershipOutput::TransferLeadership { to } => Input::TransferLeadership { to },
             MastershipOutput::CancelTransfer => Input::CancelTransfer,
         };
         LeadershipTask::Tell { log: Some(log), news: None }

@@ -541,7 +541,7 @@ impl Mastership {
             target.until = Some(now + longest);
             target.retry_at = now + longest * 2;
             target.tries += 1;
-            out.push(MastershipOutput::HandOver { to });
+            out.push(MastershipOutput::TransferLeadership { to });
         }
         Stance::Yields
     }

@@ -301,7 +301,7 @@ impl Replicator {
             Input::Snapshotted(snapshot) => self.compact(snapshot, out),
             Input::Described(head) => self.log.describe_snapshot(head),
             Input::Digested(taken) => self.digested(taken, current_term, out),
-            Input::HandOver { to } => self.transfer_leadership(to),
+            Input::TransferLeadership { to } => self.transfer_leadership(to),
             Input::CancelTransfer => self.cancel_transfer(),
             Input::PeerConnected(id) => {
                 self.lost_connections.remove(&id);

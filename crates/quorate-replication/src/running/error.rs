@@ -28,7 +28,7 @@ pub enum StartError {
     },
     /// The data directory cannot be used. Most likely another process uses it.
     #[error(transparent)]
-    Folder(#[from] DataDirError),
+    DataDir(#[from] DataDirError),
     /// The journal cannot be opened.
     #[error(transparent)]
     Journal(#[from] JournalError),

@@ -69,7 +69,7 @@ fn a_new_leader_commits_nothing_before_an_earlier_lease_expires() {
 #[test]
 fn a_leadership_transfer_ends_the_lease_for_its_target() {
     let mut a = leader();
-    a.tell(Input::HandOver { to: id("b") });
+    a.tell(Input::TransferLeadership { to: id("b") });
     assert_eq!(a.replicator.lease_until(), None);
     let log = a.replicator.log();
     let last = log.entry(log.tip().index).expect("it was appended just now");
@@ -94,7 +94,7 @@ fn a_leadership_transfer_ends_the_lease_for_its_target() {
 #[test]
 fn after_a_failed_transfer_only_a_later_marker_begins_a_lease() {
     let mut a = leader();
-    a.tell(Input::HandOver { to: id("b") });
+    a.tell(Input::TransferLeadership { to: id("b") });
     a.tell(Input::CancelTransfer);
     assert_eq!(
         a.replicator.lease_until(),
@@ -119,7 +119,7 @@ fn a_leader_without_a_commit_of_its_term_ends_no_lease() {
     let mut a = Harness::bootstrapped("a", &["a", "b", "c"], config());
     a.receive("b", append(1, (0, 1), 1, &[1]));
     a.lead(2, &["c"]);
-    a.tell(Input::HandOver { to: id("c") });
+    a.tell(Input::TransferLeadership { to: id("c") });
     // An earlier leader may hold a lease, so the next leader must wait for its end.
     assert_eq!(a.replicator.log().tip().index, LogIndex(3));
 }

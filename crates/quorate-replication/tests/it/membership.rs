@@ -111,7 +111,7 @@ fn membership_changes_wait_during_a_leadership_transfer() {
     let mut harness = with_learner();
     change(&mut harness, 2, promote(&["d"]));
     harness.persisted(1, 4);
-    harness.tell(Input::HandOver { to: id("c") });
+    harness.tell(Input::TransferLeadership { to: id("c") });
     harness.receive("d", appended(1, 0, 4, 3));
     let text = harness.receive("c", appended(1, 0, 4, 3));
     assert!(text.contains("committed 4"), "{text}");

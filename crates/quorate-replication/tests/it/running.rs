@@ -273,7 +273,7 @@ async fn a_data_directory_belongs_to_one_node_and_a_stopped_node_reports_its_end
         Replicated::start(options, Ledger::default(), FixedMaster::new(id(name)))
     };
     let node = patiently(begin("a")).await.unwrap();
-    assert!(matches!(patiently(begin("a")).await, Err(StartError::Folder(_))));
+    assert!(matches!(patiently(begin("a")).await, Err(StartError::DataDir(_))));
     assert!(patiently(node.wait_for_leader(&id("a"))).await);
     add(&node, 7).await.unwrap();
     let handle = node.clone();

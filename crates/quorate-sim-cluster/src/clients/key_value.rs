@@ -739,7 +739,7 @@ pub(crate) fn command_digest(request: &Request) -> u64 {
         }
         Request::Read { .. }
         | Request::Change(_)
-        | Request::HandOver { .. }
+        | Request::TransferLeadership { .. }
         | Request::AwaitLevel { .. }
         | Request::Replicas
         | Request::Rejected { .. }

@@ -62,7 +62,7 @@ impl SideRequests {
     ) -> Option<Result<(), Violation>> {
         let SideRequest { act, reads, least } = self.0.remove(&id)?;
         cx.ended(act.kind());
-        if let Some(Answer::HandedOver { .. }) = answer {
+        if let Some(Answer::TransferCompleted { .. }) = answer {
             cx.mark("leadership was transferred");
         }
         if let Some(Answer::Status(status)) = answer {
@@ -153,7 +153,7 @@ pub(crate) fn request(
         Act::TransferLeadership => {
             // Key 0 lets the leader choose its successor.
             let to = if key == 0 { None } else { ids.get(usize::from(key)).cloned() };
-            Some(Request::HandOver { to })
+            Some(Request::TransferLeadership { to })
         }
         Act::Close => session.and_then(|session| write(Op::CloseSession { session })),
         Act::Get

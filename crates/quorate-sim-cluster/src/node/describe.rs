@@ -95,7 +95,7 @@ fn short(message: &PeerMessage) -> String {
             Vote::VoteReply { term, granted, .. } => format!("vote {term:?}{}", refused(*granted)),
             Vote::Heartbeat { term, .. } => format!("heartbeat {term:?}"),
             Vote::HeartbeatReply { term } => format!("heartbeat reply {term:?}"),
-            Vote::StandNow { term, .. } => format!("TimeoutNow after {term:?}"),
+            Vote::TimeoutNow { term, .. } => format!("TimeoutNow after {term:?}"),
             Vote::VoteAtOnce { term, .. } => format!("vote request {term:?} after TimeoutNow"),
         },
         PeerMessage::Replication(log) => replication(log),
@@ -110,7 +110,7 @@ fn short(message: &PeerMessage) -> String {
             _ => "bootstrap",
         }
         .to_owned(),
-        PeerMessage::Muster(muster) => match muster {
+        PeerMessage::RollbackCheck(check) => match check {
             RollbackCheckMessage::Ask { .. } => "rollback check: question",
             RollbackCheckMessage::Tell { .. } => "rollback check: answer",
             RollbackCheckMessage::Ready => "rollback check: passed",
@@ -154,7 +154,7 @@ const fn asks(request: &Request) -> &'static str {
         Request::Read { query: Query::Get { .. }, .. } => "get",
         Request::Read { .. } => "read",
         Request::Change(_) => "membership change",
-        Request::HandOver { .. } => "leadership transfer",
+        Request::TransferLeadership { .. } => "leadership transfer",
         Request::Replicas => "replication status",
         Request::Rejected { .. } => "list of rolled-back writes",
         Request::AwaitLevel { .. } => "wait for a consistency level",

@@ -48,7 +48,8 @@ impl DiskPromises {
 
     /// Notes a received message; `counts` if the sender's disk is that of a member.
     pub(crate) fn hear(&mut self, from: Seat, disk: DiskId, message: &PeerMessage, counts: bool) {
-        if let PeerMessage::Muster(RollbackCheckMessage::Tell { boot, promised, .. }) = message
+        if let PeerMessage::RollbackCheck(RollbackCheckMessage::Tell { boot, promised, .. }) =
+            message
             && let Some(found) = self.found
             && *boot == self.boot
             && !self.answered.contains(from)
@@ -56,7 +57,7 @@ impl DiskPromises {
             self.answered = self.answered.with(from);
             self.is_known_old_copy |= !promised.is_contained_in(found);
         }
-        if let PeerMessage::Muster(RollbackCheckMessage::Ask { boot }) = message {
+        if let PeerMessage::RollbackCheck(RollbackCheckMessage::Ask { boot }) = message {
             let newest = self.asked.entry(from).or_insert((*boot, disk));
             if *boot >= newest.0 {
                 *newest = (*boot, disk);
@@ -85,12 +86,12 @@ impl DiskPromises {
             }
             // A question from an earlier life may arrive late, from a disk that was replaced since.
             // The sender does not use the answer.
-            PeerMessage::Muster(RollbackCheckMessage::Tell { boot, .. })
+            PeerMessage::RollbackCheck(RollbackCheckMessage::Tell { boot, .. })
                 if self.asked.get(&to).is_some_and(|newest| *newest != (*boot, disk)) =>
             {
                 None
             }
-            PeerMessage::Muster(RollbackCheckMessage::Tell { promised, .. }) => {
+            PeerMessage::RollbackCheck(RollbackCheckMessage::Tell { promised, .. }) => {
                 let heard = self.heard.get(&(to, disk)).copied().unwrap_or_default();
                 let forgets = !heard.is_contained_in(*promised);
                 forgets
@@ -132,9 +133,9 @@ mod tests {
         let mut promises = DiskPromises::new(BootEpoch(7), None);
         let heartbeat = Vote::Heartbeat { term: Term(269), held: LogIndex(2480) };
         promises.hear(LEADER, CURRENT_DISK, &PeerMessage::Election(heartbeat), true);
-        let question = PeerMessage::Muster(RollbackCheckMessage::Ask { boot });
+        let question = PeerMessage::RollbackCheck(RollbackCheckMessage::Ask { boot });
         promises.hear(LEADER, disk, &question, disk == CURRENT_DISK);
-        let answer = PeerMessage::Muster(RollbackCheckMessage::Tell {
+        let answer = PeerMessage::RollbackCheck(RollbackCheckMessage::Tell {
             boot,
             promised: PeerMemory::default(),
             tip: LogId::ZERO,

@@ -16,7 +16,7 @@ use crate::format::skipped_entries::SkippedEntries;
 pub(crate) struct Checkpoint {
     pub(crate) identity: Option<Identity>,
     pub(crate) ballot: Ballot,
-    pub(crate) pledge: BootstrapPromise,
+    pub(crate) promise: BootstrapPromise,
     pub(crate) commit: LogIndex,
     /// The last entry of the newest snapshot.
     pub(crate) snapshot: Option<LogId>,
@@ -37,11 +37,18 @@ impl Checkpoint {
     pub(crate) const fn of_snapshot(
         identity: Identity,
         ballot: Ballot,
-        pledge: BootstrapPromise,
+        promise: BootstrapPromise,
         last: LogId,
     ) -> Self {
         let identity = Some(identity);
-        Self { identity, ballot, pledge, commit: last.index, snapshot: Some(last), tip: last.index }
+        Self {
+            identity,
+            ballot,
+            promise,
+            commit: last.index,
+            snapshot: Some(last),
+            tip: last.index,
+        }
     }
 
     /// Applies a record that holds neither entries nor a snapshot.
@@ -49,13 +56,13 @@ impl Checkpoint {
         match record {
             Record::Identity(identity) => self.identity = Some(identity.clone()),
             Record::Ballot(ballot) => self.ballot.clone_from(ballot),
-            Record::Pledge(pledge) => self.pledge.clone_from(pledge),
+            Record::BootstrapPromise(promise) => self.promise.clone_from(promise),
             Record::Commit(commit) => self.commit = self.commit.max(*commit),
             Record::Entries(_)
             | Record::Snapshot(_)
             | Record::Rejected(_)
             | Record::Settled(_)
-            | Record::Anew(_) => {}
+            | Record::Reset(_) => {}
         }
     }
 
@@ -110,12 +117,13 @@ impl Replay {
         self.state.apply(&record);
         match record {
             Record::Entries(entries) => self.append(entries),
-            Record::Snapshot(_) | Record::Rejected(_) | Record::Settled(_) | Record::Anew(_) => {
+            Record::Snapshot(_) | Record::Rejected(_) | Record::Settled(_) | Record::Reset(_) => {
                 Err(InconsistentRecords)
             }
-            Record::Identity(_) | Record::Ballot(_) | Record::Pledge(_) | Record::Commit(_) => {
-                Ok(())
-            }
+            Record::Identity(_)
+            | Record::Ballot(_)
+            | Record::BootstrapPromise(_)
+            | Record::Commit(_) => Ok(()),
         }
     }
 
@@ -199,14 +207,14 @@ impl Replay {
 
     /// The recovered state, with the newest snapshot. Skipped entries appear as part of a detached snapshot.
     pub(crate) fn into_recovered(self, snapshot: Option<Snapshot>) -> Recovered {
-        let Checkpoint { identity, ballot, pledge, commit, .. } = self.state;
+        let Checkpoint { identity, ballot, promise, commit, .. } = self.state;
         let snapshot = match &self.skipped {
             Some(skipped) => Some(skipped.snapshot_after(snapshot.as_ref())),
             None => snapshot,
         };
         let entries = self.entries.into();
         let rejected = Vec::new();
-        Recovered { identity, ballot, pledge, snapshot, commit, entries, rejected }
+        Recovered { identity, ballot, promise, snapshot, commit, entries, rejected }
     }
 
     /// Whether snapshot and entries together form the whole log.

@@ -103,7 +103,7 @@ impl Journal {
                 let removed = rolled_back::remove(&mut *self.disk, *at);
                 return removed.map_err(|source| WriteError::Disk { source });
             }
-            Record::Anew(identity) => {
+            Record::Reset(identity) => {
                 self.sync_guarded()?;
                 if !put_aside::has_room(&*self.disk)? {
                     return Err(WriteError::NoMoreAside);
@@ -118,7 +118,10 @@ impl Journal {
                 self.state.tip = self.terms.tip();
                 self.tail.sealed.highest = self.tail.sealed.highest.max(self.terms.tip());
             }
-            Record::Identity(_) | Record::Ballot(_) | Record::Pledge(_) | Record::Commit(_) => {
+            Record::Identity(_)
+            | Record::Ballot(_)
+            | Record::BootstrapPromise(_)
+            | Record::Commit(_) => {
                 self.push(Kind::Record, record)?;
                 self.state.apply(record);
                 self.discard_received_if_committed();

@@ -32,10 +32,10 @@ impl Journal {
         self,
         identity: Identity,
         ballot: Ballot,
-        pledge: BootstrapPromise,
+        promise: BootstrapPromise,
         snapshot: &Snapshot,
     ) -> Result<(), WriteError> {
-        replace_from(self, identity, ballot, pledge, &snapshot.clone().into())
+        replace_from(self, identity, ballot, promise, &snapshot.clone().into())
     }
 }
 
@@ -44,7 +44,7 @@ pub fn replace_from(
     mut journal: Journal,
     identity: Identity,
     ballot: Ballot,
-    pledge: BootstrapPromise,
+    promise: BootstrapPromise,
     snapshot: &SnapshotSource,
 ) -> Result<(), WriteError> {
     journal.sync()?;
@@ -56,7 +56,7 @@ pub fn replace_from(
     }
     snapshot::writer::write(&mut *journal.disk, snapshot)?;
     journal.format = journal.format.max(snapshot.format());
-    journal.state = Checkpoint::of_snapshot(identity, ballot, pledge, last);
+    journal.state = Checkpoint::of_snapshot(identity, ballot, promise, last);
     // The newest segment becomes valid with its name. Its head holds the complete state and
     // names no predecessor.
     journal.begin_segment(Head::NO_PREVIOUS, 0)

@@ -55,10 +55,10 @@ impl Journal {
         disk: &mut dyn Disk,
         identity: Identity,
         ballot: Ballot,
-        pledge: BootstrapPromise,
+        promise: BootstrapPromise,
         snapshot: &Snapshot,
     ) -> Result<(), WriteError> {
-        finish_restore_from(disk, identity, ballot, pledge, &snapshot.clone().into())
+        finish_restore_from(disk, identity, ballot, promise, &snapshot.clone().into())
     }
 }
 
@@ -67,7 +67,7 @@ pub fn finish_restore_from(
     disk: &mut dyn Disk,
     identity: Identity,
     ballot: Ballot,
-    pledge: BootstrapPromise,
+    promise: BootstrapPromise,
     snapshot: &SnapshotSource,
 ) -> Result<(), WriteError> {
     snapshot::writer::write(disk, snapshot)?;
@@ -77,7 +77,7 @@ pub fn finish_restore_from(
         previous: Head::NO_PREVIOUS,
         base: 0,
         durable: 0,
-        checkpoint: Checkpoint::of_snapshot(identity, ballot, pledge, snapshot.last()),
+        checkpoint: Checkpoint::of_snapshot(identity, ballot, promise, snapshot.last()),
     };
     let restoring = Name::Restoring(GENERATION).text();
     let segment = Name::Segment(GENERATION).text();

@@ -212,7 +212,7 @@ fn restore(disk: &mut dyn Disk, wanted: &Recovered) -> Result<(), WriteError> {
     let identity = wanted.identity.clone().unwrap();
     let snapshot = wanted.snapshot.as_ref().unwrap();
     Journal::begin_restore(disk)?;
-    Journal::finish_restore(disk, identity, wanted.ballot.clone(), wanted.pledge.clone(), snapshot)
+    Journal::finish_restore(disk, identity, wanted.ballot.clone(), wanted.promise.clone(), snapshot)
 }
 
 /// Several failures, at random moments.

@@ -64,8 +64,8 @@ pub(crate) fn replacement(index: u64) -> Recovered {
 }
 
 fn replace(journal: Journal, by: &Recovered) -> Result<(), WriteError> {
-    let Recovered { identity, ballot, pledge, snapshot, .. } = by.clone();
-    journal.replace(identity.unwrap(), ballot, pledge, &snapshot.unwrap())
+    let Recovered { identity, ballot, promise, snapshot, .. } = by.clone();
+    journal.replace(identity.unwrap(), ballot, promise, &snapshot.unwrap())
 }
 
 #[test]
@@ -307,7 +307,7 @@ proptest! {
         let Record::Identity(identity) = identity() else { unreachable!() };
         world.disk.cut_power_after(operations);
         let journal = world.journal();
-        let done = journal.write(&Record::Anew(identity.clone())).is_ok();
+        let done = journal.write(&Record::Reset(identity.clone())).is_ok();
         if done {
             prop_assert!(journal.write(&ballot(99)).is_err(), "no record can follow");
             journal.sync().unwrap();
@@ -566,13 +566,13 @@ fn j10_no_more_than_two_journals_are_put_aside() {
     let mut world = World::new(1, 4096);
     let Record::Identity(identity) = identity() else { unreachable!() };
     for _ in 0..2 {
-        world.journal().write(&Record::Anew(identity.clone())).unwrap();
+        world.journal().write(&Record::Reset(identity.clone())).unwrap();
         world.journal = None;
         let opened = Journal::open(world.disk.attach(), world.options.clone()).unwrap();
         world.journal = Some(opened.0);
     }
     world.journal().write(&ballot(9)).unwrap();
-    let refused = world.journal().write(&Record::Anew(identity)).unwrap_err();
+    let refused = world.journal().write(&Record::Reset(identity)).unwrap_err();
     assert!(matches!(refused, WriteError::NoMoreAside), "{refused}");
     world.journal().sync().unwrap();
     world.journal = None;

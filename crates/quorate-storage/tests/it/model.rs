@@ -17,7 +17,7 @@ pub(crate) fn state_after(records: &[Record]) -> Recovered {
         match record.clone() {
             Record::Identity(identity) => sum.identity = Some(identity),
             Record::Ballot(ballot) => sum.ballot = ballot,
-            Record::Pledge(pledge) => sum.pledge = pledge,
+            Record::BootstrapPromise(promise) => sum.promise = promise,
             Record::Commit(index) => sum.commit = sum.commit.max(index),
             Record::Entries(entries) => {
                 log.retain(|index, _| *index < entries[0].id.index);
@@ -36,7 +36,7 @@ pub(crate) fn state_after(records: &[Record]) -> Recovered {
                 }
             }
             Record::Settled(at) => sum.rejected.retain(|rejected| rejected.at != at),
-            Record::Anew(identity) => {
+            Record::Reset(identity) => {
                 log.clear();
                 let rejected = std::mem::take(&mut sum.rejected);
                 sum = Recovered { identity: Some(identity), rejected, ..Recovered::default() };
@@ -67,7 +67,7 @@ pub(crate) fn random_record(rng: &mut Rng, sum: &Recovered, serial: u64) -> Reco
             disk: quorate_core::DiskId(1),
             lease: quorate_core::LeaseTiming::NONE,
         }),
-        2 => Record::Pledge(BootstrapPromise {
+        2 => Record::BootstrapPromise(BootstrapPromise {
             promised: BootstrapBallot { round: serial, priority: 1, proposer: Some(node("n2")) },
             accepted: rng.chance(500_000).then(|| {
                 let cluster = ClusterId(u128::from(serial));

@@ -563,10 +563,10 @@ fn record_bytes(record: &Record) -> u64 {
         Record::Rejected(rejected) => rejected.entries.iter().map(|entry| entry.size_bytes()).sum(),
         Record::Identity(_)
         | Record::Ballot(_)
-        | Record::Pledge(_)
+        | Record::BootstrapPromise(_)
         | Record::Commit(_)
         | Record::Settled(_)
-        | Record::Anew(_) => 0,
+        | Record::Reset(_) => 0,
     };
     (SHARE + payload) as u64
 }

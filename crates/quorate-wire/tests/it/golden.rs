@@ -182,14 +182,14 @@ fn w4_the_encoding_of_journal_records_never_changes() {
     let ballot = |round| BootstrapBallot { round, priority: 100, proposer: Some(node("c")) };
     let proposal = BootstrapProposal { cluster: ClusterId(9), configuration: configuration() };
     check(
-        &Record::Pledge(BootstrapPromise {
+        &Record::BootstrapPromise(BootstrapPromise {
             promised: ballot(70_000),
             accepted: Some((ballot(3), proposal)),
         }),
         "02 fc70110100 64 010163 01 03 64 010163 09 \
          040161006403613a3109016201000009016302ff0009 0164030100 09 01010161006403613a3109 01017a",
     );
-    check(&Record::Pledge(BootstrapPromise::default()), "02 00 00 00 00");
+    check(&Record::BootstrapPromise(BootstrapPromise::default()), "02 00 00 00 00");
     let entry =
         |index, payload| Entry { id: LogId::new(5, index), time: ClusterTime(1 << 40), payload };
     let entries = vec![

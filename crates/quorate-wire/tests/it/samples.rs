@@ -175,7 +175,7 @@ pub(crate) fn record() -> impl Strategy<Value = Record> {
         ),
         (any::<u64>(), prop::option::of(id()))
             .prop_map(|(term, vote)| Record::Ballot(Ballot { term: Term(term), vote })),
-        (bootstrap_ballot(), accepted).prop_map(|(promised, accepted)| Record::Pledge(
+        (bootstrap_ballot(), accepted).prop_map(|(promised, accepted)| Record::BootstrapPromise(
             BootstrapPromise { promised, accepted }
         )),
         prop::collection::vec(entry(), 1..4).prop_map(Record::Entries),

@@ -21,9 +21,9 @@ enum End {
     /// The disk has no more space.
     FullDisk,
     /// The folder of the file does not exist.
-    NoFolder,
+    NoDirectory,
     /// The folder of the file is a file.
-    NotAFolder,
+    NotADirectory,
 }
 
 /// The outcome of `quoratectl`: its exit code, which is `None` if it was killed, and its output.
@@ -56,8 +56,8 @@ impl Place {
         let mut disk = None;
         match end {
             End::Killed(_) => fs::create_dir(&path).expect("a directory"),
-            End::NoFolder => {}
-            End::NotAFolder => fs::write(&path, "").expect("a file"),
+            End::NoDirectory => {}
+            End::NotADirectory => fs::write(&path, "").expect("a file"),
             End::FullDisk => {
                 let small = SmallDisk::mount(u32::try_from(SIZE / 2048).expect("it is small"));
                 let small = small.inspect_err(|error| {
@@ -78,8 +78,8 @@ impl Place {
     fn repair(&mut self) {
         match self.end {
             End::Killed(_) => {}
-            End::NoFolder => fs::create_dir(&self.path).expect("a directory"),
-            End::NotAFolder => {
+            End::NoDirectory => fs::create_dir(&self.path).expect("a directory"),
+            End::NotADirectory => {
                 fs::remove_file(&self.path).expect("a file");
                 fs::create_dir(&self.path).expect("a directory");
             }
@@ -109,7 +109,9 @@ fn start() -> (Cluster, Client) {
 fn a_backup_is_whole_or_missing() {
     let (cluster, _) = start();
     let api = cluster.api_address(0);
-    for end in [End::Killed(0), End::Killed(300), End::FullDisk, End::NoFolder, End::NotAFolder] {
+    for end in
+        [End::Killed(0), End::Killed(300), End::FullDisk, End::NoDirectory, End::NotADirectory]
+    {
         let Some(mut place) = Place::new(end) else { continue };
         let file = place.path.join("b");
         let backup = ["backup", text(&file), "--api", api];
@@ -171,13 +173,13 @@ fn a_data_directory_is_restored_or_refused() {
     assert_eq!(ctl(&backup, Stdio::piped(), None).0, Some(0));
     cluster.kill(0);
 
-    for end in [End::Killed(0), End::Killed(300), End::FullDisk, End::NotAFolder] {
+    for end in [End::Killed(0), End::Killed(300), End::FullDisk, End::NotADirectory] {
         let Some(mut place) = Place::new(end) else { continue };
         let data = place.path.join("data").display().to_string();
         let restore = ["restore", text(&file), "--node-id", "n1", "--data-dir", &data];
         let (code, said) = ctl(&restore, Stdio::piped(), place.limit());
         assert_ne!(code, Some(0), "{end:?}: {said}");
-        if end != End::NotAFolder {
+        if end != End::NotADirectory {
             let (code, said) = refused(&data);
             assert!(code == Some(65) && said.contains("restore it again"), "{end:?}: {said}");
         }

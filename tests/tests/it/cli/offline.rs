@@ -153,12 +153,12 @@ fn accepted(cluster: &Cluster, node: usize, proposal: &BootstrapProposal) {
     let identity = Identity { node: id.clone(), cluster: ClusterId::NONE, boot, disk, lease };
     let proposer = NodeId::new("n3").expect("a valid node id");
     let ballot = BootstrapBallot { round: 1, priority: 100, proposer: Some(proposer) };
-    let pledge =
+    let promise =
         BootstrapPromise { promised: ballot.clone(), accepted: Some((ballot, proposal.clone())) };
     let directory = FileDisk::open(cluster.data_dir(node)).expect("it is free");
     let (mut journal, _) =
         Journal::open(Box::new(directory), Options::default()).expect("it is new");
-    for record in [Record::Identity(identity), Record::Pledge(pledge)] {
+    for record in [Record::Identity(identity), Record::BootstrapPromise(promise)] {
         journal.write(&record).expect("it fits");
     }
     journal.mark_durable().expect("the disk works");

@@ -196,7 +196,7 @@ impl LeadershipTransfer {
             Some(Drain { to: to.clone(), last: raft.log().tip().index, until: now + DRAIN_MAX });
         if !self.transfer_if_drained(now, raft) && !mutant!("log-ignores-the-drain") {
             // The log begins its part now. It takes no more writes, and keeps leading even if its vote has moved.
-            raft.replicate(now, replication::Input::HandOver { to });
+            raft.replicate(now, replication::Input::TransferLeadership { to });
         }
     }
 
@@ -216,7 +216,7 @@ impl LeadershipTransfer {
             return false;
         }
         let Some(Drain { to, .. }) = self.drain.take() else { return false };
-        raft.vote(now, election::Input::HandOver { to });
+        raft.vote(now, election::Input::TransferLeadership { to });
         true
     }
 
@@ -232,7 +232,7 @@ impl LeadershipTransfer {
         if to.as_ref() == Some(raft.me()) {
             let leader = raft.me().clone();
             let term = raft.voter().term();
-            return Some(Answer::HandedOver { leader, term });
+            return Some(Answer::TransferCompleted { leader, term });
         }
         let current = self.target(raft).cloned();
         if let Some(target) = &current

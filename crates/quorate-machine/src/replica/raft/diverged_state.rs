@@ -46,7 +46,7 @@ impl RaftReplica {
         }
         match self.disk_loss_risk() {
             None => {
-                self.replace_disk(Record::Anew, out);
+                self.replace_disk(Record::Reset, out);
                 self.disk_trust.abandon();
                 out.push(Effect::Event(NodeEvent::Diverged { at, leaves: true }));
             }

@@ -524,7 +524,7 @@ impl RaftReplica {
         for output in outputs.drain() {
             match output {
                 RollbackCheckOutput::Send { to, message } => {
-                    let message = PeerMessage::Muster(message);
+                    let message = PeerMessage::RollbackCheck(message);
                     out.push(Effect::Send { to, lane: Lane::Urgent, message });
                 }
                 RollbackCheckOutput::Over => self.doubt_disk(self.disk_trust.is_abandoned()),
@@ -533,14 +533,16 @@ impl RaftReplica {
                 RollbackCheckOutput::Ready(peer) => {
                     self.replicate(now, replication::Input::PeerConnected(peer));
                 }
-                RollbackCheckOutput::SetBack { leaves: true, .. } if self.is_unnamed() => {
+                RollbackCheckOutput::RestoredFromOldCopy { leaves: true, .. }
+                    if self.is_unnamed() =>
+                {
                     self.strand();
                 }
-                RollbackCheckOutput::SetBack { witness, leaves } => {
+                RollbackCheckOutput::RestoredFromOldCopy { witness, leaves } => {
                     if leaves {
                         self.replace_disk(Record::Identity, out);
                     }
-                    out.push(Effect::Event(NodeEvent::SetBack { witness, leaves }));
+                    out.push(Effect::Event(NodeEvent::RestoredFromOldCopy { witness, leaves }));
                 }
             }
         }

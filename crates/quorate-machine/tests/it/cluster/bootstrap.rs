@@ -101,7 +101,7 @@ fn joined_clusters(node: &TestNode) -> Vec<ClusterId> {
 fn a_bootstrap_interrupted_by_a_crash_is_completed() {
     let recovered = Recovered {
         identity: identity(ClusterId(7)),
-        pledge: accepted(1, ClusterId(7)),
+        promise: accepted(1, ClusterId(7)),
         ..Recovered::default()
     };
     let mut node = TestNode::without_cluster(3, &[A, B], &recovered);
@@ -180,7 +180,7 @@ fn gossip_names_a_cluster_when_its_record_is_durable() {
 /// own.
 #[test]
 fn a_node_takes_its_cluster_from_the_members_in_its_log() {
-    let recovered = Recovered { pledge: accepted(1, ClusterId(1)), ..Recovered::default() };
+    let recovered = Recovered { promise: accepted(1, ClusterId(1)), ..Recovered::default() };
     let mut node = TestNode::without_cluster(3, &[A, B], &recovered);
     let mut stale = GossipPeer::new("_", "10.0.0.9:7946", ClusterId(9));
     stale.exchange(&mut node);
@@ -233,9 +233,10 @@ fn a_node_with_a_log_joins_no_other_bootstrap() {
         }
         let ballot = BootstrapBallot { round: 7, priority: 100, proposer: Some(id("z")) };
         node.receive("z", PeerMessage::Bootstrap(BootstrapMessage::Prepare { ballot }));
-        let pledges =
-            |effect: &Effect| matches!(effect, Effect::Persist { record: Record::Pledge(_), .. });
-        assert_eq!(node.effects.iter().any(pledges), !has_log);
+        let promises = |effect: &Effect| {
+            matches!(effect, Effect::Persist { record: Record::BootstrapPromise(_), .. })
+        };
+        assert_eq!(node.effects.iter().any(promises), !has_log);
     }
 }
 

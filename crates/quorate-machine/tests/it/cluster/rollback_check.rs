@@ -70,7 +70,7 @@ impl TestNode {
         let tip = LogId::ZERO;
         let configuration = Configuration::default();
         let message = RollbackCheckMessage::Tell { boot, promised, tip, configuration };
-        self.receive(from, PeerMessage::Muster(message));
+        self.receive(from, PeerMessage::RollbackCheck(message));
     }
 }
 

@@ -48,7 +48,7 @@ impl TestNode {
     fn is_told_to_campaign(&self) -> bool {
         self.effects.iter().any(|effect| {
             matches!(effect, Effect::Send { to, message: PeerMessage::Election(told), .. }
-                if *to == id("b") && matches!(told, Vote::StandNow { .. }))
+                if *to == id("b") && matches!(told, Vote::TimeoutNow { .. }))
         })
     }
 }
@@ -130,10 +130,10 @@ fn takes_over(node: &mut TestNode) {
 #[test]
 fn the_only_vote_moves_with_the_leadership() {
     let mut node = voter_and_replica();
-    node.ask(1, LATE, Request::HandOver { to: Some(id("b")) });
+    node.ask(1, LATE, Request::TransferLeadership { to: Some(id("b")) });
     takes_over(&mut node);
     let term = node.node.voter().term();
-    assert_eq!(node.answers(1), [&Answer::HandedOver { leader: id("b"), term }]);
+    assert_eq!(node.answers(1), [&Answer::TransferCompleted { leader: id("b"), term }]);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn a_stopping_lone_voter_waits_until_the_replica_leads() {
 fn a_vote_moves_to_no_silent_replica_and_a_stopping_node_waits_for_it() {
     let mut node = voter_and_replica();
     node.run_until(node.now + Duration::from_millis(500), true);
-    node.ask(1, LATE, Request::HandOver { to: None });
+    node.ask(1, LATE, Request::TransferLeadership { to: None });
     assert_eq!(node.answers(1), [&Answer::Failed(Failure::NoTransferTarget)]);
     node.handle(NodeInput::Stop);
     assert!(node.node.is_transferring_leadership());
@@ -203,11 +203,11 @@ fn asks_to_lose_its_vote(node: &mut TestNode, term: Term) {
         time: ClusterTime::ZERO,
         payload: Payload::Configuration(configuration),
     };
-    for (index, configuration) in [(2, joint.clone()), (3, joint.without_outgoing())] {
+    for configuration in [joint.clone(), joint.without_outgoing()] {
         assert!(node.node.is_transferring_leadership());
         let prev = node.node.log().tip();
-        let entries = vec![entry(index, configuration)];
-        let commit = LogIndex(index - 1);
+        let entries = vec![entry(prev.index.0 + 1, configuration)];
+        let commit = prev.index;
         let append = Log::Append { term, prev, commit, attempt: 1, entries };
         node.receive("b", PeerMessage::Replication(append));
         node.sync();

@@ -31,7 +31,10 @@ pub(crate) fn replay(journal: &[Record]) -> Recovered {
                 assert!(ballot.term >= recovered.ballot.term, "E5: the term on disk fell");
                 recovered.ballot = ballot.clone();
             }
-            Record::Identity(_) | Record::Pledge(_) | Record::Settled(_) | Record::Anew(_) => {}
+            Record::Identity(_)
+            | Record::BootstrapPromise(_)
+            | Record::Settled(_)
+            | Record::Reset(_) => {}
         }
     }
     recovered

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use quorate_core::internal::is_detached;
 use quorate_core::{
-    Ballot, ClusterId, DiskId, Entry, Instant, LogIndex, LogView as _, Machine as _, NodeId,
-    Outbox, Record, Rng, Term, Token, inject_divergence,
+    Ballot, ClusterId, DiskId, Instant, LogIndex, LogView as _, Machine as _, NodeId, Outbox,
+    Record, Rng, Term, Token, inject_divergence,
 };
 use quorate_kv::{Answer, Query, ReadLevel, Request};
 use quorate_machine::internal::{DiskTask, read_view};
@@ -162,7 +162,7 @@ impl NodeProgram {
                     self.background.start(self.now, Job::Encode(image.into()));
                 }
                 NodeEffect::Decode(work) => {
-                    self.background.start(self.now, Job::Decode(work.into()))
+                    self.background.start(self.now, Job::Decode(work.into()));
                 }
                 NodeEffect::Disk(task) => {
                     self.queue.push(DiskWork::Task(task));
@@ -203,7 +203,7 @@ impl NodeProgram {
                     }
                     NodeEvent::Founded { cluster }
                     | NodeEvent::TwoClusters { theirs: cluster, .. } => self.bootstrapped(cluster),
-                    NodeEvent::HandingOver { to, why } => {
+                    NodeEvent::TransferStarted { to, why } => {
                         self.actions.push(NodeAction::TransferringLeadership { to, why });
                     }
                     NodeEvent::Member(event) => self.actions.push(NodeAction::Member(event)),
@@ -476,11 +476,11 @@ impl NodeProgram {
         use quorate_election::Message as Vote;
         use quorate_replication::Message as Log;
         let breach = self.disk_promises.breach(to, self.settings.disk_ids.of(to), message);
-        if breach.is_some() || matches!(message, PeerMessage::Muster(_)) {
+        if breach.is_some() || matches!(message, PeerMessage::RollbackCheck(_)) {
             self.actions.push(NodeAction::RollbackMessage(breach));
         }
         match message {
-            PeerMessage::Election(Vote::StandNow { term, tip }) => {
+            PeerMessage::Election(Vote::TimeoutNow { term, tip }) => {
                 self.actions.push(NodeAction::SentTimeoutNow { term: *term, to, tip: *tip });
             }
             PeerMessage::Election(Vote::Vote { term, .. } | Vote::VoteAtOnce { term, .. }) => {
@@ -526,8 +526,8 @@ impl NodeProgram {
             }
             Record::Commit(index) => self.unsynced.push(NodeAction::Commit(index)),
             Record::Identity(identity) => self.needs_new_disk_id |= identity.disk != self.disk,
-            Record::Anew(_) => self.needs_new_disk_id = true,
-            Record::Pledge(_) => {}
+            Record::Reset(_) => self.needs_new_disk_id = true,
+            Record::BootstrapPromise(_) => {}
             Record::Rejected(tail) => self.unsynced.push(NodeAction::RolledBack(tail)),
             Record::Settled(at) => {
                 self.unsynced.push(NodeAction::ForgotRolledBack(at));

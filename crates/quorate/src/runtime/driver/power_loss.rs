@@ -37,7 +37,7 @@ impl PowerMark {
         let Some(data) = data else {
             return match durability {
                 Durability::Fsync => Ok((None, false)),
-                Durability::Memory => Err(StartError::MemoryWithoutFolder),
+                Durability::Memory => Err(StartError::MemoryWithoutDataDir),
             };
         };
         let directory = data.join(SUBDIRECTORY);
@@ -184,7 +184,7 @@ mod tests {
         std::fs::write(data.path().join(SUBDIRECTORY).join(FILE), b"noise").unwrap();
         assert!(open(Durability::Memory), "the mark is unreadable");
         let nowhere = PowerMark::open(None, Durability::Memory);
-        assert!(matches!(nowhere, Err(StartError::MemoryWithoutFolder)));
+        assert!(matches!(nowhere, Err(StartError::MemoryWithoutDataDir)));
         assert!(PowerMark::open(None, Durability::Fsync).unwrap().0.is_none());
     }
 

@@ -33,7 +33,7 @@ pub enum StartError {
     NoDataDir,
     /// `replication.durability = memory` does not work with a custom disk.
     #[error("`replication.durability = memory` needs the journal in `node.data_dir`")]
-    MemoryWithoutFolder,
+    MemoryWithoutDataDir,
     /// The machine lost power, and with it the last entries that this node acknowledged. The node
     /// must not vote, and cannot rejoin by itself. Nothing was changed.
     #[error("the machine lost power while `replication.durability` was `memory`, and {why}")]
@@ -55,7 +55,7 @@ pub enum StartError {
     Tls(#[from] TlsError),
     /// The data directory cannot be used, or another process uses it.
     #[error(transparent)]
-    Folder(#[from] DataDirError),
+    DataDir(#[from] DataDirError),
     /// The journal cannot be read.
     #[error("the journal cannot be opened")]
     Journal(#[from] OpenError),

@@ -164,9 +164,9 @@ impl Cluster {
         to: Option<NodeId>,
         wait: Duration,
     ) -> Result<Transferred, TransferError> {
-        let answer = self.node.inner.calls.request(Request::HandOver { to }, wait).await;
+        let answer = self.node.inner.calls.request(Request::TransferLeadership { to }, wait).await;
         let transferred = answer.result(|answer| match answer {
-            Answer::HandedOver { leader, term } => Some(Transferred { leader, term }),
+            Answer::TransferCompleted { leader, term } => Some(Transferred { leader, term }),
             _ => None,
         })?;
         Ok(transferred)

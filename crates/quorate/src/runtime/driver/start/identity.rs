@@ -37,8 +37,8 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
 /// Whether the node is ephemeral and has no data. It may still have a cluster's ID, if it crashed while it created or
 /// joined that cluster. With that ID it would keep `init` from running, although it has nothing to recover.
 const fn is_empty_pod(config: &Config, recovered: &Recovered) -> bool {
-    let Recovered { snapshot, entries, pledge, .. } = recovered;
-    let is_empty = snapshot.is_none() && entries.is_empty() && pledge.accepted.is_none();
+    let Recovered { snapshot, entries, promise, .. } = recovered;
+    let is_empty = snapshot.is_none() && entries.is_empty() && promise.accepted.is_none();
     config.cluster.ephemeral && is_empty
 }
 
