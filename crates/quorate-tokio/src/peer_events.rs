@@ -2,7 +2,7 @@
 
 use std::marker::PhantomData;
 
-use quorate_core::{ClusterId, DiskId, NodeId};
+use quorate_core::{DiskId, NodeId};
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 use quorate_core::{ClusterId, NodeId};
 use quorate_dist_state::internal::waits_max;
 use quorate_dist_state::running::QueuePlace;
-use quorate_dist_state::{Answer, ClientCall, ClientRequest, Failure, LockOp, NodeMessage, Op};
+use quorate_dist_state::{Answer, ClientCall, ClientRequest, Failure, NodeMessage};
 use quorate_tls::Stream;
 use quorate_wire::{
     ClientGreeting, ClientHello, ClientWelcome, FrameDecoder, FrameHeader, FrameKind, Limit,

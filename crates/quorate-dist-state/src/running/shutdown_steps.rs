@@ -36,7 +36,7 @@ struct Steps {
 
 /// Counts a job, a failover agent, a lock, a registration or a runner until all its clones are dropped.
 #[derive(Debug, Clone)]
-pub(super) struct InUse {
+pub struct InUse {
     _counted: watch::Receiver<()>,
 }
 
@@ -129,7 +129,7 @@ impl ShutdownSteps {
 
     /// Makes [`close`](Self::close) wait until the result is dropped.
     #[must_use]
-    pub(super) fn delay_close(&self) -> InUse {
+    pub fn delay_close(&self) -> InUse {
         InUse { _counted: self.0.unreleased.subscribe() }
     }
 

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::failure::{Failure, UnknownOutcome};
 use super::item::{Item, Revision};
 use super::key_change::{Seen, Watched};
-use super::lock_error::LockError;
 use super::reply::Reply;
 use super::write_result::Ran;
 

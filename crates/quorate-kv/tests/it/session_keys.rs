@@ -1,13 +1,12 @@
 //! Keys that end with their session, and the other rules of format 4 for keys and transactions.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_core::ClusterTime;
 use quorate_kv::{
-    Command, Condition, Expected, FencingToken, LimitKind, Limits, LockOp, Op, Rejection, Reply,
+    Command, Condition, Expected, FencingToken, LimitKind, LockOp, Op, Rejection, Reply,
     Revision, SESSION_KEYS_MAX, SessionId, StateMachineOp, Store, TXN_MAX,
 };
 

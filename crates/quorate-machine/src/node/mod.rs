@@ -6,7 +6,6 @@ mod shutdown;
 pub(crate) mod startup;
 pub(crate) mod view;
 
-use std::time::Duration;
 
 use quorate_core::{DiskId, Instant, Machine, NodeId, Outbox, Token, mutant};
 use quorate_election::{self as election, RollbackCheckInput};
@@ -15,7 +14,6 @@ use quorate_membership::{self as membership, HealthDigest};
 use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
-use crate::applier::background_work::{Done, WorkResult};
 use crate::cluster::autopilot::Autopilot;
 use crate::cluster::bootstrapping::Bootstrapping;
 use crate::cluster::leadership_transfer::LeadershipTransfer;
@@ -306,7 +304,6 @@ impl NodeMachine {
         }
         let (requests, mut ctx) = self.requests(now, out);
         requests.report_other_state_machines(&mut ctx);
-        requests.gossip_changed(&mut ctx);
         let discovery = self.peers.discovery(&self.raft);
         if self.raft.cluster().is_none()
             && let Some(cluster) = self.peers.cluster_of_the_log(self.raft.me())

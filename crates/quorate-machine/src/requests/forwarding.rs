@@ -328,13 +328,6 @@ impl Requests {
         }
     }
 
-    /// Writes with a TTL stay queued until gossip shows the leader's release.
-    pub(crate) fn gossip_changed(&mut self, ctx: &mut RequestContext<'_>) {
-        if self.forwards.queued.iter().any(Waiting::has_ttl) {
-            self.forward_queued(ctx);
-        }
-    }
-
     /// The stream to `peer` broke. The requests forwarded to it may or may not have taken effect.
     pub(crate) fn peer_lost(&mut self, peer: &NodeId, ctx: &mut RequestContext<'_>) {
         self.levels.drop_waits_of(peer, &mut self.pending);

@@ -257,6 +257,7 @@ fn render_input(input: &Input) -> String {
             format!("<- {} {}{}", place(*from), render_body(body), render_updates(updates))
         }
         Input::Resolved { name, addresses } => format!("{name} is at {addresses:?}"),
+        Input::Contacts(addresses) => format!("contacts {addresses:?}"),
         Input::SetTags(tags) => format!("tags {} {}", tags.zone, tags.priority),
         Input::Known { id, address } => format!("known: {id} at {address}"),
         Input::Leave => "leave".to_owned(),

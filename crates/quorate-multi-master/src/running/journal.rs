@@ -222,8 +222,20 @@ impl Recorder {
 
     /// Writes everything and unlocks the data directory. Blocks on the disk.
     pub(super) fn stop(self) {
-        self.storage.stop();
+        drop(self.storage.stop());
     }
+}
+
+/// Writes all of `snapshot` now, instead of in pieces between later changes.
+fn complete_snapshot(
+    journal: &mut Journal,
+    snapshot: Snapshot,
+) -> Result<(), Box<dyn std::error::Error>> {
+    journal.write(&Record::Snapshot(snapshot))?;
+    while journal.has_background_work() {
+        journal.do_background_work()?;
+    }
+    Ok(journal.mark_durable()?)
 }
 
 /// `None` if the data is too large, which the log reports.
