@@ -13,4 +13,4 @@ pub use crate::derived::keyring::keyring_of_config;
 pub use crate::missing_options::{PluggedIn, ProgramDefaults, accept_cluster_name, check_new_node};
 pub use crate::secret::remove_secrets;
 pub use crate::sources::file::FILE_BYTES_MAX;
-pub use crate::sources::lenient_parsing::parse_duration;
+pub use crate::sources::lenient_parsing::{parse_duration, parse_size};

@@ -310,6 +310,20 @@ mod tests {
     }
 
     #[test]
+    fn every_source_refuses_the_ambiguous_unit_of_a_duration() {
+        let variable = [("FAILOVER_RECOVERY_WAIT_TIME".to_owned(), "10M".to_owned())];
+        for config in [
+            Config::builder().file("cluster.replace_after = '10M'"),
+            Config::builder().flag("cluster.replace_after", "10 M"),
+            Config::builder().environment(variable),
+            Config::builder().file("[health.checks.db]\nexec = 'true'\nevery = '10M'"),
+        ] {
+            let error = config.build().unwrap_err().to_string();
+            assert!(error.contains("`m` for minutes"), "{error}");
+        }
+    }
+
+    #[test]
     fn errors_name_existing_options() {
         for (text, part) in [
             ("[election]\ntimeout_min = '1ms'\n", "raise election.timeout_min to 150ms"),

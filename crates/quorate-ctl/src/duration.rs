@@ -7,11 +7,7 @@ use quorate::internal::parse_duration;
 
 /// Parses a duration as the options of a node do, such as `10m` or `500ms`. A plain number means seconds.
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    // Other tools read this unit as months, and scripts may rely on either meaning.
-    if text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "M") {
-        return Err("`M` is ambiguous: write `m` for minutes, or `d` for days".to_owned());
-    }
-    parse_duration(text)
+    parse_duration(text).map_err(|wanted| format!("write {wanted}"))
 }
 
 /// A parser for the durations in a range of seconds.

@@ -6,7 +6,7 @@ use quorate_health::{Check, Recovery};
 use serde::Deserialize;
 use toml::Value;
 
-use crate::sources::lenient_parsing::{parse_duration, plain_error, size};
+use crate::sources::lenient_parsing::{parse_duration, parse_size, plain_error};
 use crate::sources::values::text_of;
 
 /// `docs/guides/health.md` describes the keys. Durations and sizes are written as in any other option.
@@ -101,14 +101,16 @@ impl CheckTable {
             Some(percent) => {
                 disk.free_percent(percent.trim().parse().ok().filter(|it| *it <= 100)?)
             }
-            None => disk.free_at_least(size(&free)?.try_into().ok()?),
+            None => disk.free_at_least(parse_size(&free)?),
         })
     }
 }
 
 fn positive_duration(key: &str, value: &Value) -> Result<Duration, String> {
-    let time = parse_duration(&text_of(value)).ok().filter(|time| !time.is_zero());
-    time.ok_or_else(|| format!(r#"`{key}` is {value}: write a duration such as "500ms" or "5s""#))
+    match parse_duration(&text_of(value)) {
+        Ok(Duration::ZERO) => Err(format!("`{key}` is {value}: write a duration above zero")),
+        time => time.map_err(|wanted| format!("`{key}` is {value}: write {wanted}")),
+    }
 }
 
 const EXAMPLE: &str = r#"{ url = "http://127.0.0.1:3000/health", critical = true }"#;

@@ -3,6 +3,7 @@
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use humantime_serde::re::humantime;
 use quorate_core::bare;
 
@@ -51,22 +52,11 @@ pub(crate) fn whole(text: &str) -> Option<i64> {
     text.strip_suffix(".0").unwrap_or(text).parse().ok()
 }
 
-/// A number of bytes: `2GiB`, `1.5 GB`, or `512Mi` as in Kubernetes. Units without an `i` are powers of ten.
-pub(crate) fn size(text: &str) -> Option<i64> {
-    let text = text.to_ascii_lowercase();
-    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit: u32 = match text[number.len()..].trim_end_matches('b') {
-        "" => return whole(number.trim()),
-        "k" => 1_000,
-        "m" => 1_000_000,
-        "g" => 1_000_000_000,
-        "ki" => 1 << 10,
-        "mi" => 1 << 20,
-        "gi" => 1 << 30,
-        _ => return None,
-    };
-    let bytes = number.trim().parse::<f64>().ok()? * f64::from(unit);
-    Some(bytes.round() as i64)
+/// Parses a number of bytes: `2GiB`, `1.5 GB`, or `512Mi` as in Kubernetes. Units without an `i` are powers of ten.
+#[must_use]
+pub fn parse_size(text: &str) -> Option<u64> {
+    // A size that overflows is read as the largest one.
+    text.parse::<ByteSize>().ok().map(|size| size.as_u64()).filter(|bytes| *bytes < u64::MAX)
 }
 
 /// An error of the TOML reader without the names of Rust's types.
@@ -78,30 +68,26 @@ pub(crate) fn plain_error(text: &str) -> String {
         ("expected u8", "expected a whole number from 0 to 255"),
         ("expected u32", "expected a whole number from 0"),
         ("expected u64", "expected a whole number from 0"),
-        ("expected a duration", "expected a duration such as `500ms`, `5s` or `1m`"),
     ]
     .into_iter()
     .fold(text, |text, (from, to)| text.replace(from, to))
 }
 
-/// A duration with its unit: `5` and `5 s` become `5s`, and `0.5` becomes `500ms`. Numbers without a unit
-/// are seconds.
-pub(crate) fn duration(text: &str) -> String {
-    let text = text.trim().to_ascii_lowercase();
-    match text.parse::<f64>() {
-        Ok(seconds) if seconds.fract() == 0.0 && seconds >= 0.0 => format!("{seconds}s"),
-        Ok(seconds) if seconds > 0.0 => format!("{}ms", (seconds * 1_000.0).round()),
-        _ => text.replace(' ', ""),
-    }
-}
-
-/// Parses a duration in any spelling that an option accepts.
+/// Parses a duration, such as `500ms` or `1 min 30 s`. A number without a unit means seconds.
 ///
 /// # Errors
 ///
-/// What is wrong with the text.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(&duration(text)).map_err(|error| error.to_string())
+/// What the text should be instead.
+pub fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    const WANTED: &str = "a duration such as `500ms`, `5s` or `1m`";
+    // Some tools read this unit as minutes, and others as months.
+    if text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "M") {
+        return Err("a unit other than `M`, which is ambiguous: `m` for minutes, or `d` for days");
+    }
+    match text.trim().parse() {
+        Ok(seconds) => Duration::try_from_secs_f64(seconds).map_err(|_| WANTED),
+        Err(_) => humantime::parse_duration(&text.to_ascii_lowercase()).map_err(|_| WANTED),
+    }
 }
 
 /// The address of a node with the default port, if it has none.
@@ -168,15 +154,19 @@ mod tests {
             assert_eq!(element(text), found);
         }
         assert!(is_endpoint("[::1]:9") && is_endpoint("_quorate._tcp.example"));
-        for (text, found) in [
-            ("5", "5s"),
-            ("5 s", "5s"),
-            ("0.5", "500ms"),
-            ("2 Min", "2min"),
-            ("1m 30s", "1m30s"),
-            ("-1", "-1"),
-        ] {
-            assert_eq!(duration(text), found);
+        for (text, millis) in
+            [("5", 5_000), (" 5 s", 5_000), ("0.3", 300), ("2 Min", 120_000), ("1m 30s", 90_000)]
+        {
+            assert_eq!(parse_duration(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+        for wrong in ["", "-1", "inf", "soon", "10M", "1h 30 M"] {
+            assert!(parse_duration(wrong).is_err(), "{wrong}");
+        }
+        for (text, bytes) in [("7", 7), ("64KiB", 64 << 10), ("1MB", 1_000_000)] {
+            assert_eq!(parse_size(text), Some(bytes));
+        }
+        for wrong in ["", "KiB", "-1", "1e9GiB", "99999999999GiB"] {
+            assert_eq!(parse_size(wrong), None, "{wrong}");
         }
         for (text, found) in [
             ("10.0.0.1", "10.0.0.1:7946"),

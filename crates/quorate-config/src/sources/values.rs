@@ -1,9 +1,12 @@
 //! Converts the text of a setting to a value of its option's type.
 
+use humantime_serde::re::humantime::format_duration;
 use quorate_core::bare;
 use toml::Value;
 
-use super::lenient_parsing::{duration, element, is_endpoint, size, truth, whole, with_port};
+use super::lenient_parsing::{
+    element, is_endpoint, parse_duration, parse_size, truth, whole, with_port,
+};
 use crate::error::ConfigError;
 use crate::option_table::{Key, Shape};
 use crate::secret::SHOWN;
@@ -24,10 +27,14 @@ pub(super) fn value_of(key: &Key, text: &str) -> Result<Value, ConfigError> {
         wanted: wanted.to_owned(),
     };
     Ok(match key.shape {
-        Shape::Text | Shape::Choice | Shape::Time | Shape::Secret => Value::String(text.to_owned()),
+        Shape::Text | Shape::Choice | Shape::Secret => Value::String(text.to_owned()),
+        Shape::Time => format_duration(parse_duration(text).map_err(wrong)?).to_string().into(),
         Shape::Bool => Value::Boolean(truth(text).ok_or_else(|| wrong("true or false"))?),
         Shape::Number => Value::Integer(whole(text).ok_or_else(|| wrong("a whole number"))?),
-        Shape::Size => Value::Integer(size(text).ok_or_else(|| wrong("a size, such as 2GiB"))?),
+        Shape::Size => {
+            let bytes = parse_size(text).and_then(|bytes| bytes.try_into().ok());
+            Value::Integer(bytes.ok_or_else(|| wrong("a size, such as 2GiB"))?)
+        }
         // Only an explicit list may be empty.
         Shape::List | Shape::Secrets if is_empty_list(text) => Value::Array(Vec::new()),
         Shape::List | Shape::Secrets => {
@@ -80,9 +87,7 @@ pub(super) fn normalised(key: &Key, value: Value) -> Result<Value, ConfigError> 
                 "{key}: write each one as a table with its name in the heading, such as [{key}.web]"
             )));
         }
-        (Shape::Time, Value::String(text)) => Value::String(duration(&text)),
-        (Shape::Time, Value::Integer(seconds)) => Value::String(duration(&seconds.to_string())),
-        (Shape::Time, Value::Float(seconds)) => Value::String(duration(&seconds.to_string())),
+        (Shape::Time, value) => value_of(key, &text_of(&value))?,
         (Shape::Choice, Value::String(text)) => {
             Value::String(bare(&text).to_ascii_lowercase().replace(['-', ' '], "_"))
         }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_core::ClusterTime;
 use quorate_kv::{
-    Command, Condition, Expected, FencingToken, LimitKind, LockOp, Op, Rejection, Reply,
-    Revision, SESSION_KEYS_MAX, SessionId, StateMachineOp, Store, TXN_MAX,
+    Command, Condition, Expected, FencingToken, LimitKind, LockOp, Op, Rejection, Reply, Revision,
+    SESSION_KEYS_MAX, SessionId, StateMachineOp, Store, TXN_MAX,
 };
 
 use crate::locks::Locks;

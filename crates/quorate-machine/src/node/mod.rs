@@ -6,7 +6,6 @@ mod shutdown;
 pub(crate) mod startup;
 pub(crate) mod view;
 
-
 use quorate_core::{DiskId, Instant, Machine, NodeId, Outbox, Token, mutant};
 use quorate_election::{self as election, RollbackCheckInput};
 use quorate_kv::{Answer, Failure, UnknownOutcome};

@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use quorate::errors::NotReady;
+use quorate::internal::parse_size;
 use quorate::status::MemberKind;
 use serde::Deserialize;
 
@@ -99,9 +100,12 @@ struct ReadOnlyQuery {
 /// `/read-only?max_lag=64KiB`: the node has data, and the leader reports no larger lag.
 pub(crate) async fn read_only(State(app): State<App>, uri: Uri) -> Result<Probe, Problem> {
     let ReadOnlyQuery { max_lag } = query(&app, &uri)?;
-    let max_lag = max_lag.as_deref().map(parse_size).transpose();
+    let not_a_size = |text: &str| {
+        let detail = format!("max_lag: `{text}` is not a size: write 65536, 64KiB or 1MiB");
+        Problem::bad_request(&app, detail)
+    };
     let max_lag =
-        max_lag.map_err(|error| Problem::bad_request(&app, format!("max_lag: {error}")))?;
+        max_lag.map(|text| parse_size(&text).ok_or_else(|| not_a_size(&text))).transpose()?;
     let status = app.node.status();
     let me = &status.node;
     if app.node.readiness() == Err(NotReady::Stopping) {
@@ -119,15 +123,6 @@ pub(crate) async fn read_only(State(app): State<App>, uri: Uri) -> Result<Probe,
     Ok(if lag.is_some_and(|lag| lag <= max_lag) { pass("readable") } else { fail("behind") })
 }
 
-/// Parses a size such as `65536`, `64KiB`, `1MiB` or `1GiB`.
-fn parse_size(text: &str) -> Result<u64, String> {
-    let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("", 0)];
-    let number = units.iter().find_map(|(unit, shift)| Some((text.strip_suffix(unit)?, shift)));
-    let size =
-        number.and_then(|(number, shift)| number.parse::<u64>().ok()?.checked_mul(1 << shift));
-    size.ok_or_else(|| format!("`{text}` is not a size: write 65536, 64KiB or 1MiB"))
-}
-
 /// How long `/read-only` waits for the leader. Orchestrators wait one second for the response.
 const LAG_WAIT: Duration = Duration::from_millis(500);
 
@@ -137,17 +132,4 @@ const fn pass(text: &'static str) -> Probe {
 
 const fn fail(reason: &'static str) -> Probe {
     (StatusCode::SERVICE_UNAVAILABLE, Cow::Borrowed(reason))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::parse_size;
-
-    #[test]
-    fn an_invalid_size_is_refused_by_name() {
-        assert_eq!(["7", "64KiB", "2MiB"].map(parse_size), [Ok(7), Ok(64 << 10), Ok(2 << 20)]);
-        for wrong in ["", "KiB", "-1", "64kb", "1e9GiB", "99999999999GiB"] {
-            assert!(parse_size(wrong).unwrap_err().contains(wrong));
-        }
-    }
 }
