@@ -12,5 +12,6 @@ pub use crate::derived::health_checks::{configured_checks, with_check_defaults};
 pub use crate::derived::keyring::keyring_of_config;
 pub use crate::missing_options::{PluggedIn, ProgramDefaults, accept_cluster_name, check_new_node};
 pub use crate::secret::remove_secrets;
+pub use crate::sources::environment::{VariableValue, read_variable};
 pub use crate::sources::file::FILE_BYTES_MAX;
 pub use crate::sources::lenient_parsing::{parse_duration, parse_size};

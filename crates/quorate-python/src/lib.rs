@@ -55,7 +55,7 @@ mod _native {
     #[pymodule_export]
     use super::node::Node;
     #[pymodule_export]
-    use super::node::config::{Config, check_environment, variables};
+    use super::node::config::{Config, check_environment, read_variable, variables};
     #[pymodule_export]
     use super::node::merged::Merged;
     #[pymodule_export]

@@ -2,8 +2,8 @@
 #![doc(hidden)]
 
 pub use quorate_config::internal::{
-    FILE_BYTES_MAX, ProgramDefaults, accept_cluster_name, api_options, parse_duration, parse_size,
-    remove_secrets, with_program_defaults,
+    FILE_BYTES_MAX, ProgramDefaults, VariableValue, accept_cluster_name, api_options,
+    parse_duration, parse_size, read_variable, remove_secrets, with_program_defaults,
 };
 pub use quorate_failover::internal::{prolong_handover, record_failed_stop, role_holder};
 #[cfg(feature = "health")]

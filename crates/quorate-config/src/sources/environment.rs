@@ -1,14 +1,17 @@
 //! Reads the settings of environment variables.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_core::bare;
+use toml::Value;
 
 use super::empty_secrets::gives_secret;
 use super::layers::{Layers, Origin};
-use super::lenient_parsing::truth;
+use super::lenient_parsing::{parse_duration, truth};
+use super::values::{normalised, text_of, value_of};
 use crate::error::ConfigError;
-use crate::option_table::{KEYS, Key, SPECIAL, find};
+use crate::option_table::{KEYS, Key, SPECIAL, Shape, find};
 use crate::suggestions::{nearest_long_variable, nearest_variable, option_of};
 
 impl Layers {
@@ -73,17 +76,11 @@ impl Layers {
             }
         }
         if let Some(mode) = variables.get("FAILOVER_MODE").filter(|mode| !bare(mode).is_empty()) {
-            let is_automatic = match bare(mode).to_ascii_lowercase().as_str() {
-                "automatic" | "auto" => "true",
-                "manual" => "false",
-                _ => {
-                    let wanted = "automatic or manual".to_owned();
-                    let key = "FAILOVER_MODE".to_owned();
-                    let value = mode.clone();
-                    return Err(ConfigError::WrongValue { key, value, wanted });
-                }
-            };
-            self.set_text("failover.auto_failover_enabled", is_automatic, origin)?;
+            self.set_text(
+                "failover.auto_failover_enabled",
+                &is_automatic(mode)?.to_string(),
+                origin,
+            )?;
         }
         Ok(())
     }
@@ -130,6 +127,58 @@ impl Layers {
             return Ok(());
         }
         self.set_text(name, text, origin)
+    }
+}
+
+/// The value of a variable, as the node reads it.
+#[derive(Debug)]
+pub enum VariableValue {
+    /// A switch.
+    Bool(bool),
+    /// A count or a port.
+    Number(i64),
+    /// A time.
+    Duration(Duration),
+    /// A name, a path or a choice.
+    Text(String),
+    /// The seeds.
+    List(Vec<String>),
+}
+
+/// Reads one variable. `None` if it is empty or not a setting. The text of a variable with a long name stays as it is.
+pub fn read_variable(variable: &str, text: &str) -> Result<Option<VariableValue>, ConfigError> {
+    if !is_variable(variable) || bare(text).is_empty() {
+        return Ok(None);
+    }
+    let Some(key) = KEYS.iter().find(|key| key.flat == Some(variable)) else {
+        return Ok(Some(match variable {
+            "REPLICATION_ENABLED" => VariableValue::Bool(is_on(variable, text)?),
+            "FAILOVER_MODE" if is_automatic(text)? => VariableValue::Text("automatic".to_owned()),
+            "FAILOVER_MODE" => VariableValue::Text("manual".to_owned()),
+            _ => VariableValue::Text(text.to_owned()),
+        }));
+    };
+    Ok(match normalised(key, value_of(key, text)?)? {
+        Value::Boolean(is_on) => Some(VariableValue::Bool(is_on)),
+        Value::Integer(number) => Some(VariableValue::Number(number)),
+        Value::Array(list) => Some(VariableValue::List(list.iter().map(text_of).collect())),
+        time if key.shape == Shape::Time => {
+            parse_duration(&text_of(&time)).ok().map(VariableValue::Duration)
+        }
+        other => Some(VariableValue::Text(text_of(&other))),
+    })
+}
+
+/// Reads `FAILOVER_MODE`.
+fn is_automatic(mode: &str) -> Result<bool, ConfigError> {
+    match bare(mode).to_ascii_lowercase().as_str() {
+        "automatic" | "auto" => Ok(true),
+        "manual" => Ok(false),
+        _ => Err(ConfigError::WrongValue {
+            key: "FAILOVER_MODE".to_owned(),
+            value: mode.to_owned(),
+            wanted: "automatic or manual".to_owned(),
+        }),
     }
 }
 

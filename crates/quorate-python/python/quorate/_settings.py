@@ -1,6 +1,5 @@
 """Turns Python's settings into the text that the node parses, and reads the environment."""
 
-import contextlib
 import difflib
 import functools
 import os
@@ -13,8 +12,6 @@ from ._errors import ConfigError
 
 #: The prefix of variables that spell out an option: QUORATE__SECTION__NAME.
 _LONG = "QUORATE__"
-_TRUTH = dict.fromkeys(("true", "yes", "on", "1"), True)
-_TRUTH |= dict.fromkeys(("false", "no", "off", "0"), False)
 
 
 class WithDefaults(dict[str, Any]):
@@ -78,26 +75,17 @@ def renamed(message: str, names: Mapping[str, str]) -> str:
 
 def from_environment() -> dict[str, Any]:
     """The variables that quorate knows, with typed values."""
-    known = dict(_native.variables())
     # Surrogates stand for bytes that are not UTF-8, which no setting has.
     readable = [it for it in os.environ.items() if not re.search("[\ud800-\udfff]", "".join(it))]
     _native.check_environment(readable)
-    ours = ((key, text) for key, text in readable if key in known or key.startswith(_LONG))
-    bare = ((key, _bare(text)) for key, text in ours)
-    return {key: _typed(key, text) for key, text in bare if text}
+    values = ((key, _native.read_variable(key, text)) for key, text in readable)
+    return {key: value for key, value in values if value is not None}
 
 
 def names_seeds(config: Mapping[str, object]) -> bool:
     """Whether `config` has a list of seeds, even an empty one."""
     keys = ("CLUSTER_SEED_NODES", f"{_LONG}CLUSTER__SEEDS")
     return any(config.get(key) is not None for key in keys)
-
-
-def _bare(text: str) -> str:
-    """Removes quotes only as a pair, because a command may end in a quoted argument."""
-    text = text.strip()
-    is_quoted = len(text) > 1 and text[0] == text[-1] and text[0] in "\"'"
-    return text[1:-1] if is_quoted else text
 
 
 def _text(key: str, value: object) -> str:
@@ -110,20 +98,3 @@ def _text(key: str, value: object) -> str:
     if isinstance(value, list | tuple):
         return "\n".join(_text(key, item) for item in value)
     raise TypeError(f"{key} must be text, a number, a bool or a list, not {type(value).__name__}")
-
-
-def _typed(key: str, text: str) -> object:
-    if key.startswith(_LONG):
-        return text
-    if key.endswith(("_ENABLED", "_INSECURE", "_EPHEMERAL")):
-        return _TRUTH.get(text.lower(), text)
-    if key == "CLUSTER_SEED_NODES":
-        return re.findall(r"[^\s,\"']+", text[1:-1] if text[0] + text[-1] == "[]" else text)
-    if key.endswith(("_PORT", "_THRESHOLD", "_MIN_NODES", "_INTERVAL", "_TIME")):
-        for number in (int, float):
-            with contextlib.suppress(ValueError):
-                return number(text)
-    if key.endswith(("_MODE", "_CONSISTENCY", "_ROLE", "_STRATEGY", "_PRESET")):
-        choice = text.lower().replace("-", "_")
-        return "automatic" if choice == "auto" else choice
-    return text

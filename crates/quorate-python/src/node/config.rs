@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use pyo3::IntoPyObjectExt as _;
 use pyo3::prelude::*;
 use quorate::config::ConfigError;
 use quorate::internal::{
-    ProgramDefaults, api_options, check_data_dir, claim_drain_grace, set_api_served,
-    with_program_defaults,
+    ProgramDefaults, VariableValue, api_options, check_data_dir, claim_drain_grace,
+    read_variable as read, set_api_served, with_program_defaults,
 };
 
 use crate::bridge::call::Call;
@@ -126,6 +127,19 @@ pub(crate) fn check_environment(variables: Pairs) -> Result<(), Raise> {
         ) => Err(invalid(&error)),
         // The program may still add what is missing.
         _ => Ok(()),
+    }
+}
+
+/// The value of a variable, with a duration in seconds. `None` if it is empty or not a setting.
+#[pyfunction]
+pub(crate) fn read_variable(py: Python<'_>, variable: &str, text: &str) -> PyResult<Py<PyAny>> {
+    match read(variable, text).map_err(|error| invalid(&error))? {
+        None => Ok(py.None()),
+        Some(VariableValue::Bool(is_on)) => is_on.into_py_any(py),
+        Some(VariableValue::Number(number)) => number.into_py_any(py),
+        Some(VariableValue::Duration(time)) => time.as_secs_f64().into_py_any(py),
+        Some(VariableValue::Text(text)) => text.into_py_any(py),
+        Some(VariableValue::List(list)) => list.into_py_any(py),
     }
 }
 
