@@ -56,14 +56,18 @@ impl Layers {
 
 /// The error for an invalid file. It quotes the offending line, unless the file may hold a secret.
 fn unreadable(text: &str, error: &toml::de::Error) -> ConfigError {
+    let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+    let line = before.matches('\n').count() + 1;
+    // Text that is copied from a web page has these, and they can't be seen.
+    if text.lines().nth(line - 1).is_some_and(|line| line.contains('\u{a0}')) {
+        return ConfigError::Syntax(format!("line {line} has a no-break space: type a plain one"));
+    }
     let secrets = KEYS.iter().filter(|key| key.shape.is_secret());
     let mut names = secrets.flat_map(|key| [key.name.rsplit('.').next(), key.flag]).flatten();
     let lower_case = text.to_ascii_lowercase();
     if !names.any(|name| lower_case.contains(name)) {
         return ConfigError::Syntax(format!("{error}{QUOTES}"));
     }
-    let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-    let line = before.matches('\n').count() + 1;
     ConfigError::Syntax(format!("line {line}: {}; {QUOTES}", error.message()))
 }
 
@@ -78,6 +82,14 @@ mod tests {
         let error = |bytes| Config::builder().file(&"#".repeat(bytes)).build().err();
         assert_eq!(error(1 << 20), None);
         assert!(error((1 << 20) + 1).unwrap().to_string().contains("at most 1 MiB"));
+    }
+
+    #[test]
+    fn a_no_break_space_is_named() {
+        for line in ["\u{a0}id = 'a'", "id\u{a0}= 'a'", "id =\u{a0}'a'", "id = 'a'\u{a0}"] {
+            let error = Config::builder().file(&format!("[node]\n{line}\n")).build().unwrap_err();
+            assert!(error.to_string().contains("line 2 has a no-break space"), "{error}");
+        }
     }
 
     #[test]

@@ -15,28 +15,15 @@ use super::file::{FILE_BYTES_MAX, TOO_LARGE};
 ///
 /// The file is in another encoding, or larger than 1 MiB.
 pub fn text_of_file(bytes: &[u8]) -> Result<String, &'static str> {
-    const WRONG: &str = "it is not UTF-8: save it with this encoding";
     if bytes.len() > FILE_BYTES_MAX {
         return Err(TOO_LARGE);
     }
-    let utf16 = |decode: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes[2..].as_chunks::<2>();
-        if !rest.is_empty() {
-            return Err(WRONG);
-        }
-        let units: Vec<u16> = pairs.iter().map(|pair| decode(*pair)).collect();
-        String::from_utf16(&units).map_err(|_| WRONG)
-    };
-    let text = match bytes {
-        [0xFF, 0xFE, ..] => utf16(u16::from_le_bytes),
-        [0xFE, 0xFF, ..] => utf16(u16::from_be_bytes),
-        _ => {
-            let bytes = bytes.strip_prefix(&[0xEF, 0xBB, 0xBF]).unwrap_or(bytes);
-            std::str::from_utf8(bytes).map(str::to_owned).map_err(|_| WRONG)
-        }
-    }?;
-    // Text that is copied from a web page has no-break spaces, and old editors end a line with `\r`.
-    Ok(text.replace('\u{a0}', " ").replace("\r\n", "\n").replace('\r', "\n"))
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    if is_malformed {
+        return Err("it is not UTF-8: save it with this encoding");
+    }
+    // A shell would take the `\r` in a command of several lines for a part of a word.
+    Ok(text.replace("\r\n", "\n"))
 }
 
 pub(crate) fn truth(text: &str) -> Option<bool> {
@@ -144,6 +131,7 @@ mod tests {
             assert_eq!(text_of_file(&bytes).as_deref(), Ok("[node]\nid = \"ä\"\n"));
         }
         assert!(text_of_file(b"id = \"\xE4\"").is_err(), "Latin-1 has no mark");
+        assert_eq!(text_of_file("'a\u{a0}b'".as_bytes()).as_deref(), Ok("'a\u{a0}b'"));
     }
 
     #[test]
