@@ -57,24 +57,9 @@ fn most_similar(
         letters
     };
     let swapped = |known: &str| known.len() == name.len() && letters(known) == letters(name);
-    let distance = |known: &str| if swapped(known) { 1 } else { distance(name, known) };
+    let distance = |known: &str| if swapped(known) { 1 } else { strsim::levenshtein(name, known) };
     let (edits, nearest) = known.map(|known| (distance(known), known)).min()?;
     (edits <= (part.len() / 4).max(1)).then_some(nearest)
-}
-
-/// The Levenshtein distance in bytes.
-fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.bytes().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.bytes().enumerate() {
-            let change = diagonal + usize::from(x != y);
-            diagonal = row[j + 1];
-            row[j + 1] = change.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]

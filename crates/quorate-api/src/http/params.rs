@@ -8,6 +8,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query};
 use axum::http::header::HeaderName;
 use axum::http::{HeaderMap, HeaderValue, Uri};
+use percent_encoding::percent_decode_str;
 use quorate::machine::{SessionId, Tag};
 use serde::de::DeserializeOwned;
 
@@ -46,6 +47,7 @@ pub(crate) fn path<T>(
 
 /// The query parameters.
 pub(crate) fn query<T: DeserializeOwned>(app: &dyn Responder, uri: &Uri) -> Result<T, Problem> {
+    // The query parser replaces invalid bytes with U+FFFD, so different keys would look the same.
     if uri.query().is_some_and(|query| !is_text(query)) {
         return Err(not_utf8(app, "the query is not UTF-8"));
     }
@@ -53,17 +55,8 @@ pub(crate) fn query<T: DeserializeOwned>(app: &dyn Responder, uri: &Uri) -> Resu
     query.map_err(|error| body::unreadable(app, error.body_text()))
 }
 
-/// Whether the percent-encoded bytes of `query` are UTF-8. The query parser replaces invalid bytes
-/// with U+FFFD, so different keys would look the same.
 fn is_text(query: &str) -> bool {
-    let mut bytes = Vec::with_capacity(query.len());
-    for part in query.split('%').skip(1) {
-        let code = part.get(..2).and_then(|code| u8::from_str_radix(code, 16).ok());
-        let (byte, rest) = code.map_or((b'%', part), |byte| (byte, &part[2..]));
-        bytes.push(byte);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    std::str::from_utf8(&bytes).is_ok()
+    percent_decode_str(query).decode_utf8().is_ok()
 }
 
 fn not_utf8(app: &dyn Responder, detail: impl Into<String>) -> Problem {

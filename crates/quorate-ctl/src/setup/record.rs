@@ -174,7 +174,7 @@ pub(super) struct Token(String);
 
 impl Token {
     fn random() -> Result<Self, CommandError> {
-        Ok(Self(random::<32>()?.map(|byte| format!("{byte:02x}")).concat()))
+        Ok(Self(hex::encode(random::<32>()?)))
     }
 }
 

@@ -162,14 +162,8 @@ pub enum KeyError {
 /// Decodes an even number of hexadecimal digits. 64 digits are also valid base64, but of 48 bytes,
 /// which is no valid length for a key.
 fn unhex(text: &str) -> Option<Zeroizing<Vec<u8>>> {
-    let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
-    if text.is_empty() || !text.len().is_multiple_of(2) {
-        return None;
-    }
-    let mut bytes = Zeroizing::new(Vec::with_capacity(text.len() / 2));
-    for pair in text.as_bytes().chunks(2) {
-        bytes.push(digit(pair[0])? << 4 | digit(pair[1])?);
-    }
+    let mut bytes = Zeroizing::new(vec![0; text.len() / 2]);
+    hex::decode_to_slice(text, &mut bytes).ok()?;
     Some(bytes)
 }
 

@@ -194,7 +194,7 @@ mod tests {
     fn the_format_of_sealed_packets_is_unchanged() {
         let ring = Keyring::new(&key(7));
         let sealed = ring.seal_with([9; NONCE_BYTES], b"quorate packet of shop", b"hi").unwrap();
-        let hex: String = sealed.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = hex::encode(&sealed);
         let golden = "01 0a0d202d 090909090909090909090909090909090909090909090909 \
                       7a94 37909b0ee3f6f029ed25ef3632084e9a";
         assert_eq!(hex, golden.replace(' ', ""));

@@ -1,5 +1,6 @@
 //! The parts of a URL: the addresses of `--api`, and users' text in a path or a query.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use ureq::http::uri::Authority;
 
 pub(super) const LOCAL: &str = "127.0.0.1:8080";
@@ -19,13 +20,9 @@ pub(super) fn with_ports(address: &str) -> impl Iterator<Item = String> {
 
 /// Percent-encodes `text` as one path segment.
 pub(crate) fn encode(text: &str) -> String {
-    let byte = |byte: u8| match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
-            char::from(byte).to_string()
-        }
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(byte).collect()
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 
 use std::io;
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::io::AsyncWriteExt as _;
 
 use super::{Server, ServerCheck, Stream, not_a, read_line};
@@ -16,7 +17,7 @@ pub(in crate::running) fn http(url: &str) -> ServerCheck {
     let path_at = rest.find(['/', '?']).unwrap_or(rest.len());
     let (host, path) = rest.split_at(path_at);
     let slash = if path.starts_with('/') { "" } else { "/" };
-    let path = encode(path);
+    let path = utf8_percent_encode(path, FORBIDDEN);
     let request = format!(
         "GET {slash}{path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: quorate-health\r\nAccept: */*\r\n\
          Connection: close\r\n\r\n"
@@ -26,14 +27,8 @@ pub(in crate::running) fn http(url: &str) -> ServerCheck {
     ServerCheck::new(Server::Http(request), address)
 }
 
-/// Encodes the characters that a request line cannot contain, such as a space.
-fn encode(path: &str) -> String {
-    let encode = |byte: u8| match byte {
-        b'!'..=b'~' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    path.bytes().map(encode).collect()
-}
+/// The characters that a request line cannot contain.
+const FORBIDDEN: &AsciiSet = &CONTROLS.add(b' ');
 
 pub(super) async fn check(stream: &mut Stream, request: &str) -> io::Result<Finding> {
     stream.write_all(request.as_bytes()).await?;
