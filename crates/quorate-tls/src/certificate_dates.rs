@@ -1,13 +1,9 @@
 //! Reads the validity period of a certificate.
 
-use std::time::Duration;
+use rustls::pki_types::CertificateDer;
+use x509_cert::Certificate;
+use x509_cert::der::Decode as _;
 
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, Error, RootCertStore};
-
-use crate::provider;
 use crate::validity::Validity;
 
 /// The period in which all certificates of a chain are valid. `None` if one of them cannot be read.
@@ -18,29 +14,18 @@ pub(crate) fn of_chain(chain: &[CertificateDer<'_>]) -> Option<Validity> {
     Some(Validity { from, until })
 }
 
-/// Verifies the certificate at times outside its validity period, because the errors then contain its dates.
-/// Verification checks the time first, so no CA is needed.
 fn of(certificate: &CertificateDer<'_>) -> Option<Validity> {
-    let certificate = ParsedCertificate::try_from(certificate).ok()?;
-    let algorithms = provider().signature_verification_algorithms.all;
-    let limit_at = |seconds| {
-        let roots = RootCertStore::empty();
-        let time = Duration::from_secs(seconds);
-        let time = UnixTime::since_unix_epoch(time);
-        match verify_server_cert_signed_by_trust_anchor(&certificate, &roots, &[], time, algorithms)
-        {
-            Err(Error::InvalidCertificate(
-                CertificateError::ExpiredContext { not_after: limit, .. }
-                | CertificateError::NotValidYetContext { not_before: limit, .. },
-            )) => Some(Duration::from_secs(limit.as_secs())),
-            _ => None,
-        }
-    };
-    Some(Validity { from: limit_at(0)?, until: limit_at(u64::MAX)? })
+    let dates = Certificate::from_der(certificate).ok()?.tbs_certificate.validity;
+    Some(Validity {
+        from: dates.not_before.to_unix_duration(),
+        until: dates.not_after.to_unix_duration(),
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use quorate_tests::Authority;
 
     use crate::https::ServerTls;
