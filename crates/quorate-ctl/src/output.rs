@@ -5,6 +5,8 @@ use std::sync::OnceLock;
 
 use clap::{Args, ValueEnum};
 use serde_json::Value;
+use textwrap::core::display_width;
+use textwrap::{Options, WordSplitter, fill};
 
 use crate::exit::CommandError;
 
@@ -83,21 +85,11 @@ pub(crate) fn check_printed() -> Result<(), CommandError> {
 /// Prints `text` in lines of at most 80 columns. The first line begins with `first`, the others are
 /// indented as far.
 pub(crate) fn print_wrapped(first: &str, text: &str) {
-    let mut line = first.to_owned();
-    let mut is_empty = true;
-    for word in text.split_whitespace().map(printable) {
-        if !is_empty && line.chars().count() + 1 + word.chars().count() > WIDTH {
-            print_line(&line);
-            line = " ".repeat(first.chars().count());
-            is_empty = true;
-        }
-        if !is_empty {
-            line.push(' ');
-        }
-        line.push_str(&word);
-        is_empty = false;
-    }
-    print_line(&line);
+    let text = text.split_whitespace().map(printable).collect::<Vec<_>>().join(" ");
+    let indent = " ".repeat(display_width(first));
+    let options = Options::new(WIDTH).initial_indent(first).subsequent_indent(&indent);
+    // People copy names and commands from the text, so words stay whole.
+    print_line(&fill(&text, options.break_words(false).word_splitter(WordSplitter::NoHyphenation)));
 }
 
 const WIDTH: usize = 80;
@@ -107,12 +99,12 @@ pub(crate) fn print_table<const N: usize>(heads: [&str; N], rows: Vec<[String; N
     let rows = rows.into_iter().map(|row| row.map(|cell| printable(&cell)));
     let rows: Vec<_> = std::iter::once(heads.map(str::to_owned)).chain(rows).collect();
     let widths: [usize; N] = std::array::from_fn(|column| {
-        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
+        rows.iter().map(|row| display_width(&row[column])).max().unwrap_or(0)
     });
     for row in &rows {
-        // A width in a format string panics above 65,535, and a value can be longer.
+        // Format strings and `comfy-table` take widths of at most 65,535, and a value can be longer.
         let pad = |(cell, width): (&String, usize)| {
-            cell.clone() + &" ".repeat(width - cell.chars().count())
+            cell.clone() + &" ".repeat(width - display_width(cell))
         };
         let cells = row.iter().zip(widths).map(pad);
         print_line(cells.collect::<Vec<_>>().join("  ").trim_end());

@@ -313,7 +313,7 @@ impl Api {
             request = request.header("authorization", header);
         }
         let base = self.base(address)?;
-        let proxy = Proxy::try_from_env().filter(|proxy| !is_direct(&base, proxy));
+        let proxy = Proxy::try_from_env().filter(|_| !is_direct(&base));
         let request = request
             .method(method)
             .uri(format!("{base}{path}"))

@@ -3,16 +3,15 @@
 use std::net::IpAddr;
 
 use hyper_util::client::proxy::matcher::Matcher;
-use ureq::Proxy;
 use ureq::http::Uri;
 
 /// Whether the node at `url` is reached without the proxy. `NO_PROXY` lists host names, addresses, networks such as
 /// `10.0.0.0/8`, and any of them with a port.
-pub(super) fn is_direct(url: &str, proxy: &Proxy) -> bool {
+pub(super) fn is_direct(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
     let list = ["NO_PROXY", "no_proxy"].iter().find_map(|name| std::env::var(name).ok());
     // A proxy cannot reach the loopback addresses of this machine, and must not see the token.
-    is_loopback(url) || proxy.is_no_proxy(&uri) || is_listed(&uri, &list.unwrap_or_default())
+    is_loopback(url) || is_listed(&uri, &list.unwrap_or_default())
 }
 
 fn is_listed(uri: &Uri, list: &str) -> bool {
@@ -22,7 +21,8 @@ fn is_listed(uri: &Uri, list: &str) -> bool {
         // The last part of an IPv6 address without brackets is not a port.
         let host = str::strip_suffix(entry, &port)
             .filter(|host| !host.contains(':') || host.ends_with(']'));
-        host.unwrap_or(entry).trim_matches(['[', ']'])
+        let host = host.unwrap_or(entry);
+        host.strip_prefix("*.").unwrap_or(host).trim_matches(['[', ']'])
     };
     let hosts = list.split([',', ' ']).map(host).collect::<Vec<_>>().join(",");
     // The matcher intercepts every request that `no` doesn't exclude.
@@ -73,6 +73,7 @@ mod tests {
             ("10.9.9.1:80", false),
             ("10.9.9.11", false),
             ("192.168.0.0/16, example.org", false),
+            ("*", true),
             ("", false),
         ] {
             assert_eq!(
@@ -84,5 +85,6 @@ mod tests {
         let v6 = Uri::from_static("http://[2001:db8::1]:8201");
         assert!(is_listed(&v6, "[2001:db8::1]:8201") && is_listed(&v6, "2001:db8::/32"));
         assert!(is_listed(&Uri::from_static("https://n1.example.org"), ".example.org:443"));
+        assert!(is_listed(&Uri::from_static("https://n1.example.org"), "*.example.org"));
     }
 }
