@@ -26,7 +26,7 @@ pub struct Record {
     pub order: Option<Order>,
     /// Whether automatic failover is paused, so that only an operator moves the role.
     pub paused: bool,
-    /// Whether the pause also suspends recoveries. An older release ends a pause without clearing this.
+    /// Whether the pause also suspends recoveries. A stored record of 0.1.1 may have this without a pause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pauses_recoveries: bool,
     /// The nodes that can become primary.
@@ -94,7 +94,7 @@ pub struct Candidate {
     /// It reaches the outside store that has this record, but no quorum of its own cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lacks_quorum: bool,
-    /// It has critical checks, and runs them again to accept an order. Older releases don't.
+    /// It has critical checks, and runs them again to accept an order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) must_accept: bool,
     /// Its program failed and hasn't served since.

@@ -76,6 +76,7 @@ pub struct NodeStatus {
     pub format: u32,
     /// The members that must be reachable with a current release before the next format (3 or 4) is activated; empty
     /// in the newest format.
+    // The OpenAPI document of 0.1.3 requires this name.
     pub format_3_waits_for: Vec<NodeId>,
 }
 

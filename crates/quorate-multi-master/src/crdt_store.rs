@@ -58,7 +58,7 @@ pub struct Received {
     pub(crate) cells: Vec<(Key, Cell)>,
     /// The writes that are complete with these cells.
     pub(crate) seen: VersionVector,
-    /// The highest rank that the sender had seen. Masters of release 29345a6 write above it.
+    /// The highest rank that the sender had seen. Stored journals have this field.
     pub(crate) stamp: u64,
 }
 

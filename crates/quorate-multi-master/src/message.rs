@@ -44,7 +44,7 @@ pub enum Body {
         seen: VersionVector,
         /// The forgotten deletions, also as a difference.
         forgotten: VersionVector,
-        /// The highest rank that the sender has seen. Masters of release 29345a6 write above it.
+        /// The highest rank that the sender has seen. 0.1.3 decodes this field.
         stamp: u64,
         /// All masters that the sender ever knew.
         masters: Vec<NodeId>,

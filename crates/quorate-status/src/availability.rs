@@ -152,7 +152,7 @@ fn service(view: &View<'_>) -> Option<Requirement> {
     let works = |id: &&NodeId| match view.tag(id, CHECKS) {
         _ if view.is_service_down_on(id) => false,
         Some(result) => result == PASS,
-        // Older releases gossip only their overall health.
+        // A node without checks gossips only its overall health.
         None if is_checked => view.tags(id).is_some_and(|it| it.health != HealthDigest::Unknown),
         // A program without checks may report nothing while it is healthy.
         None => true,

@@ -127,7 +127,7 @@ impl<'a> View<'a> {
 
     /// Whether `id` runs without multi-master data, although other members have some.
     pub(crate) fn has_other_mode(&self, id: &NodeId) -> bool {
-        // The masters of older releases have no tag.
+        // A master's tag may arrive later than its data.
         let takes_part = if id == self.me {
             self.facts.config.replication.mode == ReplicationMode::MultiMaster
         } else {

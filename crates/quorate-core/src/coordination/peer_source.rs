@@ -57,6 +57,7 @@ pub enum ClusterRecord {
     /// No cluster was created, and no disk has the right to create one.
     Vacant,
     /// [`may_create`](PeerSource::may_create) has chosen a disk, so a cluster may exist. Its ID isn't recorded yet.
+    // Registries that 0.1.0 has stored never record the ID.
     Claimed,
     /// The nodes belong to this cluster.
     Cluster(ClusterId),

@@ -43,7 +43,7 @@ pub fn job_record(job: &str) -> String {
     format!("{JOB_PREFIX}{job}/runs")
 }
 
-/// The key with the start time of a periodic job's last run. It is the only key of such a job that older releases know.
+/// The key with the start time of a periodic job's last run. 0.1.3 trusts it over the record.
 #[must_use]
 pub fn job_last_run(job: &str) -> String {
     format!("{JOB_PREFIX}{job}/last")

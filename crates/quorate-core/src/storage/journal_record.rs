@@ -71,6 +71,7 @@ pub struct RolledBackEntries {
 }
 
 /// A record of the journal. Records are applied in the order in which they were written.
+// Journals store the variants by position, so each of them stays.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
     /// Replaces the earlier identity.

@@ -39,6 +39,7 @@ impl Entry {
 }
 
 /// The content of a log entry.
+// Logs store the variants by position, so each of them stays.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// Nothing. A new leader appends it first, because entries of earlier terms are committed only

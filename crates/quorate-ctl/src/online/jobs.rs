@@ -165,9 +165,7 @@ fn print_jobs(jobs: &[Value]) {
             print_line(&format!("{name}: is stuck, because its function has not returned"));
         }
         if job["ignores_commands"] == true {
-            print_line(&format!(
-                "{name}: its holder is still taking over, or runs an older release that ignores commands and limits"
-            ));
+            print_line(&format!("{name}: its holder is still taking over"));
         }
     }
 }

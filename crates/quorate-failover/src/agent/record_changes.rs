@@ -73,7 +73,7 @@ impl Agent {
         Candidate {
             priority: self.config.priority,
             mode: self.config.policy.mode(),
-            // Older releases know nothing worse than this.
+            // 0.1.3 reads `is_degraded` and `later`.
             is_degraded: matches!(fitness, Fitness::Impaired | Fitness::Failed),
             lacks_quorum: fitness == Fitness::Partitioned,
             must_accept: has_checks,

@@ -112,6 +112,7 @@ impl fmt::Debug for SessionId {
 }
 
 /// An operation on the store.
+// Logs store the variants by position, so each of them stays.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Op {

@@ -70,6 +70,7 @@ pub enum Failure {
         "this command needs a newer data format, which begins once all members are up: start or remove the members \
          that `GET /v1/status` names in `format_3_waits_for`"
     )]
+    // 0.1.3 sends and decodes the variants by position.
     OlderRelease,
     /// Not every member with data runs the state machine of this program, or the leader does not know the
     /// command.
@@ -131,6 +132,7 @@ pub enum Failure {
         "a leader of 0.1.3 needs all members for the first key with a TTL: upgrade it, or start or remove {}",
         listed(members)
     )]
+    // Only a leader of 0.1.3 sends this.
     TtlBlocked {
         /// The members that are known to be down.
         members: Vec<NodeId>,

@@ -175,6 +175,7 @@ impl Limits {
                 Condition::Lock { name, .. } => self.check_own_key(name)?,
             }
         }
+        // Stored logs of format 3 must replay without this rule.
         if format >= 4
             && conditions.iter().all(Condition::is_lock)
             && otherwise.is_empty()

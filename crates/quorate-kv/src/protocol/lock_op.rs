@@ -10,6 +10,7 @@ use crate::digest::Digest;
 pub const DEFAULT_CALL: u64 = 0;
 
 /// An operation on a lock.
+// Logs store the variants by position. 0.1.3 also sends the first three, for a named owner without a guard.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum LockOp {

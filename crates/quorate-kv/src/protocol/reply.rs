@@ -12,6 +12,7 @@ use super::limits::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, SEQ_WINDOW};
 use crate::digest::Digest;
 
 /// The response to a command.
+// Sessions in snapshots store the variants by position, so each of them stays.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reply {
@@ -231,6 +232,7 @@ impl LockReply {
 /// Why a command was refused. It changed no key.
 ///
 /// If the command was a retry, the first attempt may have been applied: see [`is_unknown`](Self::is_unknown).
+// Sessions in snapshots store the variants by position, so each of them stays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Rejection {

@@ -1,4 +1,4 @@
-//! How the TTL of a key is read. [`Query`] can't get another variant, so this is a read of a virtual key.
+//! How the TTL of a key is read. It is a read of a virtual key, because 0.1.3 sends and expects that.
 
 use std::time::Duration;
 

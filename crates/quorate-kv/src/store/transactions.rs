@@ -60,6 +60,7 @@ impl Store {
                 self.delete_if_overdue(time, now, key);
             }
         }
+        // Stored logs of format 3 must replay to the same replies.
         let has_items = ops.len() == 1 || self.format < 4;
         let replies = ops.into_iter().map(|op| match self.change_key(time, now, op) {
             // Together, the items could be larger than a response may be.

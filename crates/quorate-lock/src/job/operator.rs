@@ -49,7 +49,7 @@ pub enum JobError {
     Unanswered(#[from] Unanswered),
     /// The job has no run that was given up and can still be resumed.
     #[error(
-        "the job {0:?} has no given-up run to retry. Such a run is kept until the next one begins, or until a process with quorate 0.1.1 or older holds the job"
+        "the job {0:?} has no given-up run to retry. Such a run is kept until the next one begins"
     )]
     NothingToRetry(String),
     /// The job's latest run has not been given up.

@@ -94,7 +94,7 @@ fn why_overdue(job: &JobStatus, not_offered_for: Duration, wall_ms: u64) -> Opti
     match job.state {
         JobState::NotOffered if is_due_now => (not_offered_for > LATE_MAX).then_some(NOT_OFFERED),
         JobState::NotOffered => (late > LATE_MAX).then_some(NOT_OFFERED),
-        // An older release doesn't keep the record current.
+        // The new holder has yet to update the record.
         _ if job.ignores_commands => None,
         JobState::Idle => (late > LATE_MAX).then_some(
             "its holder has not started the run, so its process may be stuck or its clock slow",

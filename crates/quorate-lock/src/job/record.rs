@@ -1,7 +1,7 @@
 //! What a job stores, as JSON. Times are in milliseconds since 1970.
 //!
-//! Release `fda78c76` knows `done`, `run`, `last` and `next`, and the first six fields of a run. It drops all others
-//! when it writes, so each of them needs a sensible default.
+//! The records that `fda78c76` has stored have only `done`, `run`, `last`, `next` and the first six fields of a run, so
+//! each other field needs a sensible default.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,7 @@ pub(super) struct Record {
     /// The failures of the last run, if it was given up.
     #[serde(default)]
     pub(super) gave_up: u32,
-    /// That run with its steps, until an operator retries it or the next one begins. Holders up to 0.1.1 discard it.
+    /// That run with its steps, until an operator retries it or the next one begins.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) given_up_run: Option<OpenRun>,
     /// The latest runs, the newest first.
@@ -223,7 +223,7 @@ impl Record {
         self.history.first().is_some_and(|past| past.outcome != Outcome::Succeeded)
     }
 
-    /// Reads a record, and fills in what an older holder has left out.
+    /// Reads a record, and fills in what the stored records of 0.1.0 lack.
     pub(super) fn parse(text: &[u8]) -> serde_json::Result<Self> {
         let mut record: Self = serde_json::from_slice(text)?;
         if record.holder.is_none()

@@ -25,7 +25,7 @@ struct Known {
     is_writing: bool,
 }
 
-/// The separate key of a periodic job, which repeats the record's `done` for older releases.
+/// The separate key of a periodic job, which repeats the record's `done`: 0.1.3 trusts it over the record.
 #[derive(Clone, Copy)]
 struct LastRunKey {
     done: u64,
@@ -155,9 +155,8 @@ impl RecordWriter {
         if on_refusal == OnRefusal::Fail {
             check_storable(&text)?;
         }
-        // After a success this key comes first, so that an older release never repeats a run that the record shows as
+        // After a success this key comes first, so that a successor never repeats a run that the record shows as
         // finished. Otherwise it comes last, because a successor takes a key that is ahead of the record for a success.
-        // After a crash between these writes, an older release may start the next run early.
         let done = record.done;
         if !record.last_run_was_unsuccessful() {
             self.write_last_run_key(&mut known, done).await?;

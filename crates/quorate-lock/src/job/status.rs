@@ -41,8 +41,7 @@ pub struct JobStatus {
     pub is_paused: bool,
     /// Whether a request to run now or to retry is pending.
     pub is_run_requested: bool,
-    /// Whether the holder runs an older release, which leaves commands pending. This is also set for a moment after a
-    /// takeover.
+    /// Whether the holder is still taking over, and so leaves commands pending.
     pub ignores_commands: bool,
     /// The last ten runs, the newest first. A continuous job lists only those that did not succeed.
     pub history: Vec<PastRun>,

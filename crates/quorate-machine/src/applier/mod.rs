@@ -179,6 +179,7 @@ impl Applier {
         }
         let command = match quorate_wire::decode::<Command>(bytes) {
             Ok(command) => command,
+            // Stored logs of format 2 must replay without this rule: they skip such a command.
             Err(error) if self.store.format() >= 3 => {
                 let text = format!(
                     "the command at {} is from a newer release: upgrade this node ({error})",

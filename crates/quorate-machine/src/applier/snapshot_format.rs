@@ -109,6 +109,7 @@ impl StateImage {
 
     fn append_parts_with(&self, own: Option<Bytes>, state: &mut Vec<u8>) -> Option<()> {
         let ImageParts { format, locks, calls, session_keys, state_machine } = self.parts.clone();
+        // A node with a stored log of format 2 or 3 may take a snapshot before it activates format 4.
         if format >= 3 {
             let mut parts = Parts::new();
             if !locks.is_unused() && !mutant!("locks-not-in-snapshot") {

@@ -2,7 +2,7 @@
 //!
 //! Each node publishes the cap of its configuration by gossip. Once all data members publish the same one, the leader
 //! stores it in a reserved key. The stored cap is in force, so a member that is away or newly misconfigured changes
-//! nothing. Older releases publish none, which counts as the default.
+//! nothing. A node that publishes none counts as the default.
 
 use std::time::Duration;
 

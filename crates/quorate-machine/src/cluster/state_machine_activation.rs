@@ -90,7 +90,7 @@ impl StateMachineActivation {
             return Err(other_state_machine(active.name(), name));
         }
         self.can_join(raft)?;
-        // An older release cannot read the request, so it would never respond.
+        // A leader without a state machine can't activate one.
         if active.is_none()
             && let Some(leader) = raft.leader()
             && leader != raft.me()

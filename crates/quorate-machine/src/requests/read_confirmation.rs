@@ -1,8 +1,8 @@
 //! A follower confirms its leader's term along with each linearizable read that it forwards, which saves the leader a
 //! probe. `confirmed_read_index` of the log decides whether the confirmation is enough.
 //!
-//! Older releases can't decode a new message, so the term travels as the revision of a session read. Every release
-//! serves a forwarded session read as linearizable, and none forwards a real one.
+//! The term travels as the revision of a session read, because 0.1.3 sends and expects that. No node forwards a real
+//! session read.
 
 use quorate_core::{NodeId, Term, buggify, mutant};
 use quorate_kv::{ReadLevel, Request, Revision};
@@ -16,7 +16,7 @@ pub(super) fn confirm(request: Request, leader: &NodeId, raft: &RaftReplica) -> 
         raft.disk_trust().may_send_to(leader) || mutant!("unchecked-disk-confirms-read");
     match request {
         Request::Read { query, level: ReadLevel::Linearizable }
-            if is_trusted && !buggify("an older release forwards a read") =>
+            if is_trusted && !buggify("a read is forwarded unconfirmed") =>
         {
             let level = ReadLevel::Session { seen: Revision(raft.voter().term().0) };
             Request::Read { query, level }

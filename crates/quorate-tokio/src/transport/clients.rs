@@ -102,7 +102,7 @@ pub(crate) async fn handshake(
     let admitted = admit(shared, hello);
     let greeting = match &admitted {
         Ok((welcome, _)) => ClientGreeting::Welcome(welcome.clone()),
-        // An older client's own text for this refusal doesn't say how to upgrade.
+        // Such a client's own text for this refusal doesn't say how to upgrade.
         Err(refusal @ ClientRefusal::NoCommonVersion { ours, theirs }) if theirs.max < ours.min => {
             ClientGreeting::Refused(ClientRefusal::Other { text: refusal.to_string() })
         }

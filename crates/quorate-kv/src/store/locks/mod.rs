@@ -235,6 +235,7 @@ impl Locks {
                 let acquire = Acquire { name, owner, call, ttl_ms, wait_ms };
                 match self.ticket_of(&acquire.owner, &acquire.name) {
                     // The TTL stays, so the owner does not know how long the lock lasts.
+                    // Stored logs of format 3 must replay with this rule.
                     Some(ticket) if format < 4 => Ok(LockReply::Acquired { ticket, holds: false }),
                     Some(ticket) => self.join(at.time, ticket, acquire),
                     None => self.acquire(at, acquire),
@@ -353,6 +354,7 @@ impl Locks {
         self.changed.clear();
         while let Some(due) = self.calls.next_due().filter(|(until, _)| *until <= now) {
             let (until, id) = due.clone();
+            // Stored logs of format 3 must replay with the earlier start of a turn.
             let turn_at =
                 if format >= 4 && !mutant!("queue-expires-at-once") { now } else { until };
             self.end(&id, turn_at);

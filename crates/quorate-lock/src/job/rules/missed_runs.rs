@@ -44,7 +44,7 @@ impl Cron {
             };
         };
         if record.holder.is_none() {
-            // An older release names no schedule, and raises `done` only when a run ends.
+            // A record that 0.1.0 has stored names no schedule, and its `done` rose only when a run ended.
             let is_same_schedule = record.next == self.calendar.next(record.done);
             record.schedule = if is_same_schedule { schedule } else { None };
             if let Some(run) = &record.run

@@ -174,7 +174,7 @@ impl Rules {
                 let is_unchanged =
                     record.schedule == schedule && last_run_began == Some(record.done);
                 if was_periodic && last_run_began.is_some_and(|began| began != record.done) {
-                    // The holder crashed between the two writes of a success, or an older release has run the job.
+                    // The holder crashed between the two writes of a success, or 0.1.0 has stored only this key.
                     self.end_run(&mut record, Outcome::Succeeded, now);
                 }
                 // If a clock that was ahead has dated the last run, the period counts from the first takeover since.
@@ -277,7 +277,7 @@ impl Rules {
         if commands.cancel == Some(run.due) {
             return Order::Cancel;
         }
-        // An older release doesn't count its pauses, so the next one may have the same number.
+        // A pause that 0.1.0 has stored has no number, so the next one may have the same.
         if !commands.paused {
             *ignored_pause = None;
         }

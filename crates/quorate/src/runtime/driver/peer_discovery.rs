@@ -167,8 +167,8 @@ impl<'a> Poller<'a> {
         let joinable = match record {
             Some(ClusterRecord::NotKept) => Joinable::Any,
             Some(ClusterRecord::Cluster(cluster)) => Joinable::Only(cluster),
-            // An older release records no ID, so its nodes have to tell.
-            // The seeds come first, because its registry still lists retired addresses.
+            // A registry that 0.1.0 has stored has no ID, so the nodes have to tell.
+            // The seeds come first, because such a registry still lists retired addresses.
             Some(ClusterRecord::Claimed) => match self.cluster_at(Vec::new()).await? {
                 Joinable::Nothing => self.cluster_at(self.inner.discovery.contacts()).await?,
                 of_seeds => of_seeds,

@@ -1,7 +1,7 @@
 //! A listing of several pages needs the changes since its first page. A witness has none, so it polls the leader.
 //!
-//! Older releases can't decode a new query, so a poll is a range of no keys, whose cursor holds the position of the
-//! watch. The leader's runtime responds with the changes, whereas an older release responds with a page.
+//! A poll is a range of no keys, whose cursor holds the position of the watch, because 0.1.3 sends and expects that. The
+//! leader's runtime responds with the changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,15 +22,12 @@ const CURSOR_PREFIX: &[u8] = b"\0quorate/changes/";
 /// How long a poll may wait for a leader and its response.
 const WAIT: Duration = Duration::from_secs(5);
 
-/// The leader's changes below `prefix` after `seen`, as [`Found::Watched`]; `None` if it has an older release.
-pub(crate) async fn poll_leader(inner: &Inner, prefix: Bytes, seen: Seen) -> Option<Answer> {
-    let position = quorate_wire::encode(&seen).ok()?;
+/// The leader's changes below `prefix` after `seen`, as [`Found::Watched`].
+pub(crate) async fn poll_leader(inner: &Inner, prefix: Bytes, seen: Seen) -> Answer {
+    let position = quorate_wire::encode(&seen).expect("a position can be encoded");
     let after = Some([CURSOR_PREFIX, &position].concat().into());
     let query = Query::Range { prefix, after, limit: 0 };
-    match inner.calls.read(query, ReadLevel::Linearizable, WAIT).await {
-        Answer::Found { found: Found::Page { .. }, .. } => None,
-        answer => Some(answer),
-    }
+    inner.calls.read(query, ReadLevel::Linearizable, WAIT).await
 }
 
 /// Responds to `message` if it is the poll of a witness, and returns whether it was.
@@ -76,7 +73,7 @@ impl WitnessWatch {
 
     async fn receive(&mut self) -> Result<(), Error> {
         match poll_leader(&self.inner, self.prefix.clone(), self.seen).await {
-            Some(Answer::Found { found: Found::Watched { changes, seen }, .. }) => {
+            Answer::Found { found: Found::Watched { changes, seen }, .. } => {
                 if seen == self.seen {
                     // A new leader hasn't applied the revision yet.
                     self.inner.calls.sleep(CATCH_UP_POLL).await;
@@ -85,8 +82,7 @@ impl WitnessWatch {
                 self.received_up_to = seen;
                 Ok(())
             }
-            Some(_) => Err(ErrorKind::Unavailable.into()),
-            None => Err(self.cannot_watch()),
+            _ => Err(ErrorKind::Unavailable.into()),
         }
     }
 }

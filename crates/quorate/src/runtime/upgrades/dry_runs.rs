@@ -1,7 +1,7 @@
 //! [`DryRuns`]: asks the other members how their builds read a command of the state machine.
 //!
-//! A dry run looks like a forwarded command, but starts with bytes that no state machine can decode. So an older release
-//! refuses it, and it never reaches the log.
+//! A dry run looks like a forwarded command, but starts with bytes that no state machine can decode, so it never reaches
+//! the log. 0.1.3 sends and expects this form.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
