@@ -8,12 +8,13 @@ use std::io;
 /// They stand in backquotes, in the last column of a table with the head `| if you use | do this | affected examples |`.
 pub(super) fn listed_programs(changelog: &str, version: &str) -> io::Result<BTreeSet<String>> {
     let heading = format!("## {version}");
-    if !changelog.lines().any(|line| line == heading) {
+    let is_heading = |line: &str| line.trim_end_matches(" and earlier") == heading;
+    if !changelog.lines().any(is_heading) {
         return Err(io::Error::other(format!("CHANGELOG.md lacks the heading `{heading}`")));
     }
     let mut programs = BTreeSet::new();
     let mut is_in_table = false;
-    for line in changelog.lines().take_while(|line| *line != heading) {
+    for line in changelog.lines().take_while(|line| !is_heading(line)) {
         if line == TABLE_HEAD {
             is_in_table = true;
         } else if !line.starts_with('|') {
