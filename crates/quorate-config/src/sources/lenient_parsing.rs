@@ -42,6 +42,11 @@ pub(crate) fn whole(text: &str) -> Option<i64> {
 /// Parses a number of bytes: `2GiB`, `1.5 GB`, or `512Mi` as in Kubernetes. Units without an `i` are powers of ten.
 #[must_use]
 pub fn parse_size(text: &str) -> Option<u64> {
+    // A fraction without a unit would be rounded down, perhaps to 0, which turns a limit off.
+    if text.trim_end_matches(['B', 'b', ' ']).parse::<f64>().is_ok_and(|bytes| bytes.fract() != 0.0)
+    {
+        return None;
+    }
     // A size that overflows is read as the largest one.
     text.parse::<ByteSize>().ok().map(|size| size.as_u64()).filter(|bytes| *bytes < u64::MAX)
 }
@@ -150,10 +155,10 @@ mod tests {
         for wrong in ["", "-1", "inf", "soon", "10M", "1h 30 M"] {
             assert!(parse_duration(wrong).is_err(), "{wrong}");
         }
-        for (text, bytes) in [("7", 7), ("64KiB", 64 << 10), ("1MB", 1_000_000)] {
+        for (text, bytes) in [("7.0", 7), ("64KiB", 64 << 10), ("1MB", 1_000_000)] {
             assert_eq!(parse_size(text), Some(bytes));
         }
-        for wrong in ["", "KiB", "-1", "1e9GiB", "99999999999GiB"] {
+        for wrong in ["", "KiB", "-1", "0.5", "1.5 B", "1e9GiB", "99999999999GiB"] {
             assert_eq!(parse_size(wrong), None, "{wrong}");
         }
         for (text, found) in [
