@@ -24,6 +24,7 @@ impl Layers {
         if text.len() > FILE_BYTES_MAX {
             return Err(ConfigError::Syntax(TOO_LARGE.to_owned()));
         }
+        refuse_no_break_spaces(text)?;
         let table: toml::Table = text.parse().map_err(|error| unreadable(text, &error))?;
         // Keys before the first section are the names of environment variables and flags.
         let mut variables = BTreeMap::new();
@@ -54,20 +55,28 @@ impl Layers {
     }
 }
 
+/// Text that is copied from a web page has such spaces. Nobody sees them, and a shell doesn't split words at them.
+fn refuse_no_break_spaces(text: &str) -> Result<(), ConfigError> {
+    let has_one = |line: &str| line.chars().take_while(|c| *c != '#').any(|c| c == '\u{a0}');
+    match text.lines().position(has_one) {
+        None => Ok(()),
+        Some(index) => Err(ConfigError::Syntax(format!(
+            "line {} has a no-break space: type a plain one, or write \\u00A0 in double quotes",
+            index + 1
+        ))),
+    }
+}
+
 /// The error for an invalid file. It quotes the offending line, unless the file may hold a secret.
 fn unreadable(text: &str, error: &toml::de::Error) -> ConfigError {
-    let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-    let line = before.matches('\n').count() + 1;
-    // Text that is copied from a web page has these, and they can't be seen.
-    if text.lines().nth(line - 1).is_some_and(|line| line.contains('\u{a0}')) {
-        return ConfigError::Syntax(format!("line {line} has a no-break space: type a plain one"));
-    }
     let secrets = KEYS.iter().filter(|key| key.shape.is_secret());
     let mut names = secrets.flat_map(|key| [key.name.rsplit('.').next(), key.flag]).flatten();
     let lower_case = text.to_ascii_lowercase();
     if !names.any(|name| lower_case.contains(name)) {
         return ConfigError::Syntax(format!("{error}{QUOTES}"));
     }
+    let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+    let line = before.matches('\n').count() + 1;
     ConfigError::Syntax(format!("line {line}: {}; {QUOTES}", error.message()))
 }
 
@@ -86,10 +95,12 @@ mod tests {
 
     #[test]
     fn a_no_break_space_is_named() {
-        for line in ["\u{a0}id = 'a'", "id\u{a0}= 'a'", "id =\u{a0}'a'", "id = 'a'\u{a0}"] {
+        for line in ["\u{a0}id = 'a'", "id\u{a0}= 'a'", "id =\u{a0}'a'", "id = 'a\u{a0}b'"] {
             let error = Config::builder().file(&format!("[node]\n{line}\n")).build().unwrap_err();
             assert!(error.to_string().contains("line 2 has a no-break space"), "{error}");
         }
+        let config = Config::builder().file("zone = \"a\\u00A0b\" # c\u{a0}d").build().unwrap();
+        assert_eq!(config.cluster.zone.as_deref(), Some("a\u{a0}b"));
     }
 
     #[test]
