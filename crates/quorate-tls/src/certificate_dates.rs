@@ -1,7 +1,7 @@
 //! Reads the validity period of a certificate.
 
 use rustls::pki_types::CertificateDer;
-use x509_cert::Certificate;
+use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode as _;
 
 use crate::validity::Validity;
@@ -15,7 +15,8 @@ pub(crate) fn of_chain(chain: &[CertificateDer<'_>]) -> Option<Validity> {
 }
 
 fn of(certificate: &CertificateDer<'_>) -> Option<Validity> {
-    let dates = Certificate::from_der(certificate).ok()?.tbs_certificate.validity;
+    // rustls also serves certificates that the default profile refuses, such as those with a long serial number.
+    let dates = CertificateInner::<Raw>::from_der(certificate).ok()?.tbs_certificate.validity;
     Some(Validity {
         from: dates.not_before.to_unix_duration(),
         until: dates.not_after.to_unix_duration(),
@@ -44,5 +45,13 @@ mod tests {
         assert_eq!(ServerTls::load(&files.cert, &files.key).unwrap().validity(), expected);
         let peer = PeerTls::load(&files.ca, &files.cert, &files.key).unwrap();
         assert_eq!(peer.validity(), expected);
+    }
+
+    #[test]
+    fn a_certificate_with_a_long_serial_number_has_dates() {
+        let directory = tempfile::tempdir().unwrap();
+        let files = Authority::create()
+            .issue_with(directory.path(), |it| it.serial_number = Some(vec![1; 32].into()));
+        assert!(ServerTls::load(&files.cert, &files.key).unwrap().validity().is_some());
     }
 }
