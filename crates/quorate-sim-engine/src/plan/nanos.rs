@@ -27,9 +27,23 @@ impl Visitor<'_> for Nanos {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<u64, E> {
-        let duration = humantime::parse_duration(text).ok();
+        // `M` could mean minutes or months.
+        let duration = humantime::parse_duration(text).ok().filter(|_| !text.contains('M'));
         // A plan must be writable again, and the integers of TOML are signed.
         let nanos = duration.and_then(|duration| i64::try_from(duration.as_nanos()).ok());
         nanos.map(i64::unsigned_abs).ok_or_else(|| E::invalid_value(Unexpected::Str(text), &self))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::value;
+
+    use super::*;
+
+    #[test]
+    fn the_ambiguous_unit_is_refused() {
+        assert_eq!(Nanos.visit_str::<value::Error>("1m"), Ok(60_000_000_000));
+        assert!(Nanos.visit_str::<value::Error>("1M").is_err());
     }
 }
