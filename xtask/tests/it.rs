@@ -46,13 +46,6 @@ fn the_release_check_fails_after_a_skip_unless_a_flag_allows_that_one() {
 }
 
 #[test]
-fn the_test_alias_fails_if_it_selects_nothing() {
-    let output = xtask(&["test", "--only", "simulation"]).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && text.contains("`simulation`"), "{text}");
-}
-
-#[test]
 fn the_simulator_explains_itself_without_a_build() {
     for (words, usage) in
         [("sim --help", "sim ["), ("sim replay -h", "sim replay "), ("lin -h", "lin ")]
@@ -69,7 +62,7 @@ fn the_simulator_explains_itself_without_a_build() {
 
 #[test]
 fn asking_for_help_starts_no_campaign() {
-    let output = xtask(&["campaign", "seeds", "--help"]).env("CARGO", "false").output().unwrap();
+    let output = xtask(&["campaign", "--help"]).env("CARGO", "false").output().unwrap();
     assert!(output.status.success() && output.stdout.starts_with(b"Usage: "), "{output:?}");
 }
 

@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::over_both_links;
 use crate::support::scene::{at, client_of, nanos, node, note, now, play, play_with, seat};
 
-/// The name under which release 0.1.2 claims the key `n/hot`.
+/// The name under which 0.1.3 claims the key `n/hot`.
 const CLAIM: &str = "\0quorate-claim/9343de2bdb1dd9aa";
 
 #[derive(Debug, Clone, Copy)]
@@ -188,7 +188,7 @@ fn a_transaction_reads_many_keys_that_others_keep_updating() {
 }
 
 #[test]
-fn everyone_waits_for_a_live_claim_of_an_older_release() {
+fn everyone_waits_for_a_live_claim_of_the_previous_release() {
     async fn check(state: State<impl Link>) -> anyhow::Result<()> {
         for writer in [Writer::Update, Writer::Transact] {
             let claim = state.lock(CLAIM, Duration::from_secs(1)).await?;
