@@ -11,8 +11,8 @@ use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use openraft::{BasicNode, RaftNetworkFactory, ReadPolicy};
@@ -62,7 +62,7 @@ async fn serve(stream: TcpStream, raft: Raft) -> io::Result<()> {
         });
         let mut answers = pin!(raft.stream_append(requests));
         while let Some(Ok(answer)) = answers.next().await {
-            send(&mut writer, &answer).await?;
+            send(&mut writer, &answer.map_err(StreamAppendError::from)).await?;
         }
         return Ok(());
     }
@@ -155,7 +155,7 @@ impl NetStreamAppend<Types> for Client {
         &'s mut self,
         mut requests: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, Error>>, Error>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, Error>>, Error>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
@@ -188,6 +188,7 @@ impl NetStreamAppend<Types> for Client {
                         return None;
                     }
                     let answer = receive(reader).await.map_err(|error| unreachable(&error));
+                    let answer = answer.map(|it: StreamAppendResult<Types>| it.map_err(Into::into));
                     Some((answer, (reader, waiting, is_idle)))
                 },
             );
