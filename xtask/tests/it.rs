@@ -63,7 +63,8 @@ fn the_simulator_explains_itself_without_a_build() {
 #[test]
 fn asking_for_help_starts_no_campaign() {
     let output = xtask(&["campaign", "--help"]).env("CARGO", "false").output().unwrap();
-    assert!(output.status.success() && output.stdout.starts_with(b"Usage: "), "{output:?}");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && text.contains("\n  campaign bugs "), "{output:?}");
 }
 
 #[test]
