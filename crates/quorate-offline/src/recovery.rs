@@ -60,6 +60,7 @@ impl Recovery {
 
     /// Like [`prepare`](Self::prepare), for the directory of a program with a state machine of its own. Only
     /// that program can recover it. Fails in the same cases.
+    // The manual of 0.1.3 passes `earlier`, so the argument stays.
     pub fn prepare_with(
         mut disk: Box<dyn Disk>,
         earlier: u32,
