@@ -19,7 +19,7 @@ use bytes::Bytes;
 use quorate::NodeId;
 use quorate::errors::{LockError, Unanswered};
 use quorate::parts::{
-    Command, Found, Link, Pools, Query, Ran, ReadLevel, TakeLock, TakenLock, adopt,
+    Command, Found, Link, Pools, Query, ReadLevel, TakeLock, TakenLock, WriteResponse, adopt,
 };
 use quorate::state::{Changes, ConsistencyLevel, Revision, Seen};
 
@@ -53,7 +53,7 @@ impl<L: Link> Link for Counting<L> {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         self.writes.fetch_add(1, Ordering::Relaxed);
         self.link.write(command, level, wait).await
     }

@@ -66,7 +66,7 @@ use axum::Router;
 use axum::extract::Request;
 use quorate::Node;
 
-pub use self::server::error::{NoToken, StartError};
+pub use self::server::error::{ApiStartError, NoToken};
 pub use self::server::job_server::{JobServer, serve_jobs};
 pub use self::server::{Server, start};
 

@@ -11,8 +11,8 @@ use quorate_dist_state::running::{
     self, Changes, Dial, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
 };
 use quorate_dist_state::{
-    Answer, ClientCall, Command, Failure, Found, LockError, Op, Query, Ran, ReadLevel, Revision,
-    Seen, UnknownOutcome, WaitCall,
+    Answer, ClientCall, Command, Failure, Found, LockError, Op, Query, ReadLevel, Revision, Seen,
+    UnknownOutcome, WaitCall, WriteResponse,
 };
 
 use crate::builder::ClientBuilder;
@@ -66,7 +66,7 @@ impl Link for Remote {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, WriteError> {
+    ) -> Result<WriteResponse, WriteError> {
         // These commands are safe to retry. At worst, an unused session is left to expire.
         let is_idempotent = command.tag.is_some()
             || matches!(
@@ -79,7 +79,7 @@ impl Link for Remote {
             );
         let retry = if is_idempotent { Retry::Numbered } else { Retry::Never };
         let answer = self.ask(ClientCall::Write { command, level }, wait, retry).await?;
-        Ok(answer.ran()?)
+        Ok(answer.into_write_response()?)
     }
 
     async fn read(

@@ -99,7 +99,7 @@ pub use quorate_dist_state::running::{
 };
 pub use quorate_dist_state::{
     Command, Committed, Expected, Failure, FencingToken, Found, IntoKey, Item, KeyChange, Listing,
-    LockError, Op, Page, Query, Ran, ReadLevel, Rejection, Reply, Revision, Seen, SessionId,
-    Staleness, Swapped, Tag, Transaction, UnknownOutcome, Watched, Written,
+    LockError, Op, Page, Query, ReadLevel, Rejection, Reply, Revision, Seen, SessionId, Staleness,
+    Swapped, Tag, Transaction, UnknownOutcome, Watched, WriteResponse, Written,
 };
 pub use quorate_wire::ClientRefusal;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::running::{LockQueue, QueuePlace, Turn};
+use quorate_dist_state::running::{LockQueue, QueuePlace, TurnStatus};
 use quorate_dist_state::{Answer, Failure, Found, LockError, TicketState};
 use tokio::time::Instant;
 
@@ -16,22 +16,22 @@ pub type Lock = quorate_lock::Lock<Client>;
 
 impl LockQueue for Remote {
     /// Never repeats the request at another node, because the first node releases the call when it loses the client.
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
         let wait = wait.min(WAIT_MAX);
         let deadline = Instant::now() + wait + RESPOND_WITHIN;
         let Ok(connection) = self.reconnector.connection(deadline).await else {
-            return Ok(Turn::NotYet);
+            return Ok(TurnStatus::NotYet);
         };
         match connection.await_turn(place, wait, deadline).await {
             CallResult::Answered(Answer::Found { found, .. }) => Ok(match found {
-                Found::Ticket(TicketState::Holds) => Turn::Holds { since: None },
-                _ => Turn::NotYet,
+                Found::Ticket(TicketState::Holds) => TurnStatus::Holds { since: None },
+                _ => TurnStatus::NotYet,
             }),
             CallResult::Answered(Answer::Failed(failure)) => Err(LockError::Failed(failure)),
-            CallResult::Answered(_) | CallResult::Late => Ok(Turn::Interrupted),
+            CallResult::Answered(_) | CallResult::Late => Ok(TurnStatus::Interrupted),
             CallResult::Unsent | CallResult::Lost | CallResult::Abandoned => {
                 self.reconnector.leave(&connection);
-                Ok(Turn::Interrupted)
+                Ok(TurnStatus::Interrupted)
             }
         }
     }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_core::internal::Backoff;
-use quorate_core::{Asked, ClusterId, NodeId, Rng, Unanswered, entropy};
+use quorate_core::{ClusterId, NodeId, Rng, StoreFuture, Unanswered, entropy};
 use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps};
 use quorate_wire::{ClientHello, ClientRefusal};
 use tokio::runtime::Handle;
@@ -242,7 +242,7 @@ impl LifecycleHooks for Reconnector {
         self.replaced().is_some()
     }
 
-    fn stopped(&self) -> Asked<'_, ()> {
+    fn stopped(&self) -> StoreFuture<'_, ()> {
         let result =
             self.replaced().map_or(Ok(()), |why| Err(Unanswered::Refused(why.to_string())));
         Box::pin(std::future::ready(result))

@@ -81,7 +81,7 @@ pub use consensus::replica_progress::{Lag, PeerState, Position, Replica};
 pub use consensus::state_machine::{Applied, RawStateMachine, RestoreError};
 pub use consensus::vote_count::{CurrentTerm, LeadershipProof, VoteCertificate, VoteCount};
 pub use coordination::lock_lease::{Lease, certain};
-pub use coordination::lock_service::{Asked, Fenced, FencingToken, LockService, Unanswered};
+pub use coordination::lock_service::{Fenced, FencingToken, LockService, StoreFuture, Unanswered};
 pub use coordination::master_source::{FixedMaster, MasterNomination, MasterSource, NamedMaster};
 pub use coordination::peer_source::{ClusterRecord, DnsPeers, PeerSource};
 pub use fault_injection::buggify::{buggify, should_diverge};

@@ -148,9 +148,9 @@ fn run_command(launcher: &[OsString], arguments: Vec<OsString>) -> u8 {
         Command::TransferLeadership(command) => command.run(&api),
         Command::Failover(command) => command.run(&api),
         Command::Switchover(command) => command.run(&api),
-        Command::Failback => online::Order::Failback.run(&api, None),
+        Command::Failback => online::FailoverAction::Failback.run(&api, None),
         Command::Pause(command) => command.run(&api),
-        Command::Resume => online::Order::Resume.run(&api, None),
+        Command::Resume => online::FailoverAction::Resume.run(&api, None),
         Command::Kv(command) => command.run(&api),
         Command::Locks(command) => command.run(&api),
         Command::Lock(command) => match command.run(&api, launcher) {

@@ -127,7 +127,7 @@ pub use rollback_check::{
     RollbackCheck, RollbackCheckInput, RollbackCheckMessage, RollbackCheckOutput,
 };
 #[cfg(feature = "tokio")]
-pub use running::{Election, End, Leader, Options, StartError};
+pub use running::{Election, ElectionStartError, End, Leader, Options};
 pub use standalone::{EmptyLog, StandaloneElection};
 pub use transfer_policy::{LeaderHealth, TransferPolicy};
 pub use voter::Voter;

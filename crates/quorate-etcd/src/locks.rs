@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService, Unanswered};
+use quorate_core::{FencingToken, LockService, StoreFuture, Unanswered};
 use tokio::time::Instant;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Streaming};
@@ -290,7 +290,7 @@ impl LockService for EtcdLocks {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         Box::pin(async move {
             let Some((token, lease)) = self.acquire(name, owner, ttl).await? else {
                 return Ok(None);
@@ -300,7 +300,7 @@ impl LockService for EtcdLocks {
         })
     }
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool> {
         Box::pin(self.renew(name, ticket))
     }
 
@@ -309,7 +309,7 @@ impl LockService for EtcdLocks {
         name: &'a str,
         ticket: FencingToken,
         wait: Duration,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         let patient = Self { wait, ..self.clone() };
         Box::pin(async move { patient.renew(name, ticket).await })
     }
@@ -318,7 +318,7 @@ impl LockService for EtcdLocks {
         true
     }
 
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let held = Compare::created(name.as_bytes(), number(ticket.0));
             let delete = Request::Delete(Delete { key: name.into() });
@@ -332,14 +332,14 @@ impl LockService for EtcdLocks {
         })
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
             let item = self.item(name).await?;
             Ok(item.map(|item| (String::from_utf8_lossy(&item.value).into_owned(), ticket(&item))))
         })
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         Box::pin(async move {
             let item = self.record(key).await?;
             Ok(item.map(|item| (item.value, item.mod_revision.unsigned_abs())))
@@ -351,7 +351,7 @@ impl LockService for EtcdLocks {
         key: &'a str,
         version: u64,
         value: Vec<u8>,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         Box::pin(async move {
             let found = self.record(key).await?.map_or(0, |item| item.mod_revision);
             if found != number(version) {
@@ -363,7 +363,7 @@ impl LockService for EtcdLocks {
         })
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         Box::pin(self.wait(prefix, seen, wait))
     }
 

@@ -95,7 +95,7 @@ pub use agent::Agent;
 pub use config::{AgentConfig, FailoverMode, FailoverPolicy, FailoverRole, HANDOVER, PolicyError};
 pub use io::{Input, Lock, Output, Reply};
 pub use quorate_core::NodeId;
-pub use record::{Candidate, Change, ChangeKind, Order, PrimaryFailure, Record};
+pub use record::{Candidate, Change, ChangeKind, HandoverOrder, PrimaryFailure, Record};
 #[cfg(feature = "tokio")]
 pub use running::{Failover, FailoverOptions, MoveError};
 pub use status::{FailoverState, FailoverStatus};

@@ -23,7 +23,7 @@ pub struct Record {
     /// The node to which the role returns after a failover.
     pub home: Option<NodeId>,
     /// The next move, until it is carried out or too old.
-    pub order: Option<Order>,
+    pub order: Option<HandoverOrder>,
     /// Whether automatic failover is paused, so that only an operator moves the role.
     pub paused: bool,
     /// Whether the pause also suspends recoveries. A stored record of 0.1.1 may have this without a pause.
@@ -143,7 +143,7 @@ pub enum ChangeKind {
 /// The instruction to make `to` the primary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub struct Order {
+pub struct HandoverOrder {
     /// The next primary.
     pub to: NodeId,
     /// The reason, for programs.
@@ -164,7 +164,7 @@ pub struct Order {
     pub(crate) later: LaterFields,
 }
 
-impl Order {
+impl HandoverOrder {
     /// An order of an agent.
     pub(crate) fn automatic(id: u64, to: NodeId, kind: ChangeKind, reason: &str) -> Self {
         let reason = reason.chars().take(REASON_MAX).collect();
@@ -225,8 +225,10 @@ impl Record {
 
     /// Orders a move to `to`. It replaces an earlier order. `version` is the version of this record.
     pub fn order(&mut self, version: u64, to: NodeId, kind: ChangeKind, reason: &str) {
-        self.order =
-            Some(Order { is_automatic: false, ..Order::automatic(version, to, kind, reason) });
+        self.order = Some(HandoverOrder {
+            is_automatic: false,
+            ..HandoverOrder::automatic(version, to, kind, reason)
+        });
     }
 
     /// Pauses automatic failover until [`resume`](Self::resume).

@@ -8,7 +8,7 @@ use quorate_core::{FencingToken, NodeId};
 
 use crate::config::{FailoverMode, HANDOVER};
 use crate::fitness::Fitness;
-use crate::record::{Candidate, Order, Record};
+use crate::record::{Candidate, HandoverOrder, Record};
 
 /// The record, the holder of the lock, and the candidates that are ready.
 ///
@@ -105,7 +105,7 @@ impl View {
     }
 
     /// Whether the target of `order` is still running its checks.
-    pub(crate) fn awaits_acceptance(&self, order: &Order) -> bool {
+    pub(crate) fn awaits_acceptance(&self, order: &HandoverOrder) -> bool {
         let target = self.record.candidates.get(&order.to);
         !order.is_accepted && target.is_some_and(|target| target.must_accept)
     }

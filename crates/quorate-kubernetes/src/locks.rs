@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Config;
 use quorate_core::internal::Supervisor;
 use quorate_core::internal::reserved_names::job_lock;
-use quorate_core::{Asked, BootClock, Clock as _, FencingToken, LockService, Unanswered};
+use quorate_core::{BootClock, Clock as _, FencingToken, LockService, StoreFuture, Unanswered};
 use tokio::task::JoinSet;
 
 use crate::api::{Api, RESPONSE_WITHIN, late};
@@ -187,11 +187,11 @@ impl LockService for KubernetesLocks {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         within(self.shared.acquire(name, owner, ttl))
     }
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool> {
         self.extend_within(name, ticket, RESPONSE_WITHIN)
     }
 
@@ -200,7 +200,7 @@ impl LockService for KubernetesLocks {
         name: &'a str,
         ticket: FencingToken,
         wait: Duration,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         Box::pin(async move {
             let api = self.shared.api.for_renewal(wait);
             renew(&api, &object_name(name)?, ticket).await
@@ -212,7 +212,7 @@ impl LockService for KubernetesLocks {
         true
     }
 
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()> {
         within(async move {
             let name = object_name(name)?;
             while let Some(lease) = own_lease(&self.shared.api, &name, ticket).await? {
@@ -225,7 +225,7 @@ impl LockService for KubernetesLocks {
         })
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
             let object = object_name(name)?;
             if name.starts_with(&job_lock("")) && !self.shared.leases.has_seen_change(&object) {
@@ -236,7 +236,7 @@ impl LockService for KubernetesLocks {
         })
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         within(async move {
             let record = self.shared.api.get::<ConfigMap>(&object_name(key)?).await?;
             Ok(record.map(|record| {
@@ -251,7 +251,7 @@ impl LockService for KubernetesLocks {
         key: &'a str,
         version: u64,
         value: Vec<u8>,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         within(async move {
             let api = &self.shared.api;
             let name = object_name(key)?;
@@ -269,7 +269,7 @@ impl LockService for KubernetesLocks {
         })
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         Box::pin(self.wait(prefix, seen, wait))
     }
 
@@ -286,7 +286,9 @@ async fn infer() -> Result<Config, Unanswered> {
 }
 
 /// Limits a call, which waits for its turns and repeats its requests after conflicts.
-fn within<'a, T>(call: impl Future<Output = Result<T, Unanswered>> + Send + 'a) -> Asked<'a, T> {
+fn within<'a, T>(
+    call: impl Future<Output = Result<T, Unanswered>> + Send + 'a,
+) -> StoreFuture<'a, T> {
     Box::pin(async move { tokio::time::timeout(CALL_WITHIN, call).await.map_err(|_| late())? })
 }
 

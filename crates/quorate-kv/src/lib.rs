@@ -142,7 +142,7 @@ pub use protocol::lock_op::LockOp;
 pub use protocol::reply::{LimitKind, LockReply, Rejection, Reply};
 pub use protocol::request::{Query, ReadLevel, Request, Staleness};
 pub use protocol::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
-pub use protocol::write_result::{Ran, Swapped, Written};
+pub use protocol::write_result::{Swapped, WriteResponse, Written};
 pub use quorate_core::FencingToken;
 pub use reserved_keys::is_reserved;
 pub use store::Store;

@@ -89,5 +89,5 @@ pub use model::Model;
 pub use models::{
     Access, Answer, Grants, Mutex, MutexCall, Register, TokenAnswer, TokenCall, TokenLock,
 };
-pub use ndjson::{LineProblem, MODEL_NAMES, ReadError, Report, Value, check_ndjson};
+pub use ndjson::{HistoryFileError, LineProblem, MODEL_NAMES, Report, Value, check_ndjson};
 pub use verdict::{CounterExample, Undecided, Verdict, Witness};

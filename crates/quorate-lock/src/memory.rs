@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{Asked, BootClock, Clock as _, Fenced, FencingToken, Instant, LockService};
+use quorate_core::{
+    BootClock, Clock as _, Fenced, FencingToken, Instant, LockService, StoreFuture,
+};
 use tokio::sync::watch;
 
 use crate::paused_time::follow_tokio_clock;
@@ -67,7 +69,7 @@ impl LockService for MemoryLocks {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         Box::pin(async move {
             let now = BootClock.now();
             let mut tables = self.tables.lock();
@@ -84,7 +86,7 @@ impl LockService for MemoryLocks {
         })
     }
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool> {
         Box::pin(async move {
             let now = BootClock.now();
             let mut tables = self.tables.lock();
@@ -98,7 +100,7 @@ impl LockService for MemoryLocks {
         })
     }
 
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let mut tables = self.tables.lock();
             if tables.locks.get(name).is_some_and(|held| held.ticket == ticket) {
@@ -110,7 +112,7 @@ impl LockService for MemoryLocks {
         })
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
             let mut tables = self.tables.lock();
             let held = tables.held(name, BootClock.now());
@@ -118,7 +120,7 @@ impl LockService for MemoryLocks {
         })
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         Box::pin(async move { Ok(self.tables.lock().records.get(key).cloned()) })
     }
 
@@ -127,7 +129,7 @@ impl LockService for MemoryLocks {
         key: &'a str,
         version: u64,
         value: Vec<u8>,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         Box::pin(async move {
             let mut tables = self.tables.lock();
             let is_equal = tables.records.get(key).map_or(0, |(_, version)| *version) == version;
@@ -141,7 +143,7 @@ impl LockService for MemoryLocks {
     }
 
     /// A change under any prefix wakes the caller. A lock that expires is noticed after `wait`.
-    fn changed<'a>(&'a self, _prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, _prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         Box::pin(async move {
             let mut changes = self.changes.subscribe();
             let changed = changes.wait_for(|number| *number != seen);

@@ -2,7 +2,7 @@
 
 use quorate_core::internal::reserved_names;
 use quorate_core::{
-    Asked, ClusterId, ClusterRecord, DiskId, LockService, NodeId, PeerSource, Unanswered,
+    ClusterId, ClusterRecord, DiskId, LockService, NodeId, PeerSource, StoreFuture, Unanswered,
 };
 
 /// Lets nodes find each other through any [`LockService`], such as PostgreSQL or etcd, instead of a seed list.
@@ -41,7 +41,7 @@ impl<S: LockService> Registry<S> {
 }
 
 impl<S: LockService> PeerSource for Registry<S> {
-    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> StoreFuture<'a, Vec<String>> {
         Box::pin(async move {
             let (record, version) = self.store.get(&self.addresses).await?.unwrap_or_default();
             let record = String::from_utf8_lossy(&record);
@@ -59,7 +59,7 @@ impl<S: LockService> PeerSource for Registry<S> {
         })
     }
 
-    fn may_create(&self, disk: DiskId) -> Asked<'_, bool> {
+    fn may_create(&self, disk: DiskId) -> StoreFuture<'_, bool> {
         Box::pin(async move {
             let own = disk.to_string().into_bytes();
             self.store.compare_and_swap(&self.creator, 0, own.clone()).await?;
@@ -69,11 +69,11 @@ impl<S: LockService> PeerSource for Registry<S> {
         })
     }
 
-    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+    fn recorded_cluster(&self) -> StoreFuture<'_, ClusterRecord> {
         Box::pin(async move { Ok(self.read_record().await?.0) })
     }
 
-    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> Asked<'_, bool> {
+    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> StoreFuture<'_, bool> {
         Box::pin(async move {
             let (record, version) = self.read_record().await?;
             if record != expected {
@@ -84,7 +84,7 @@ impl<S: LockService> PeerSource for Registry<S> {
         })
     }
 
-    fn retain<'a>(&'a self, nodes: &'a [NodeId]) -> Asked<'a, ()> {
+    fn retain<'a>(&'a self, nodes: &'a [NodeId]) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let (record, version) = self.store.get(&self.addresses).await?.unwrap_or_default();
             let record = String::from_utf8_lossy(&record);

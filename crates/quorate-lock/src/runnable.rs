@@ -1,6 +1,6 @@
 //! [`Runnable`]: what a runner needs from a job or from failover.
 
-use quorate_core::{Asked, BoxFuture};
+use quorate_core::{BoxFuture, StoreFuture};
 
 use crate::work::RunError;
 
@@ -14,7 +14,7 @@ pub trait Runnable {
     fn task_name(&self) -> &str;
 
     /// As [`Job::try_run`](crate::Job::try_run).
-    fn into_task(self, work: BoxedWork<Self::Argument>) -> Asked<'static, ()>;
+    fn into_task(self, work: BoxedWork<Self::Argument>) -> StoreFuture<'static, ()>;
 }
 
 /// The work of a [`Runnable`], which is called once for each attempt.

@@ -103,8 +103,8 @@ pub use membership::Membership;
 pub use quorate_core::NodeId;
 #[cfg(feature = "tokio")]
 pub use running::{
-    End, Events, Key, Keyring, LeaveError, MemberSnapshot, Members, Metrics, Notification, Options,
-    Plain, RequestError, Running, StartError, TransportStats,
+    End, Events, Key, Keyring, LeaveError, MemberSnapshot, Members, MembershipStartError, Metrics,
+    Notification, Options, Plain, RequestError, Running, TransportStats,
 };
 pub use view::peer::MemberView;
 pub use wire::packet::{Body, Broadcast, Class, Packet, Sum};

@@ -121,5 +121,5 @@ pub use master::MultiMaster;
 pub use message::{Body, Message, Ticket};
 pub use quorate_core::NodeId;
 #[cfg(feature = "tokio")]
-pub use running::{End, Link, Merged, Options, StartError};
+pub use running::{End, Link, Merged, MultiMasterStartError, Options};
 pub use version_vector::{Actor, VersionVector, WriteId};

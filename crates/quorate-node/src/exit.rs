@@ -41,9 +41,9 @@ pub(crate) enum Exit {
 }
 
 impl Exit {
-    pub(crate) fn of_api(error: &quorate_api::StartError) -> Self {
+    pub(crate) fn of_api(error: &quorate_api::ApiStartError) -> Self {
         match error {
-            quorate_api::StartError::Node(error) => Self::of_start(error),
+            quorate_api::ApiStartError::Node(error) => Self::of_start(error),
             _ => Self::Unavailable,
         }
     }
@@ -61,18 +61,20 @@ impl Exit {
             | StartError::NoSrv { .. }
             | StartError::Keyring(_)
             | StartError::Id(_) => Self::Usage,
-            StartError::DataDir(error) | StartError::Merged(merged::StartError::DataDir(error)) => {
+            StartError::DataDir(error)
+            | StartError::Merged(merged::MultiMasterStartError::DataDir(error)) => {
                 Self::of_data_dir(error)
             }
-            StartError::Journal(error) | StartError::Merged(merged::StartError::Journal(error)) => {
+            StartError::Journal(error)
+            | StartError::Merged(merged::MultiMasterStartError::Journal(error)) => {
                 Self::of_journal(error)
             }
-            StartError::Merged(merged::StartError::Unreadable(_))
+            StartError::Merged(merged::MultiMasterStartError::Unreadable(_))
             | StartError::LostPower { .. }
             | StartError::Node(NodeError::Snapshot(_) | NodeError::StateMachine(_)) => {
                 Self::Damaged
             }
-            StartError::Merged(merged::StartError::OtherMaster { .. })
+            StartError::Merged(merged::MultiMasterStartError::OtherMaster { .. })
             | StartError::Node(
                 NodeError::OtherNode { .. } | NodeError::OfWitness | NodeError::HoldsData,
             ) => Self::Foreign,

@@ -85,4 +85,4 @@ pub use state_machine::{StateMachine, decode, encode};
 
 /// The errors of a running node, and the reason why it stopped.
 #[cfg(feature = "tokio")]
-pub use quorate_replication::{End, ProposeError, ReadError, StartError};
+pub use quorate_replication::{End, ProposeError, ReadError, ReplicationStartError};

@@ -154,4 +154,4 @@ pub use replicator::Replicator;
 pub use replicator::consistency_level::Holder;
 pub use replicator::peer::Progress;
 #[cfg(feature = "tokio")]
-pub use running::{End, Options, ProposeError, ReadError, Running, StartError, Written};
+pub use running::{End, Options, ProposeError, ReadError, ReplicationStartError, Running, Written};

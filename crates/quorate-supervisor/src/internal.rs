@@ -9,6 +9,6 @@ pub use crate::{
     lock_deadline::LockDeadline,
     locked_command::{KILL, LockedCommand, adopt_orphans, pid},
     process_groups::in_foreground,
-    program::{Order, Program, ProgramSpec, Report, supervise_program},
+    program::{Program, ProgramOrder, ProgramSpec, Report, supervise_program},
     signals::{Received, Signals},
 };

@@ -126,7 +126,7 @@ pub use runtime_thread::RuntimeThread;
 pub use simulated::{
     Heard, Sent, SimulatedHost, SimulatedListener, SimulatedStream, connect_simulated,
 };
-pub use state_dir::{ReadError, StateDir};
+pub use state_dir::{StateDir, StateFileError};
 pub use stop_signals::StopSignals;
 pub use storage_thread::{StorageEnded, StorageError, StorageStats, StorageThread};
 pub use timers::sleep_until;

@@ -37,20 +37,20 @@ impl StateDir {
     ///
     /// # Errors
     ///
-    /// [`ReadError::Damaged`] if the file does not hold a valid value. [`ReadError::Disk`] if the
+    /// [`StateFileError::Damaged`] if the file does not hold a valid value. [`StateFileError::Disk`] if the
     /// file cannot be read.
-    pub fn read<T: DeserializeOwned>(&mut self, name: &str) -> Result<Option<T>, ReadError> {
+    pub fn read<T: DeserializeOwned>(&mut self, name: &str) -> Result<Option<T>, StateFileError> {
         if !self.0.names()?.iter().any(|known| known == name) {
             return Ok(None);
         }
         let file = self.0.open(name)?;
         let size = file.size()?;
         if size > SIZE_MAX {
-            return Err(ReadError::Damaged { why: "it is far too long".to_owned() });
+            return Err(StateFileError::Damaged { why: "it is far too long".to_owned() });
         }
         let mut bytes = vec![0; size as usize];
         file.read_at(0, &mut bytes)?;
-        let damaged = |why: String| ReadError::Damaged { why };
+        let damaged = |why: String| StateFileError::Damaged { why };
         let frame = decode_frame(&bytes, ClusterId::NONE, Versions::SUPPORTED);
         let frame = frame.map_err(|error| damaged(error.to_string()))?;
         frame.read().map(Some).map_err(|error| damaged(error.to_string()))
@@ -91,7 +91,7 @@ impl fmt::Debug for StateDir {
 /// Why a value was not read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum ReadError {
+pub enum StateFileError {
     /// The content differs from the written one.
     #[error("the file is damaged: {why}")]
     Damaged {
@@ -164,9 +164,15 @@ mod tests {
             let mut bytes = whole.clone();
             bytes[at] ^= 1;
             std::fs::write(&file, &bytes).unwrap();
-            assert!(matches!(state.read::<Value>("peers"), Err(ReadError::Damaged { .. })), "{at}");
+            assert!(
+                matches!(state.read::<Value>("peers"), Err(StateFileError::Damaged { .. })),
+                "{at}"
+            );
             std::fs::write(&file, &whole[..at]).unwrap();
-            assert!(matches!(state.read::<Value>("peers"), Err(ReadError::Damaged { .. })), "{at}");
+            assert!(
+                matches!(state.read::<Value>("peers"), Err(StateFileError::Damaged { .. })),
+                "{at}"
+            );
         }
         std::fs::write(&file, &whole).unwrap();
         assert_eq!(state.read("peers").unwrap(), Some(value(9)));

@@ -165,7 +165,8 @@ pub mod jobs {
 #[cfg(feature = "multi-master")]
 pub mod merged {
     pub use quorate_multi_master::{
-        Conflict, ConsistencyLevel, Key, MasterStatus, Merged, StartError, Value, Write, WriteError,
+        Conflict, ConsistencyLevel, Key, MasterStatus, Merged, MultiMasterStartError, Value, Write,
+        WriteError,
     };
 }
 #[cfg(feature = "tokio")]

@@ -2,15 +2,15 @@
 //! `docs/guides/swapping.md` shows how to use them.
 
 pub use quorate_core::{
-    Asked, BootClock, BoxFuture, Clock, ClusterRecord, Disk, DiskFile, DiskId, DnsPeers,
-    FixedMaster, LockService, MasterNomination, MasterSource, NamedMaster, PeerSource,
+    BootClock, BoxFuture, Clock, ClusterRecord, Disk, DiskFile, DiskId, DnsPeers, FixedMaster,
+    LockService, MasterNomination, MasterSource, NamedMaster, PeerSource, StoreFuture,
 };
 pub use quorate_dist_state::running::{
     ChangeSource, Lifecycle, Link, LockQueue, MemoryLink, MemoryStore, Pools, QueuePlace, State,
-    TakeLock, TakenLock, Turn, WriteFailure, check_link, poll_turn, take_lock,
+    TakeLock, TakenLock, TurnStatus, WriteFailure, check_link, poll_turn, take_lock,
 };
 pub use quorate_dist_state::{
-    Command, Found, LockOp, LockReply, NotDone, Query, Ran, ReadLevel, TicketState,
+    Command, Found, LockOp, LockReply, NotDone, Query, ReadLevel, TicketState, WriteResponse,
 };
 #[cfg(feature = "health")]
 pub use quorate_health::{Checker, check_checker};

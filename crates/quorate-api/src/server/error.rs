@@ -8,7 +8,7 @@ use quorate_tls::TlsError;
 /// Why an API did not start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum StartError {
+pub enum ApiStartError {
     /// The port cannot be bound.
     #[error("cannot bind the API to {address}: {source}; choose another api.port")]
     Bind {

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use super::accept_loop::Answer;
 use super::connection_limit::connections_max;
-use super::error::StartError;
+use super::error::ApiStartError;
 use super::middleware::authenticate;
 use super::{DRAIN_MAX, bind, header_checks, run, unmet_demands};
 use crate::http::body;
@@ -52,7 +52,7 @@ use crate::routes::{job_routes, wrong_method};
 ///
 /// # Errors
 ///
-/// Returns a [`StartError`] if the options are invalid, or if the port or the certificate cannot be used.
+/// Returns a [`ApiStartError`] if the options are invalid, or if the port or the certificate cannot be used.
 ///
 /// # Panics
 ///
@@ -60,7 +60,7 @@ use crate::routes::{job_routes, wrong_method};
 pub async fn serve_jobs(
     store: impl LockService + 'static,
     config: &Config,
-) -> Result<JobServer, StartError> {
+) -> Result<JobServer, ApiStartError> {
     config.check().map_err(quorate::errors::StartError::from)?;
     let (listener, address, tls) = bind(config).await?;
     let api = JobApi::new(Arc::new(store), config);

@@ -34,7 +34,7 @@ use tokio::time::{sleep, timeout};
 
 use self::connection_limit::connections_max;
 use self::during_startup::Started;
-use self::error::StartError;
+use self::error::ApiStartError;
 use self::middleware::Api;
 use crate::app::App;
 
@@ -48,12 +48,12 @@ use crate::app::App;
 ///
 /// # Errors
 ///
-/// Returns a [`StartError`] whose message says how to fix the problem. Nothing is left running.
+/// Returns a [`ApiStartError`] whose message says how to fix the problem. Nothing is left running.
 ///
 /// # Panics
 ///
 /// In the same cases as [`NodeBuilder::start`].
-pub async fn start<S>(node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
+pub async fn start<S>(node: NodeBuilder<S>) -> Result<Node<S>, ApiStartError> {
     Server::bind(node.config()).await?.start(node).await
 }
 
@@ -78,13 +78,13 @@ impl Server {
     ///
     /// # Errors
     ///
-    /// Returns [`StartError::Bind`] if the port cannot be bound, or [`StartError::Tls`] if the certificate cannot be
+    /// Returns [`ApiStartError::Bind`] if the port cannot be bound, or [`ApiStartError::Tls`] if the certificate cannot be
     /// used.
     ///
     /// # Panics
     ///
     /// Panics if called outside a tokio runtime with time and I/O enabled.
-    pub async fn bind(config: &Config) -> Result<Self, StartError> {
+    pub async fn bind(config: &Config) -> Result<Self, ApiStartError> {
         let (listener, address, tls) = bind(config).await?;
         Ok(Self::serve(listener, address, tls, connections_max(config)))
     }
@@ -122,8 +122,8 @@ impl Server {
     /// Starts the node, and serves its API until it stops.
     ///
     /// Errors, panics and cancel safety are those of [`NodeBuilder::start`]. Its error is wrapped in
-    /// [`StartError::Node`].
-    pub async fn start<S>(self, node: NodeBuilder<S>) -> Result<Node<S>, StartError> {
+    /// [`ApiStartError::Node`].
+    pub async fn start<S>(self, node: NodeBuilder<S>) -> Result<Node<S>, ApiStartError> {
         let published = node.config().api_address(self.address);
         let node = with_load_progress(node.api_address(published), self.progress.clone());
         let node = match node.start().await {
@@ -180,13 +180,15 @@ impl Server {
 }
 
 /// Loads the certificate and binds the port of `config`. Also returns the bound address.
-async fn bind(config: &Config) -> Result<(TcpListener, SocketAddr, Option<ServerTls>), StartError> {
+async fn bind(
+    config: &Config,
+) -> Result<(TcpListener, SocketAddr, Option<ServerTls>), ApiStartError> {
     let tls = match (&config.api.tls_cert, &config.api.tls_key) {
         (Some(certificate), Some(key)) => Some(ServerTls::load(certificate, key)?),
         _ => None,
     };
     let address = config.api_bind();
-    let cannot_bind = |source| StartError::Bind { address, source };
+    let cannot_bind = |source| ApiStartError::Bind { address, source };
     let listener = listen(address).await.map_err(cannot_bind)?;
     quorate_core::descriptors::note(&listener);
     let address = listener.local_addr().map_err(cannot_bind)?;

@@ -41,7 +41,8 @@ pub enum Unanswered {
 }
 
 /// The future of a call to a [`LockService`]. It completes within a few seconds, unless the call is meant to wait.
-pub type Asked<'a, T> = BoxFuture<'a, Result<T, Unanswered>>;
+#[doc(alias = "Asked")]
+pub type StoreFuture<'a, T> = BoxFuture<'a, Result<T, Unanswered>>;
 
 /// Locks that expire, plus a key-value store for a few small records.
 ///
@@ -70,11 +71,11 @@ pub trait LockService: Send + Sync {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>>;
+    ) -> StoreFuture<'a, Option<FencingToken>>;
 
     /// Restarts the TTL with which the lock was acquired: it counts from now, whatever was left of it. Returns `false`
     /// if `ticket` no longer holds the lock.
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool>;
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool>;
 
     /// As [`extend`](Self::extend), for a holder that can still use the response after `wait`. A service with a timeout
     /// of its own should wait that long instead. The holder may renew again while this call is pending.
@@ -83,7 +84,7 @@ pub trait LockService: Send + Sync {
         name: &'a str,
         ticket: FencingToken,
         _wait: Duration,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         self.extend(name, ticket)
     }
 
@@ -94,14 +95,14 @@ pub trait LockService: Send + Sync {
     }
 
     /// Releases the lock. If `ticket` does not hold it, nothing changes.
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()>;
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()>;
 
     /// The owner and the ticket of the holder; `None` if the lock is free or has expired. A standby doesn't call
     /// [`try_lock`](Self::try_lock) before this returns `None`.
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>>;
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>>;
 
     /// The value of `key`, and its version, which increases with every change; `None` if the key does not exist.
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>>;
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>>;
 
     /// Sets `key` to `value` if it still has `version`. Version 0 means that the key does not exist. Returns whether
     /// the value was set. A value is any sequence of 0 to 1,000,000 bytes.
@@ -110,7 +111,7 @@ pub trait LockService: Send + Sync {
         key: &'a str,
         version: u64,
         value: Vec<u8>,
-    ) -> Asked<'a, bool>;
+    ) -> StoreFuture<'a, bool>;
 
     /// Waits until a key or the holder of a lock whose name begins with `prefix` has changed since the call that
     /// returned `seen`, for at most `wait`. Returns the value of `seen` for the next call. Start with 0, which returns
@@ -120,7 +121,7 @@ pub trait LockService: Send + Sync {
     /// expiry need not be reported. The call may also return early without a change, with any number, so a store that
     /// cannot watch may sleep briefly and return `seen + 1`. It must not always return at once, because callers call
     /// it in a loop.
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64>;
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64>;
 
     /// How long the service may be silent while it elects a new leader. Failover keeps the role for longer than that.
     /// The default is zero, which has no effect.
@@ -136,7 +137,7 @@ pub trait LockService: Send + Sync {
 
     /// Explains an earlier [`Unanswered::Stopped`]: `Ok` after a requested stop, and an error with the cause if the
     /// service has failed. Jobs and failover end with this result. The default is `Ok`.
-    fn stopped(&self) -> Asked<'_, ()> {
+    fn stopped(&self) -> StoreFuture<'_, ()> {
         Box::pin(async { Ok(()) })
     }
 
@@ -160,11 +161,11 @@ impl LockService for Arc<dyn LockService> {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         (**self).try_lock(name, owner, ttl)
     }
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool> {
         (**self).extend(name, ticket)
     }
 
@@ -173,7 +174,7 @@ impl LockService for Arc<dyn LockService> {
         name: &'a str,
         ticket: FencingToken,
         wait: Duration,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         (**self).extend_within(name, ticket, wait)
     }
 
@@ -181,15 +182,15 @@ impl LockService for Arc<dyn LockService> {
         (**self).extends_only_own_locks()
     }
 
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()> {
         (**self).release(name, ticket)
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         (**self).holder(name)
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         (**self).get(key)
     }
 
@@ -198,11 +199,11 @@ impl LockService for Arc<dyn LockService> {
         key: &'a str,
         version: u64,
         value: Vec<u8>,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         (**self).compare_and_swap(key, version, value)
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         (**self).changed(prefix, seen, wait)
     }
 
@@ -214,7 +215,7 @@ impl LockService for Arc<dyn LockService> {
         (**self).stopping()
     }
 
-    fn stopped(&self) -> Asked<'_, ()> {
+    fn stopped(&self) -> StoreFuture<'_, ()> {
         (**self).stopped()
     }
 

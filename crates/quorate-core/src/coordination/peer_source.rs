@@ -1,6 +1,6 @@
 //! Discovery: where a node learns the addresses of the other nodes.
 
-use crate::coordination::lock_service::Asked;
+use crate::coordination::lock_service::StoreFuture;
 use crate::id::{ClusterId, DiskId, NodeId};
 
 /// A source of node addresses, such as DNS or a registry in a database.
@@ -15,14 +15,14 @@ pub trait PeerSource: Send + Sync {
     /// the node `me` can be reached, for a source that keeps a registry. The result may include it.
     ///
     /// A registry must list the latest address of each node that keeps calling, although not necessarily at once.
-    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>>;
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> StoreFuture<'a, Vec<String>>;
 
     /// Whether the node with this disk may bootstrap a new cluster. The default is `false`.
     ///
     /// Return `true` for at most one disk, ever, and keep returning it for that disk until a cluster is
     /// [recorded](Self::record_cluster). If two disks get `true`, and two groups of `min_nodes` nodes never hear of each
     /// other, each group creates a cluster. The choice must therefore not expire, even if the chosen node is silent.
-    fn may_create(&self, _disk: DiskId) -> Asked<'_, bool> {
+    fn may_create(&self, _disk: DiskId) -> StoreFuture<'_, bool> {
         Box::pin(async { Ok(false) })
     }
 
@@ -31,20 +31,24 @@ pub trait PeerSource: Send + Sync {
     ///
     /// A record is `Vacant` at first, and `Claimed` once [`may_create`](Self::may_create) has returned `true`. It never
     /// expires.
-    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+    fn recorded_cluster(&self) -> StoreFuture<'_, ClusterRecord> {
         Box::pin(async { Ok(ClusterRecord::NotKept) })
     }
 
     /// Records `cluster` if the record is still `expected`, atomically, and returns whether it did. From then on,
     /// [`may_create`](Self::may_create) must return `false` for every disk. After a recovery, `expected` names the
     /// cluster that `cluster` replaces.
-    fn record_cluster(&self, _expected: ClusterRecord, _cluster: ClusterId) -> Asked<'_, bool> {
+    fn record_cluster(
+        &self,
+        _expected: ClusterRecord,
+        _cluster: ClusterId,
+    ) -> StoreFuture<'_, bool> {
         Box::pin(async { Ok(false) })
     }
 
     /// Forgets the addresses of all nodes except `nodes`, if the source keeps a registry. The leader calls this
     /// regularly. A running node that is forgotten registers again with its next call of [`peers`](Self::peers).
-    fn retain<'a>(&'a self, _nodes: &'a [NodeId]) -> Asked<'a, ()> {
+    fn retain<'a>(&'a self, _nodes: &'a [NodeId]) -> StoreFuture<'a, ()> {
         Box::pin(async { Ok(()) })
     }
 }
@@ -64,23 +68,23 @@ pub enum ClusterRecord {
 }
 
 impl<T: PeerSource + ?Sized> PeerSource for Box<T> {
-    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> StoreFuture<'a, Vec<String>> {
         (**self).peers(me, address)
     }
 
-    fn may_create(&self, disk: DiskId) -> Asked<'_, bool> {
+    fn may_create(&self, disk: DiskId) -> StoreFuture<'_, bool> {
         (**self).may_create(disk)
     }
 
-    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+    fn recorded_cluster(&self) -> StoreFuture<'_, ClusterRecord> {
         (**self).recorded_cluster()
     }
 
-    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> Asked<'_, bool> {
+    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> StoreFuture<'_, bool> {
         (**self).record_cluster(expected, cluster)
     }
 
-    fn retain<'a>(&'a self, nodes: &'a [NodeId]) -> Asked<'a, ()> {
+    fn retain<'a>(&'a self, nodes: &'a [NodeId]) -> StoreFuture<'a, ()> {
         (**self).retain(nodes)
     }
 }
@@ -109,11 +113,11 @@ impl DnsPeers {
 }
 
 impl PeerSource for DnsPeers {
-    fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> Asked<'a, Vec<String>> {
+    fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> StoreFuture<'a, Vec<String>> {
         Box::pin(async { Ok(vec![self.name.clone()]) })
     }
 
-    fn may_create(&self, _: DiskId) -> Asked<'_, bool> {
+    fn may_create(&self, _: DiskId) -> StoreFuture<'_, bool> {
         Box::pin(async { Ok(self.may_create) })
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService, Unanswered};
+use quorate_core::{FencingToken, LockService, StoreFuture, Unanswered};
 use tokio::time::sleep;
 
 /// A call of a [`LockService`].
@@ -63,8 +63,8 @@ impl FaultyStore {
     fn pass<'a, T: Send + 'a>(
         &self,
         call: Call<'_>,
-        send: impl FnOnce() -> Asked<'a, T> + Send + 'a,
-    ) -> Asked<'a, T> {
+        send: impl FnOnce() -> StoreFuture<'a, T> + Send + 'a,
+    ) -> StoreFuture<'a, T> {
         let Some(fault) = (self.faults)(call) else { return send() };
         Box::pin(async move {
             match fault {
@@ -96,32 +96,37 @@ impl LockService for FaultyStore {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         self.pass(Call::TryLock, move || self.store.try_lock(name, owner, ttl))
     }
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool> {
         self.pass(Call::Extend, move || self.store.extend(name, ticket))
     }
 
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()> {
         self.pass(Call::Release, move || self.store.release(name, ticket))
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         self.pass(Call::Holder, move || self.store.holder(name))
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         self.pass(Call::Get { key }, move || self.store.get(key))
     }
 
-    fn compare_and_swap<'a>(&'a self, key: &'a str, at: u64, value: Vec<u8>) -> Asked<'a, bool> {
+    fn compare_and_swap<'a>(
+        &'a self,
+        key: &'a str,
+        at: u64,
+        value: Vec<u8>,
+    ) -> StoreFuture<'a, bool> {
         let call = Call::CompareAndSwap { bytes: value.len() };
         self.pass(call, move || self.store.compare_and_swap(key, at, value))
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         self.pass(Call::Changed, move || match self.waits_return {
             None => self.store.changed(prefix, seen, wait),
             Some(number) => Box::pin(async move {

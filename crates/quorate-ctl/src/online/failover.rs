@@ -18,7 +18,7 @@ use crate::output::{print_line, print_wrapped, printable};
 #[command(verbatim_doc_comment)]
 pub(crate) struct Failover {
     #[arg(value_enum)]
-    action: Option<Order>,
+    action: Option<FailoverAction>,
     /// The next primary, for `switchover` and `trigger`; by default the best ready node
     #[arg(long, value_name = "NODE", requires = "action")]
     to: Option<String>,
@@ -44,7 +44,7 @@ pub(crate) struct Pause {
 
 /// An operator's action on the primary role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Order {
+pub(crate) enum FailoverAction {
     /// Move the role permanently: the new primary becomes its home
     Switchover,
     /// Fail over now; the role fails back to its home later
@@ -87,17 +87,17 @@ impl Failover {
 
 impl Switchover {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
-        Order::Switchover.run(api, self.node)
+        FailoverAction::Switchover.run(api, self.node)
     }
 }
 
 impl Pause {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
-        Order::Pause.send(api, &json!({"recoveries": self.recoveries}))
+        FailoverAction::Pause.send(api, &json!({"recoveries": self.recoveries}))
     }
 }
 
-impl Order {
+impl FailoverAction {
     pub(crate) fn run(self, api: &Api, to: Option<String>) -> Result<(), CommandError> {
         self.send(api, &to.map_or_else(|| json!({}), |to| json!({"to": to})))
     }

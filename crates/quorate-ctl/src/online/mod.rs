@@ -29,7 +29,7 @@ use crate::output::print_table;
 pub(crate) use backup::Backup;
 pub(crate) use can_stop::CanStop;
 pub(crate) use events::Events;
-pub(crate) use failover::{Failover, Order, Pause, Switchover};
+pub(crate) use failover::{Failover, FailoverAction, Pause, Switchover};
 pub(crate) use health::Health;
 pub(crate) use http_client::Api;
 pub(crate) use init::Init;

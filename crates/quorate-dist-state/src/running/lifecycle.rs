@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use quorate_core::{Asked, BoxFuture};
+use quorate_core::{BoxFuture, StoreFuture};
 
 use super::platform;
 use super::shutdown_steps::ShutdownSteps;
@@ -72,7 +72,7 @@ impl Lifecycle {
     /// # Errors
     ///
     /// The cause, if the node or connection has failed.
-    pub fn stop(&self) -> Asked<'_, ()> {
+    pub fn stop(&self) -> StoreFuture<'_, ()> {
         self.hooks.stop(&self.steps)
     }
 
@@ -138,7 +138,7 @@ pub trait LifecycleHooks: Send + Sync {
     }
 
     /// See [`Lifecycle::stop`].
-    fn stop<'a>(&'a self, steps: &'a ShutdownSteps) -> Asked<'a, ()> {
+    fn stop<'a>(&'a self, steps: &'a ShutdownSteps) -> StoreFuture<'a, ()> {
         steps.begin_stop();
         Box::pin(async {
             steps.close().await;
@@ -152,7 +152,7 @@ pub trait LifecycleHooks: Send + Sync {
     }
 
     /// See [`LockService::stopped`](quorate_core::LockService::stopped).
-    fn stopped(&self) -> Asked<'_, ()> {
+    fn stopped(&self) -> StoreFuture<'_, ()> {
         Box::pin(async { Ok(()) })
     }
 }

@@ -10,8 +10,8 @@ use quorate_core::{
     ConsistencyLevel, FencingToken, Instant, LogId, NodeId, Unanswered, WriteStatus,
 };
 use quorate_kv::{
-    Command, ErrorKind, Failure, Found, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen,
-    UnknownOutcome,
+    Command, ErrorKind, Failure, Found, LockError, NotDone, Query, ReadLevel, Revision, Seen,
+    UnknownOutcome, WriteResponse,
 };
 
 use super::State;
@@ -49,7 +49,7 @@ pub trait Link: Clone + fmt::Debug + Send + Sync + 'static {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> impl Future<Output = Result<Ran, Self::WriteError>> + Send;
+    ) -> impl Future<Output = Result<WriteResponse, Self::WriteError>> + Send;
 
     /// Reads, and returns the revision of the state that was read. The result must be at least as fresh as `level` asks.
     fn read(

@@ -59,7 +59,7 @@ pub use self::link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
 pub use self::locks::call_number::new_call;
 use self::locks::failover_fencing::FailoverStore;
 use self::locks::fencing::Fence;
-pub use self::locks::take_lock::{LockQueue, QueuePlace, Turn, poll_turn, take_lock};
+pub use self::locks::take_lock::{LockQueue, QueuePlace, TurnStatus, poll_turn, take_lock};
 pub use self::memory::{MemoryLink, MemoryStore, MemoryWatch};
 pub use self::pools::Pools;
 pub use self::runner::{BoxError, Runner, RunnerError, Shutdown};

@@ -114,45 +114,50 @@ pub(super) enum Outcome {
 
 impl UpdateQueues {
     /// The caller won't join a round that has `swaps_max` swaps.
-    pub(super) fn join(&self, key: &Bytes, swaps_max: usize) -> Place<'_> {
+    pub(super) fn join(&self, key: &Bytes, swaps_max: usize) -> QueuedUpdate<'_> {
         let mut queues = self.0.lock();
         let occupied = queues.entry(key.clone()).or_default();
         occupied.callers += 1;
-        Place { queues: self, key: key.clone(), queue: Arc::clone(&occupied.queue), swaps_max }
+        QueuedUpdate {
+            queues: self,
+            key: key.clone(),
+            queue: Arc::clone(&occupied.queue),
+            swaps_max,
+        }
     }
 }
 
 /// A caller in the queue of a key, for all of its attempts.
-pub(super) struct Place<'a> {
+pub(super) struct QueuedUpdate<'a> {
     queues: &'a UpdateQueues,
     key: Bytes,
     queue: Arc<Queue>,
     swaps_max: usize,
 }
 
-impl Place<'_> {
+impl QueuedUpdate<'_> {
     /// Waits for the turn of a first attempt. Retries go first, because a caller whose swap is bound to fail, such as
     /// one under a lost lock, would otherwise spoil their next attempt too. It is cancel safe.
-    pub(super) async fn first_turn(&self) -> Turn<'_> {
+    pub(super) async fn first_turn(&self) -> RoundGuard<'_> {
         let arrival = self.arrive();
         let _first_newcomer = self.queue.newcomers.lock().await;
         loop {
             let mut rounds = self.queue.rounds.lock().await;
             if rounds.has_room_for(arrival, self.swaps_max) {
-                return Turn { rounds, arrivals: &self.queue.arrivals };
+                return RoundGuard { rounds, arrivals: &self.queue.arrivals };
             }
             rounds.end().await;
         }
     }
 
     /// Waits for the turn of a retry, in a later round. It is cancel safe.
-    pub(super) async fn next_turn(&self) -> Turn<'_> {
+    pub(super) async fn next_turn(&self) -> RoundGuard<'_> {
         let arrival = self.arrive();
         let mut rounds = self.queue.rounds.lock().await;
         if !rounds.has_room_for(arrival, self.swaps_max) {
             rounds.end().await;
         }
-        Turn { rounds, arrivals: &self.queue.arrivals }
+        RoundGuard { rounds, arrivals: &self.queue.arrivals }
     }
 
     fn arrive(&self) -> u64 {
@@ -160,7 +165,7 @@ impl Place<'_> {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for QueuedUpdate<'_> {
     fn drop(&mut self) {
         let mut queues = self.queues.0.lock();
         let Some(occupied) = queues.get_mut(&self.key) else { return };
@@ -172,12 +177,12 @@ impl Drop for Place<'_> {
 }
 
 /// The right to add a swap to the open round, or to begin a round. Dropping it passes the turn on.
-pub(super) struct Turn<'a> {
+pub(super) struct RoundGuard<'a> {
     rounds: MutexGuard<'a, Rounds>,
     arrivals: &'a AtomicU64,
 }
 
-impl Turn<'_> {
+impl RoundGuard<'_> {
     /// The input of this caller; `None` if it has to begin a round.
     pub(super) fn input(&self) -> Option<Input> {
         self.rounds.open.as_ref().map(|round| round.next.clone())

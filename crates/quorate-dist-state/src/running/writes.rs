@@ -5,7 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::internal::is_simulated;
 use quorate_kv::internal::set_op;
-use quorate_kv::{Command, Failure, IntoKey, NotDone, Op, Ran, Rejection, Reply, Written};
+use quorate_kv::{
+    Command, Failure, IntoKey, NotDone, Op, Rejection, Reply, WriteResponse, Written,
+};
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
@@ -31,8 +33,8 @@ impl<L: Link> State<L> {
         value: impl Into<Bytes> + Send,
     ) -> Result<Written, L::WriteError> {
         let op = Op::Set { key: key.into_key(), value: value.into() };
-        let ran = self.write(Command { tag: None, op }).await?;
-        ran.into_written().map_err(|reply| unexpected(&reply))
+        let response = self.write(Command { tag: None, op }).await?;
+        response.into_written().map_err(|reply| unexpected(&reply))
     }
 
     /// Sets `key` to `value`, and lets it expire after `ttl`, which must be between 1 ms and ten years. See
@@ -46,8 +48,8 @@ impl<L: Link> State<L> {
         ttl: Duration,
     ) -> Result<Written, L::WriteError> {
         let op = set_op(key.into_key(), value.into(), Some(ttl));
-        let ran = self.write(Command { tag: None, op }).await?;
-        ran.into_written().map_err(|reply| unexpected(&reply))
+        let response = self.write(Command { tag: None, op }).await?;
+        response.into_written().map_err(|reply| unexpected(&reply))
     }
 
     /// Deletes `key`; returns whether it existed.
@@ -59,14 +61,18 @@ impl<L: Link> State<L> {
     }
 
     /// Sends a raw command. The other writes are built on it, and are easier to use.
-    pub async fn write(&self, command: Command) -> Result<Ran, L::WriteError> {
+    pub async fn write(&self, command: Command) -> Result<WriteResponse, L::WriteError> {
         check_reserved(&command.op)?;
         self.write_any(command).await
     }
 
     /// Like [`write`](Self::write) with retries, for a caller that has already borrowed an open session. The first poll
     /// hands `op` to the link.
-    pub(super) async fn write_with(&self, loan: Loan, op: Op) -> Result<Ran, L::WriteError> {
+    pub(super) async fn write_with(
+        &self,
+        loan: Loan,
+        op: Op,
+    ) -> Result<WriteResponse, L::WriteError> {
         check_reserved(&op)?;
         self.submit(Command { tag: None, op }, Some(loan)).await
     }
@@ -79,27 +85,31 @@ impl<L: Link> State<L> {
     pub(super) fn write_any(
         &self,
         command: Command,
-    ) -> impl Future<Output = Result<Ran, L::WriteError>> + Send {
+    ) -> impl Future<Output = Result<WriteResponse, L::WriteError>> + Send {
         self.submit(command, None)
     }
 
     /// Every write begins here, and takes its scope unless it is one of quorate's own.
-    async fn submit(&self, command: Command, loan: Option<Loan>) -> Result<Ran, L::WriteError> {
+    async fn submit(
+        &self,
+        command: Command,
+        loan: Option<Loan>,
+    ) -> Result<WriteResponse, L::WriteError> {
         if !self.is_relay {
             self.pools().registered_keys().check(&command.op).map_err(rejected)?;
         }
         let span = write_span(&command.op);
         let fence =
             if writes_user_data(&command.op) { self.current_fence() } else { self.own_fence() };
-        let ran = if fence.is_none() && self.under.is_none() {
+        let response = if fence.is_none() && self.under.is_none() {
             self.send(command, loan, &span).instrument(span.clone()).await
         } else {
             // Boxed, so that the futures of writes without a fence stay small.
             let write = Box::pin(self.write_fenced(fence, command, loan, &span));
             write.instrument(span.clone()).await
         };
-        record_outcome(&span, &ran);
-        ran
+        record_outcome(&span, &response);
+        response
     }
 
     /// Sends `command` in a session if it should be retried, and otherwise once.
@@ -108,7 +118,7 @@ impl<L: Link> State<L> {
         command: Command,
         loan: Option<Loan>,
         span: &Span,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         // Jobs and failover, which write the reserved keys, resolve unknown outcomes themselves.
         let is_retried = self.retries
             && command.tag.is_none()
@@ -125,7 +135,7 @@ impl<L: Link> State<L> {
         &self,
         command: Command,
         wait: Duration,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         match &self.under {
             Some(_) => Box::pin(self.write_with_conditions(command, wait)).await,
             None => self.link.write(command, self.level, wait).await,
@@ -182,16 +192,16 @@ pub(super) fn record_value(span: &Span, value: Option<&Bytes>) {
     }
 }
 
-fn record_outcome(span: &Span, ran: &Result<Ran, impl WriteFailure>) {
-    let outcome = match ran {
+fn record_outcome(span: &Span, response: &Result<WriteResponse, impl WriteFailure>) {
+    let outcome = match response {
         Ok(_) => "ok",
         Err(error) if error.unknown_outcome().is_some() => "unknown",
         Err(_) => "failed",
     };
-    let revision = ran.as_ref().ok().and_then(|ran| ran.reply.revision());
+    let revision = response.as_ref().ok().and_then(|response| response.reply.revision());
     span.record("outcome", outcome);
     span.record("revision", revision.map(|revision| revision.0));
-    if let Ok(Ran { reply: Reply::Swapped { swapped, .. }, .. }) = ran {
+    if let Ok(WriteResponse { reply: Reply::Swapped { swapped, .. }, .. }) = response {
         span.record("swapped", swapped);
     }
 }

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_core::{Ballot, BootEpoch, NodeId, Token};
-use quorate_tokio::{ReadError, StateDir, WithPermit, boot_by_clock};
+use quorate_tokio::{StateDir, StateFileError, WithPermit, boot_by_clock};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 
 use super::elector::ElectorInput;
-use super::{End, StartError};
+use super::{ElectionStartError, End};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct BallotFile {
@@ -21,20 +21,20 @@ pub(super) struct BallotFile {
 }
 
 /// Opens and locks the data directory of `me`, and counts the start in it. Blocks on the disk.
-pub(super) fn open(path: &Path, me: NodeId) -> Result<(StateDir, BallotFile), StartError> {
+pub(super) fn open(path: &Path, me: NodeId) -> Result<(StateDir, BallotFile), ElectionStartError> {
     let mut data_dir = StateDir::open(path)?;
     let known: Option<BallotFile> = data_dir.read(BALLOT).map_err(|error| match error {
-        ReadError::Disk(error) => StartError::Disk(error),
-        error => StartError::Damaged { why: error.to_string() },
+        StateFileError::Disk(error) => ElectionStartError::Disk(error),
+        error => ElectionStartError::Damaged { why: error.to_string() },
     })?;
     let (boot, ballot) = match known {
         None => (BootEpoch::ZERO, Ballot::default()),
         Some(known) if known.version != VERSION => {
             let why = format!("it has format {}, which this release does not read", known.version);
-            return Err(StartError::Damaged { why });
+            return Err(ElectionStartError::Damaged { why });
         }
         Some(known) if known.node != me => {
-            return Err(StartError::OtherNode { ours: me, theirs: known.node });
+            return Err(ElectionStartError::OtherNode { ours: me, theirs: known.node });
         }
         Some(known) => (known.boot.next(), known.ballot),
     };

@@ -10,7 +10,7 @@ use crate::config::ConfigError;
 /// Why an election could not start. Nothing runs and no port is bound.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum StartError {
+pub enum ElectionStartError {
     /// The configuration is inconsistent.
     #[error(transparent)]
     Config(#[from] ConfigError),

@@ -25,7 +25,7 @@ mod elector;
 mod error;
 mod options;
 
-pub use error::{End, StartError};
+pub use error::{ElectionStartError, End};
 pub use options::Options;
 
 use ballot_file::BallotFile;
@@ -103,20 +103,20 @@ impl Election {
     /// # Panics
     ///
     /// Outside of a tokio runtime with time and network.
-    pub async fn start(options: Options) -> Result<Self, StartError> {
+    pub async fn start(options: Options) -> Result<Self, ElectionStartError> {
         Self::starting(options).await
     }
 
-    fn starting(options: Options) -> BoxedFuture<Result<Self, StartError>> {
+    fn starting(options: Options) -> BoxedFuture<Result<Self, ElectionStartError>> {
         Box::pin(Self::launch(options))
     }
 
-    async fn launch(options: Options) -> Result<Self, StartError> {
+    async fn launch(options: Options) -> Result<Self, ElectionStartError> {
         options.config.validate()?;
         let me = options.me.clone();
         let voters = options.configuration();
         if voters.member(&me).is_none() {
-            return Err(StartError::NoVoter { me });
+            return Err(ElectionStartError::NoVoter { me });
         }
         let path = options.data_dir;
         let id = me.clone();
@@ -274,7 +274,10 @@ fn is_leader(leader: Option<&Leader>, node: &NodeId) -> bool {
 }
 
 /// Opens and locks the data directory. Blocks on the disk.
-fn open_data_dir(path: &Path, me: NodeId) -> Result<(StateDir, BallotFile, Origin), StartError> {
+fn open_data_dir(
+    path: &Path,
+    me: NodeId,
+) -> Result<(StateDir, BallotFile, Origin), ElectionStartError> {
     let (data_dir, saved) = ballot_file::open(path, me)?;
     let term = saved.ballot.term;
     let origin = Origin::open(path, (term > Term(0)).then_some(term))?;

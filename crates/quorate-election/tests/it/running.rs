@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_core::NodeId;
-use quorate_election::{Config, Election, End, Leader, Options, StartError};
+use quorate_election::{Config, Election, ElectionStartError, End, Leader, Options};
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::clocks::without_stalls;
@@ -123,7 +123,7 @@ fn a_node_does_not_start_with_an_unreadable_vote() {
         let first = wait_for_leader(&node, |_| true).await;
         assert_eq!(node.leads(), Some(first.term));
         let mut events = node.events();
-        assert!(matches!(begin("a").await, Err(StartError::DataDir(_))));
+        assert!(matches!(begin("a").await, Err(ElectionStartError::DataDir(_))));
         let handle = node.clone();
         within_limit(node.stop()).await;
         assert_eq!((handle.leader(), handle.changed(None).await), (None, Err(End::Asked)));
@@ -134,11 +134,11 @@ fn a_node_does_not_start_with_an_unreadable_vote() {
             "the node has voted in the first term"
         );
         within_limit(again.stop()).await;
-        assert!(matches!(begin("b").await, Err(StartError::OtherNode { .. })));
+        assert!(matches!(begin("b").await, Err(ElectionStartError::OtherNode { .. })));
         std::fs::write(data_dir.path().join("ballot"), b"noise").unwrap();
-        assert!(matches!(begin("a").await, Err(StartError::Damaged { .. })));
+        assert!(matches!(begin("a").await, Err(ElectionStartError::Damaged { .. })));
         let stranger = Options::new("test", id("a"), data_dir.path());
-        assert!(matches!(Election::start(stranger).await, Err(StartError::NoVoter { .. })));
+        assert!(matches!(Election::start(stranger).await, Err(ElectionStartError::NoVoter { .. })));
     });
 }
 

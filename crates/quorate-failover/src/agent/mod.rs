@@ -1,9 +1,9 @@
 //! The agent of one node: holds the lock of the primary, or waits for it.
 
+mod eligibility;
 mod lease_renewal;
 mod orders;
 mod record_changes;
-mod standing;
 mod step_down;
 mod takeover;
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_core::{FencingToken, Instant, Lease, Machine, NodeId, Outbox, mutant};
 
-use self::standing::Standing;
+use self::eligibility::Eligibility;
 use self::takeover::RenewalCount;
 use crate::config::{AgentConfig, FailoverMode, FailoverRole, HANDOVER};
 use crate::fitness::Assessment;
@@ -37,7 +37,7 @@ pub struct Agent {
     ready: Ready,
     is_wanted: bool,
     is_stopping: bool,
-    pub(crate) standing: Standing,
+    pub(crate) eligibility: Eligibility,
     pub(crate) view: Option<View>,
     pub(crate) seen_at: Option<Instant>,
     /// When to read the view next; `None` while a read is in flight.
@@ -111,7 +111,7 @@ impl Agent {
             ready: Ready::No(now),
             is_wanted: false,
             is_stopping: false,
-            standing: Standing::NEW,
+            eligibility: Eligibility::NEW,
             view: None,
             seen_at: None,
             look_at: Some(now),
@@ -202,12 +202,12 @@ impl Agent {
     #[cfg(feature = "tokio")]
     pub(crate) fn assess(&mut self, now: Instant, own: Assessment, out: &mut Outbox<Output>) {
         self.check_lease(now, out);
-        self.standing.assess(now, own);
+        self.eligibility.assess(now, own);
         self.step(now, out);
     }
 
     pub(crate) fn why_not_eligible(&self) -> Option<&str> {
-        let own = self.standing.own();
+        let own = self.eligibility.own();
         (!own.is_eligible && self.config.role != FailoverRole::Standby).then_some(&own.cause)
     }
 
@@ -236,7 +236,7 @@ impl Agent {
     /// Whether this node could become primary now.
     fn is_candidate(&self) -> bool {
         let may_act = self.config.role != FailoverRole::Standby || mutant!("standby-acts");
-        may_act && self.is_wanted && self.standing.own().is_eligible && !self.is_stopping
+        may_act && self.is_wanted && self.eligibility.own().is_eligible && !self.is_stopping
     }
 
     /// Whether agents may move the role by themselves.
@@ -444,7 +444,7 @@ impl Machine for Agent {
             Input::Wanted(is_wanted) => self.is_wanted = is_wanted,
             Input::Finished => self.finished(out),
             Input::Healthy(is_healthy) => {
-                self.standing.assess(now, Assessment::FIT.with_report(is_healthy));
+                self.eligibility.assess(now, Assessment::FIT.with_report(is_healthy));
             }
             Input::Stop => self.is_stopping = true,
         }

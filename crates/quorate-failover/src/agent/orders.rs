@@ -6,7 +6,7 @@ use quorate_core::{Instant, millis, mutant};
 
 use crate::agent::{Agent, Phase, Ready};
 use crate::fitness::Fitness;
-use crate::record::{ChangeKind, Order, Record};
+use crate::record::{ChangeKind, HandoverOrder, Record};
 use crate::view::View;
 
 impl Agent {
@@ -14,7 +14,7 @@ impl Agent {
     /// responses, so only its lease can tell.
     pub(super) fn interrupt_failback_wait(&mut self, now: Instant) {
         let is_ready = matches!(self.ready, Ready::Yes(held) if now < held.lease.until());
-        if !is_ready || self.standing.own().fitness < Fitness::Fit {
+        if !is_ready || self.eligibility.own().fitness < Fitness::Fit {
             self.away_since = None;
         }
     }
@@ -27,11 +27,11 @@ impl Agent {
             }
             _ => None,
         };
-        self.standing.compare(now, rival.unwrap_or(Fitness::Unfit));
+        self.eligibility.compare(now, rival.unwrap_or(Fitness::Unfit));
     }
 
     /// Notes when an order appears, is accepted or ends. The target of a new one runs its checks again.
-    pub(super) fn note_order(&mut self, now: Instant, order: Option<&Order>) {
+    pub(super) fn note_order(&mut self, now: Instant, order: Option<&HandoverOrder>) {
         let before = self.view.as_ref().and_then(|view| view.record.order.as_ref());
         if order == before {
             return;
@@ -39,12 +39,12 @@ impl Agent {
         self.order_since = now;
         let is_target = order.is_some_and(|order| order.to == *self.me() && !order.is_accepted);
         if is_target {
-            self.standing.request_recheck();
+            self.eligibility.request_recheck();
         }
     }
 
     /// The order that the record should have.
-    pub(super) fn next_order(&self, now: Instant, view: &View) -> Option<Order> {
+    pub(super) fn next_order(&self, now: Instant, view: &View) -> Option<HandoverOrder> {
         let Some(order) = &view.record.order else { return self.own_order(now, view) };
         let is_old = self.order_since + view.handover_max() + self.config.policy.lease() * 2 <= now;
         if (is_old && !mutant!("order-without-end")) || self.withdraws(order, view) {
@@ -55,35 +55,35 @@ impl Agent {
             && order.kind != ChangeKind::Restart
             && view.holder.is_some()
             && view.awaits_acceptance(order);
-        if is_asked && self.standing.is_current() {
+        if is_asked && self.eligibility.is_current() {
             return self.accept_or_refuse(order, view);
         }
         Some(order.clone())
     }
 
-    fn accept_or_refuse(&self, order: &Order, view: &View) -> Option<Order> {
+    fn accept_or_refuse(&self, order: &HandoverOrder, view: &View) -> Option<HandoverOrder> {
         if !self.is_candidate() {
             // Whoever sees the refusal must also see its reason, which is that this node isn't ready.
             return view.ready.contains(self.me()).then(|| order.clone());
         }
         let is_failback = order.is_automatic && order.kind == ChangeKind::Failback;
-        if is_failback && self.standing.own().fitness < Fitness::Fit {
+        if is_failback && self.eligibility.own().fitness < Fitness::Fit {
             return None;
         }
-        Some(Order { is_accepted: true, ..order.clone() })
+        Some(HandoverOrder { is_accepted: true, ..order.clone() })
     }
 
     /// Whether this primary takes its own order back, because the target is no longer better.
-    pub(super) fn withdraws(&self, order: &Order, view: &View) -> bool {
+    pub(super) fn withdraws(&self, order: &HandoverOrder, view: &View) -> bool {
         let is_own = order.is_automatic
             && order.kind == ChangeKind::Failover
             && self.acting_epoch() == Some(view.record.epoch());
         let can_stay = matches!(self.phase, Phase::Acting { ending_since: None, .. });
-        is_own && can_stay && view.fitness(&order.to) <= self.standing.own().fitness
+        is_own && can_stay && view.fitness(&order.to) <= self.eligibility.own().fitness
     }
 
     /// The order that this agent issues automatically (rules R3 and R4).
-    fn own_order(&self, now: Instant, view: &View) -> Option<Order> {
+    fn own_order(&self, now: Instant, view: &View) -> Option<HandoverOrder> {
         if view.is_role_kept() && !self.is_stopping {
             return None;
         }
@@ -102,42 +102,46 @@ impl Agent {
 
     /// Undoes an operator's move to this node, whose program has failed before it served. This is a part of that move, so it
     /// also happens while failover is manual.
-    fn return_order(&self, view: &View) -> Option<Order> {
+    fn return_order(&self, view: &View) -> Option<HandoverOrder> {
         let change = view.record.unconfirmed_move()?;
         let from = change.from.clone()?;
-        let has_failed = self.standing.own().program.failed_in == change.epoch;
+        let has_failed = self.eligibility.own().program.failed_in == change.epoch;
         if !has_failed || from == *self.me() || view.fitness(&from) <= Fitness::Failed {
             return None;
         }
         let reason = format!("the program of {} failed before it served", self.me());
-        let order = Order::automatic(view.version, from, ChangeKind::Failover, &reason);
-        Some(Order { is_automatic: false, ..order })
+        let order = HandoverOrder::automatic(view.version, from, ChangeKind::Failover, &reason);
+        Some(HandoverOrder { is_automatic: false, ..order })
     }
 
     /// The primary hands over if it stops, or if a ready node has been strictly better for a lease.
-    fn failover_order(&self, now: Instant, view: &View) -> Option<Order> {
+    fn failover_order(&self, now: Instant, view: &View) -> Option<HandoverOrder> {
         let to = view.best_except(self.me())?;
-        let order = |reason: &str| Order::automatic(view.version, to, ChangeKind::Failover, reason);
+        let order =
+            |reason: &str| HandoverOrder::automatic(view.version, to, ChangeKind::Failover, reason);
         if self.is_stopping {
             return Some(order("the node of the primary stopped"));
         }
-        if now < self.failover_at()? || !self.standing.is_current() {
+        if now < self.failover_at()? || !self.eligibility.is_current() {
             return None;
         }
-        let own = self.standing.own();
+        let own = self.eligibility.own();
         // The load of the role may be what impairs its holder.
         if own.fitness == Fitness::Impaired && view.record.is_flapping(view.wall_ms) {
             return None;
         }
-        let failing_ms = self.standing.ineligible_since().map(|since| millis(now.since(since)));
-        Some(Order { failing_ms, ..order(&format!("the primary was unhealthy: {}", own.cause)) })
+        let failing_ms = self.eligibility.ineligible_since().map(|since| millis(now.since(since)));
+        Some(HandoverOrder {
+            failing_ms,
+            ..order(&format!("the primary was unhealthy: {}", own.cause))
+        })
     }
 
     pub(super) fn failover_at(&self) -> Option<Instant> {
-        Some(self.standing.outranked_since()? + self.config.policy.lease())
+        Some(self.eligibility.outranked_since()? + self.config.policy.lease())
     }
 
-    fn failback_order(&self, now: Instant, view: &View) -> Option<Order> {
+    fn failback_order(&self, now: Instant, view: &View) -> Option<HandoverOrder> {
         if now < self.away_since? + self.config.policy.recovery_wait_time {
             return None;
         }
@@ -149,7 +153,12 @@ impl Agent {
             return None;
         }
         let reason = "the home was ready again";
-        Some(Order::automatic(view.version, self.me().clone(), ChangeKind::Failback, reason))
+        Some(HandoverOrder::automatic(
+            view.version,
+            self.me().clone(),
+            ChangeKind::Failback,
+            reason,
+        ))
     }
 
     /// The longest time for which clients weren't served before this node became primary.

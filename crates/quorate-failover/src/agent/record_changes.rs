@@ -28,7 +28,7 @@ impl Agent {
         }
         let mut record = view.record.clone();
         let awaits_program = record.changes.last().is_some_and(|change| change.has_not_served);
-        if awaits_program && self.standing.own().program.served_in == record.epoch() {
+        if awaits_program && self.eligibility.own().program.served_in == record.epoch() {
             record.served();
         }
         self.register(view, &mut record);
@@ -45,7 +45,7 @@ impl Agent {
         }
         let mut record = view.record.clone();
         record.begin(self.me(), held.ticket, view.wall_ms, millis(self.gap(now, &view.record)));
-        if !self.standing.own().program.has_checks {
+        if !self.eligibility.own().program.has_checks {
             record.served();
         }
         Some(record)
@@ -69,7 +69,7 @@ impl Agent {
     }
 
     fn as_candidate(&self) -> Candidate {
-        let Assessment { fitness, has_checks, .. } = *self.standing.own();
+        let Assessment { fitness, has_checks, .. } = *self.eligibility.own();
         Candidate {
             priority: self.config.priority,
             mode: self.config.policy.mode(),

@@ -149,7 +149,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
                 Some(answer) = self.calls.join_next() => self.answered(answer),
                 Some(answer) = self.releases.join_next() => self.answered(answer),
                 Some(_) = self.recheck.join_next() => {
-                    self.agent.standing.end_recheck();
+                    self.agent.eligibility.end_recheck();
                     self.assess(self.assessment());
                 }
                 () = finished(self.program.as_mut(), lease) => {
@@ -306,7 +306,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
 
     fn update_health(&mut self) {
         let assessment = self.assessment();
-        if assessment != *self.agent.standing.own() {
+        if assessment != *self.agent.eligibility.own() {
             self.assess(assessment);
         }
     }
@@ -330,7 +330,7 @@ impl<S: LockService + Clone + 'static> Task<S> {
             let epoch = self.agent.acting_epoch().filter(|_| self.agent.may_act(BootClock.now()));
             host.follow(epoch, view.record.are_recoveries_paused());
         }
-        if self.agent.standing.begin_recheck() {
+        if self.agent.eligibility.begin_recheck() {
             // A check that is slower than an order lasts must not prevent every move, so its latest result counts.
             let recheck = timeout(HANDOVER, host.recheck());
             self.recheck = JoinSet::new();

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_core::internal::Backoff;
-use quorate_core::{Asked, FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
+use quorate_core::{
+    FencingToken, LockService, NodeId, StoreFuture, Unanswered, millis, since_1970,
+};
 use quorate_lock::internal::{Ending, FORGIVE_AFTER, described, run_attempt};
 use quorate_lock::{BoxedWork, Lock, RunError, Runnable, repeat};
 use tokio::sync::Notify;
@@ -106,7 +108,7 @@ impl<S: LockService + Clone + 'static> Runnable for Failover<S> {
         "primary"
     }
 
-    fn into_task(self, work: BoxedWork<Self::Argument>) -> Asked<'static, ()> {
+    fn into_task(self, work: BoxedWork<Self::Argument>) -> StoreFuture<'static, ()> {
         Box::pin(self.try_run(work))
     }
 }

@@ -11,7 +11,7 @@ use super::failure::{Failure, UnknownOutcome};
 use super::item::{Item, Revision};
 use super::key_change::{Seen, Watched};
 use super::reply::Reply;
-use super::write_result::Ran;
+use super::write_result::WriteResponse;
 
 /// The response to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,10 +104,10 @@ impl Answer {
     }
 
     /// The result of a [write](crate::Request::Write), as in [`result`](Self::result).
-    pub fn ran(self) -> Result<Ran, NotDone> {
+    pub fn into_write_response(self) -> Result<WriteResponse, NotDone> {
         self.result(|answer| match answer {
             Self::Written { reply, at: log_id, reached, acked } => {
-                Some(Ran { reply, log_id, reached, acked })
+                Some(WriteResponse { reply, log_id, reached, acked })
             }
             _ => None,
         })

@@ -31,7 +31,7 @@ impl Written {
 
 /// The result of a command, and the copies that hold it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ran {
+pub struct WriteResponse {
     /// The state machine's result.
     pub reply: Reply,
     /// The entry of the log that holds the command.
@@ -42,7 +42,7 @@ pub struct Ran {
     pub acked: Vec<NodeId>,
 }
 
-impl Ran {
+impl WriteResponse {
     /// Converts the result of a command that sets a key.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! [`check_ndjson`]: checks a history file against a model by name.
 
 use super::event::{Event, Op};
-use super::read::{Dialect, LineProblem, ReadError, Recording, read};
+use super::read::{Dialect, HistoryFileError, LineProblem, Recording, read};
 use super::value::Value;
 use crate::budget::Budget;
 use crate::check::check;
@@ -57,13 +57,13 @@ pub struct Report {
 /// one object.
 ///
 /// # Errors
-/// [`ReadError`] if the model is unknown or the file is not a valid history. The text names the
+/// [`HistoryFileError`] if the model is unknown or the file is not a valid history. The text names the
 /// line and the fix.
 pub fn check_ndjson(
     model_name: &str,
     reader: impl BufRead,
     budget: &mut Budget<'_>,
-) -> Result<Report, ReadError> {
+) -> Result<Report, HistoryFileError> {
     let register = |model| Dialect { model, input: access, output: answer };
     let lock = |model| Dialect { model, input: token_call, output: token_answer };
     match model_name {
@@ -73,7 +73,7 @@ pub fn check_ndjson(
         "mutex" => decide(&Mutex, &MUTEX, reader, budget),
         "lock" => decide(&TokenLock::new(), &lock("lock"), reader, budget),
         "lease-lock" => decide(&TokenLock::with_expiry(), &lock("lease-lock"), reader, budget),
-        _ => Err(ReadError::UnknownModel { name: model_name.to_owned() }),
+        _ => Err(HistoryFileError::UnknownModel { name: model_name.to_owned() }),
     }
 }
 
@@ -107,7 +107,7 @@ fn decide<M: Model>(
     dialect: &Dialect<M::Input, M::Output>,
     reader: impl BufRead,
     budget: &mut Budget<'_>,
-) -> Result<Report, ReadError> {
+) -> Result<Report, HistoryFileError> {
     let Recording { history, failed } = read(dialect, reader)?;
     let kept = history.operations();
     let keys: BTreeSet<&String> = kept.iter().map(|operation| &operation.key).collect();

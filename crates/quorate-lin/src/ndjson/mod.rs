@@ -6,5 +6,5 @@ mod read;
 mod value;
 
 pub use check::{MODEL_NAMES, Report, check_ndjson};
-pub use read::{LineProblem, ReadError};
+pub use read::{HistoryFileError, LineProblem};
 pub use value::Value;

@@ -9,7 +9,7 @@ use std::io::{BufRead, Read};
 /// Why a history file cannot be checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum ReadError {
+pub enum HistoryFileError {
     /// The name of the model is unknown.
     #[error("no model {name:?}; choose one of {}", super::MODEL_NAMES.join(", "))]
     UnknownModel {
@@ -139,7 +139,7 @@ pub(crate) struct Recording<I, O> {
 pub(crate) fn read<I, O>(
     dialect: &Dialect<I, O>,
     mut reader: impl BufRead,
-) -> Result<Recording<I, O>, ReadError> {
+) -> Result<Recording<I, O>, HistoryFileError> {
     let mut operations: Vec<Option<Operation<String, I, O>>> = Vec::new();
     let mut open: BTreeMap<u64, (usize, Op)> = BTreeMap::new();
     let mut text = Vec::new();
@@ -147,10 +147,10 @@ pub(crate) fn read<I, O>(
         text.clear();
         let limit = MAX_LINE as u64 + 1;
         let read = reader.by_ref().take(limit).read_until(b'\n', &mut text);
-        if read.map_err(|source| ReadError::Io { line, source })? == 0 {
+        if read.map_err(|source| HistoryFileError::Io { line, source })? == 0 {
             break;
         }
-        let fault = |problem| ReadError::Line { line, problem };
+        let fault = |problem| HistoryFileError::Line { line, problem };
         if text.len() > MAX_LINE {
             return Err(fault(LineProblem::TooLong));
         }
@@ -167,7 +167,7 @@ pub(crate) fn read<I, O>(
         recorded.map_err(fault)?;
     }
     if operations.is_empty() {
-        return Err(ReadError::Empty);
+        return Err(HistoryFileError::Empty);
     }
     let all = operations.len();
     let kept: Vec<_> = operations.into_iter().flatten().collect();

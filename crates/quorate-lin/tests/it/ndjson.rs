@@ -192,7 +192,7 @@ fn an_unknown_model_is_rejected() {
     );
     for model in MODEL_NAMES {
         let error = check_ndjson(model, &b""[..], &mut Budget::default()).unwrap_err();
-        assert!(matches!(error, quorate_lin::ReadError::Empty));
+        assert!(matches!(error, quorate_lin::HistoryFileError::Empty));
     }
 }
 

@@ -12,7 +12,7 @@ use super::operator::waiting_run;
 use super::record::{Outcome, Record};
 use super::rules::missed_runs::{Cron, Missed};
 use super::rules::next_due_time::Calendar;
-use super::rules::{Inherited, Now, Order, Rules, Schedule, Step, obsolete_retry};
+use super::rules::{AttemptOrder, Inherited, Now, Rules, Schedule, Step, obsolete_retry};
 use super::status::JobStatus;
 use crate::work::Ending;
 
@@ -236,9 +236,9 @@ impl World {
         if let (Some(ignored_pause), Some(run)) = (&mut self.attempt, &self.record.run) {
             let order = |rules: &Rules| rules.order_for_attempt(run, self.commands, ignored_pause);
             match with_rules(self.kind, order) {
-                Order::Continue => return,
-                Order::Finish => self.end(Ending::Interrupted),
-                Order::Cancel => self.end(Ending::Cancelled),
+                AttemptOrder::Continue => return,
+                AttemptOrder::Finish => self.end(Ending::Interrupted),
+                AttemptOrder::Cancel => self.end(Ending::Cancelled),
             }
         }
         if self.decide() {

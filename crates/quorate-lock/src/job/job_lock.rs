@@ -21,13 +21,13 @@ use crate::renewal::{extend_lock, refresh};
 /// The held lock of a job. Dropping it releases the lock once the work has dropped its guards, too.
 pub(super) struct JobLock<S> {
     pub(super) guard: Arc<Lock<S>>,
-    orders: watch::Sender<Order>,
+    orders: watch::Sender<KeeperOrder>,
     keeping: JoinHandle<()>,
 }
 
 /// What the task that keeps the lock should do. Each order implies the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Order {
+enum KeeperOrder {
     Hold,
     End,
     Release,
@@ -35,7 +35,7 @@ enum Order {
 
 impl<S: LockService + Clone + 'static> JobLock<S> {
     /// Waits for the lock of the job. Each acquisition needs a new `owner`. When the lock becomes free, other nodes get
-    /// `head_start` to take it first. In a spread, so does the job's home.
+    /// `head_start` to take it first. In a spread, so does the job's assignee.
     pub(super) async fn acquire(
         store: &RetryingStore<S>,
         owner: String,
@@ -53,12 +53,13 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
         let hints = ChangeHints::default();
         let mut seen = 0;
         loop {
-            // The plan may change during the try, and a new home has not had its chance yet.
-            let other_home = || placement.and_then(Placement::other_home);
-            let first_home = other_home();
+            // The plan may change during the try, and a new assignee has not had its chance yet.
+            let other_assignee = || placement.and_then(Placement::other_assignee);
+            let first_assignee = other_assignee();
             if claim.may_try(placement).await? {
                 // A process that has just started reads the plan only during the wait.
-                let passed_over = other_home().map(|home| first_home.unwrap_or(home));
+                let passed_over =
+                    other_assignee().map(|assignee| first_assignee.unwrap_or(assignee));
                 if let Some(job_lock) = claim.clone().try_in_task().await? {
                     if let Some(placement) = placement {
                         placement.acquired(passed_over);
@@ -80,13 +81,13 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
 
     /// Makes [`Lock::ends`] return.
     pub(super) fn end(&self) {
-        self.orders.send_replace(Order::End);
+        self.orders.send_replace(KeeperOrder::End);
     }
 
     /// Releases the lock, even if a task that the work has spawned still has a guard.
     pub(super) async fn release(self) {
         self.guard.status().release(BootClock.now());
-        self.orders.send_replace(Order::Release);
+        self.orders.send_replace(KeeperOrder::Release);
         // If the service does not respond, the release is repeated in the background.
         let _ = tokio::time::timeout(RELEASE_WITHIN, self.keeping).await;
     }
@@ -118,10 +119,10 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         }
     }
 
-    /// Polls the lock for a moment after this process has become the home. With many jobs, a hint can take a second.
+    /// Polls the lock for a moment after this process has become the assignee. With many jobs, a hint can take a second.
     async fn until_handed_over(&self, placement: Option<&Placement>) -> Result<(), Unanswered> {
         let Some(placement) = placement else { return pending().await };
-        placement.until_home().await;
+        placement.until_assignee().await;
         for pause in HANDOVER_POLLS_MS {
             tokio::time::sleep(Duration::from_millis(pause)).await;
             if self.looks_free().await? {
@@ -131,21 +132,21 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         pending().await
     }
 
-    /// Leaves a free lock to the job's home for a while, unless an attempt has just failed, perhaps there.
+    /// Leaves a free lock to the job's assignee for a while, unless an attempt has just failed, perhaps there.
     async fn may_try(&self, placement: Option<&Placement>) -> Result<bool, Unanswered> {
-        let Some(placement) = placement.filter(|placement| !placement.is_home()) else {
+        let Some(placement) = placement.filter(|placement| !placement.is_assignee()) else {
             return Ok(true);
         };
         tokio::select! {
             biased;
-            is_free = self.until_home_has_tried(placement) => is_free,
-            () = placement.leave_lock_to_home() => self.looks_free().await,
+            is_free = self.until_assignee_has_tried(placement) => is_free,
+            () = placement.leave_lock_to_assignee() => self.looks_free().await,
         }
     }
 
     /// Returns `false` once the lock is taken, and `true` if it is free because an attempt has just failed. An unhealthy
     /// process is no alternative then.
-    async fn until_home_has_tried(&self, placement: &Placement) -> Result<bool, Unanswered> {
+    async fn until_assignee_has_tried(&self, placement: &Placement) -> Result<bool, Unanswered> {
         let hints = ChangeHints::default();
         let mut seen = 0;
         while self.looks_free().await? {
@@ -195,9 +196,9 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         let name = self.name.clone();
         let until = Lease::new(self.ttl, since).until();
         let (lock, keeper) = Lock::new(service.clone(), name.clone(), token, until);
-        let orders = watch::Sender::new(Order::Hold);
-        let end = ordered(orders.subscribe(), Order::End);
-        let release = ordered(orders.subscribe(), Order::Release);
+        let orders = watch::Sender::new(KeeperOrder::Hold);
+        let end = ordered(orders.subscribe(), KeeperOrder::End);
+        let release = ordered(orders.subscribe(), KeeperOrder::Release);
         let keep = keep_until(service, (name, token), self.ttl, keeper, end, release);
         let keeping = tokio::spawn(keep);
         JobLock { guard: Arc::new(lock), orders, keeping }
@@ -205,7 +206,7 @@ impl<S: LockService + Clone + 'static> Claim<S> {
 }
 
 /// Returns once the order is `wanted` or a later one. Never returns if the [`JobLock`] is dropped before that.
-async fn ordered(mut orders: watch::Receiver<Order>, wanted: Order) {
+async fn ordered(mut orders: watch::Receiver<KeeperOrder>, wanted: KeeperOrder) {
     if orders.wait_for(|order| *order >= wanted).await.is_err() {
         pending::<()>().await;
     }

@@ -19,8 +19,8 @@ use super::job_lock::JobLock;
 use super::owner_name::owner_name;
 use super::record::{OpenRun, Outcome, Record};
 use super::record_writer::{RecordError, RecordWriter, Stored};
-use super::rules::{Inherited, Order, Rules, Schedule, Step, obsolete_retry};
-use super::spread::placement::{HOME_HEAD_START, Placement};
+use super::rules::{AttemptOrder, Inherited, Rules, Schedule, Step, obsolete_retry};
+use super::spread::placement::{ASSIGNEE_HEAD_START, Placement};
 use super::store_retries::{RetryingStore, edit, parse_or_default};
 use super::thread_work::ThreadWork;
 use crate::change_hints::ChangeHints;
@@ -176,12 +176,12 @@ impl<S: LockService + Clone + 'static> Offer<S> {
         store.read(&reserved_names::job_commands(&store.job)).await.map(drop)
     }
 
-    /// How long a holder that distrusts its clock stays away. The others first wait for the job's home, which it may be.
+    /// How long a holder that distrusts its clock stays away. The others first wait for the job's assignee, which it may be.
     fn pause_after_doubt(&self) -> Duration {
-        if self.placement.is_some() { YIELD_FOR + HOME_HEAD_START } else { YIELD_FOR }
+        if self.placement.is_some() { YIELD_FOR + ASSIGNEE_HEAD_START } else { YIELD_FOR }
     }
 
-    /// Returns when the job should move to its home, if it `may_move` now.
+    /// Returns when the job should move to its assignee, if it `may_move` now.
     async fn handover(&self, may_move: bool) {
         match &self.placement {
             Some(placement) if may_move => placement.handover().await,
@@ -546,9 +546,9 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
             self.commands_changed.notified().await;
             let commands = self.commands().await?;
             match self.offer.rules.order_for_attempt(run, commands, &mut ignored_pause) {
-                Order::Cancel => return Ok(()),
-                Order::Finish => self.job_lock.end(),
-                Order::Continue => {}
+                AttemptOrder::Cancel => return Ok(()),
+                AttemptOrder::Finish => self.job_lock.end(),
+                AttemptOrder::Continue => {}
             }
         }
     }

@@ -32,7 +32,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::internal::host_name;
-use quorate_core::{Asked, BoxFuture, LockService, Unanswered};
+use quorate_core::{BoxFuture, LockService, StoreFuture, Unanswered};
 
 #[cfg(feature = "cron")]
 pub use self::cron::scheduled::{Scheduled, check_schedule};
@@ -224,7 +224,7 @@ impl<S: LockService + Clone + 'static> Runnable for Job<S> {
         &self.name
     }
 
-    fn into_task(self, work: BoxedWork<Self::Argument>) -> Asked<'static, ()> {
+    fn into_task(self, work: BoxedWork<Self::Argument>) -> StoreFuture<'static, ()> {
         Box::pin(self.try_run(work))
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use quorate_core::internal::Backoff;
-use quorate_core::{Asked, BootClock, Clock as _, Instant, LockService, Unanswered};
+use quorate_core::{BootClock, Clock as _, Instant, LockService, StoreFuture, Unanswered};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -35,7 +35,7 @@ impl<S: LockService> RetryingStore<S> {
     /// Repeats `call` until it gets a response, or until [`Retries::after`] gives up.
     pub(super) async fn patiently<'a, T>(
         &self,
-        call: impl Fn() -> Asked<'a, T>,
+        call: impl Fn() -> StoreFuture<'a, T>,
     ) -> Result<T, Unanswered> {
         let mut retries = self.retries();
         loop {

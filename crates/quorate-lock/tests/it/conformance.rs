@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::{Asked, FencingToken, LockService, Unanswered};
+use quorate_core::{FencingToken, LockService, StoreFuture, Unanswered};
 use quorate_lock::{check_lock_service, check_lock_service_pair};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
@@ -162,7 +162,7 @@ impl LockService for Connection {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         Box::pin(async move {
             let name = self.send(name).await?;
             let _turn = self.take_turn().await;
@@ -195,7 +195,7 @@ impl LockService for Connection {
         })
     }
 
-    fn extend<'a>(&'a self, name: &'a str, token: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, token: FencingToken) -> StoreFuture<'a, bool> {
         Box::pin(async move {
             let name = self.send(name).await?;
             let Some(held) = self.held(&name).filter(|held| held.token == token) else {
@@ -213,7 +213,7 @@ impl LockService for Connection {
         })
     }
 
-    fn release<'a>(&'a self, name: &'a str, token: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, token: FencingToken) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let name = self.send(name).await?;
             let mut store = self.store.lock();
@@ -223,7 +223,7 @@ impl LockService for Connection {
         })
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
             let name = self.send(name).await?;
             let held = match self.defect {
@@ -234,7 +234,7 @@ impl LockService for Connection {
         })
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         Box::pin(async move {
             let key = self.send(key).await?;
             Ok(self.store.lock().records.get(&key).cloned())
@@ -246,7 +246,7 @@ impl LockService for Connection {
         key: &'a str,
         version: u64,
         mut value: Vec<u8>,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         Box::pin(async move {
             let key = self.send(key).await?;
             let _turn = self.take_turn().await;
@@ -269,7 +269,7 @@ impl LockService for Connection {
         })
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         Box::pin(async move {
             let prefix = self.send(prefix).await?;
             let has_changed = Arc::clone(&self.store.lock().has_changed);

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{
-    Asked, BoxFuture, ClusterId, ClusterRecord, DiskId, MasterNomination, MasterSource,
-    NamedMaster, NodeId, PeerSource,
+    BoxFuture, ClusterId, ClusterRecord, DiskId, MasterNomination, MasterSource, NamedMaster,
+    NodeId, PeerSource, StoreFuture,
 };
 use quorate_lock::{LockMaster, MemoryLocks, Registry, check_master_source, check_peer_source};
 use tokio::task::yield_now;
@@ -79,7 +79,7 @@ impl BrokenRegistry {
 }
 
 impl PeerSource for BrokenRegistry {
-    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> StoreFuture<'a, Vec<String>> {
         let mut addresses = self.addresses.lock();
         if self.defect != PeerDefect::KeepsFirstAddress || !addresses.contains_key(me) {
             addresses.insert(me.clone(), address.to_owned());
@@ -87,7 +87,7 @@ impl PeerSource for BrokenRegistry {
         Box::pin(ready(Ok(addresses.values().cloned().collect())))
     }
 
-    fn may_create(&self, disk: DiskId) -> Asked<'_, bool> {
+    fn may_create(&self, disk: DiskId) -> StoreFuture<'_, bool> {
         Box::pin(async move {
             if self.cluster.lock().is_some() && self.defect != PeerDefect::CreatesAfterTheRecord {
                 return Ok(false);
@@ -105,11 +105,11 @@ impl PeerSource for BrokenRegistry {
         })
     }
 
-    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+    fn recorded_cluster(&self) -> StoreFuture<'_, ClusterRecord> {
         Box::pin(ready(Ok(self.record())))
     }
 
-    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> Asked<'_, bool> {
+    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> StoreFuture<'_, bool> {
         let is_expected = match (self.defect, expected) {
             (PeerDefect::RecordsWhateverItExpects, _) => true,
             (PeerDefect::NeverReplacesACluster, ClusterRecord::Cluster(_)) => false,
@@ -124,7 +124,7 @@ impl PeerSource for BrokenRegistry {
         Box::pin(ready(Ok(is_expected)))
     }
 
-    fn retain<'a>(&'a self, nodes: &'a [NodeId]) -> Asked<'a, ()> {
+    fn retain<'a>(&'a self, nodes: &'a [NodeId]) -> StoreFuture<'a, ()> {
         let is_inverted = self.defect == PeerDefect::RetainsTheOthers;
         self.addresses.lock().retain(|node, _| nodes.contains(node) != is_inverted);
         Box::pin(ready(Ok(())))

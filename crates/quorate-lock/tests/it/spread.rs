@@ -258,7 +258,7 @@ async fn an_instance_that_fails_every_attempt_keeps_no_job_from_running() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_failures_at_a_broken_home_do_not_use_up_the_attempts() {
+async fn the_failures_at_a_broken_assignee_do_not_use_up_the_attempts() {
     let service = Service::default();
     let [mut healthy, mut broken] = ["a", "b"].map(|name| service.instance(name));
     broken.fails.store(true, SeqCst);
@@ -272,7 +272,7 @@ async fn the_failures_at_a_broken_home_do_not_use_up_the_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_home_costs_a_job_with_a_single_attempt_only_one_run() {
+async fn a_broken_assignee_costs_a_job_with_a_single_attempt_only_one_run() {
     let store = MemoryLocks::new();
     let runs = Arc::new(Mutex::new(Vec::new()));
     for is_broken in [false, true] {
@@ -291,7 +291,7 @@ async fn a_broken_home_costs_a_job_with_a_single_attempt_only_one_run() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn scheduled_jobs_return_to_a_home_that_has_recovered() {
+async fn scheduled_jobs_return_to_an_assignee_that_has_recovered() {
     let store = MemoryLocks::new();
     let recovers_at = Instant::now() + seconds(30);
     let runs = Arc::new(Mutex::new(Vec::new()));
@@ -389,19 +389,19 @@ fn a_check_that_fails_on_all_instances_moves_nothing() {
 }
 
 #[test]
-fn an_unhealthy_instance_gives_up_a_job_that_it_runs_in_place_of_its_home() {
+fn an_unhealthy_instance_gives_up_a_job_that_it_runs_in_place_of_its_assignee() {
     in_simulated_time(async {
         let service = Service::default();
-        let home = service.start("home", 0..1);
-        home.fails.store(true, SeqCst);
+        let assignee = service.start("assignee", 0..1);
+        assignee.fails.store(true, SeqCst);
         sleep(PROMPT).await;
         let other = service.start("other", 0..1);
         sleep(seconds(5)).await;
         assert_eq!(service.loads(), "other:1");
-        home.fails.store(false, SeqCst);
+        assignee.fails.store(false, SeqCst);
         other.is_healthy.store(false, SeqCst);
         sleep(seconds(1)).await;
-        assert_eq!(service.loads(), "home:1");
+        assert_eq!(service.loads(), "assignee:1");
     });
 }
 
@@ -429,7 +429,7 @@ fn a_crash_moves_a_job_within_its_takeover_even_if_that_is_short() {
 }
 
 #[test]
-fn a_new_home_takes_its_job_without_waiting_for_a_hint() {
+fn a_new_assignee_takes_its_job_without_waiting_for_a_hint() {
     in_simulated_time(async {
         let service = Service::default();
         let old = service.start("old", 0..1);
@@ -459,7 +459,7 @@ async fn the_status_tells_the_instances_on_one_host_apart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_new_homes_are_ready_when_the_work_of_a_stopping_instance_ends() {
+async fn the_new_assignees_are_ready_when_the_work_of_a_stopping_instance_ends() {
     let service = Service::default();
     let _a = service.start("a", 0..4);
     let mut b = service.instance("b");
@@ -508,7 +508,7 @@ async fn a_damaged_plan_is_restored_and_moves_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_that_its_home_does_not_take_starts_elsewhere_after_five_seconds() {
+async fn a_job_that_its_assignee_does_not_take_starts_elsewhere_after_five_seconds() {
     let service = Service::default();
     service.add_stuck_member().await;
     service.write_plan(&[&["0"]]).await;
@@ -520,12 +520,12 @@ async fn a_job_that_its_home_does_not_take_starts_elsewhere_after_five_seconds()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_job_moves_at_once_to_a_home_that_it_has_had_before() {
+async fn a_job_moves_at_once_to_an_assignee_that_it_has_had_before() {
     let service = Service::default();
     service.add_stuck_member().await;
     service.write_plan(&[&["0"]]).await;
     let _a = service.start("a", 0..1);
-    // The first time it is still waiting, and the second time it runs the job in place of its home.
+    // The first time it is still waiting, and the second time it runs the job in place of its assignee.
     for wait in [1, 5] {
         sleep(seconds(wait)).await;
         service.write_plan(&[&[], &["0"]]).await;

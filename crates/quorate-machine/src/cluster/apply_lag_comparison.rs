@@ -1,4 +1,4 @@
-//! [`Standings`]: compares how far the leader and its possible successors have applied the log.
+//! [`ApplyLags`]: compares how far the leader and its possible successors have applied the log.
 //!
 //! A command that is slow on all nodes is no reason to move the leadership. What matters is whether a node trails
 //! another one. Followers report their applied index with every acknowledgement.
@@ -17,12 +17,12 @@ const KEPT_FOR: Duration = Duration::from_secs(5);
 
 /// The recent history of the highest applied index. Empty unless commands run in batches.
 #[derive(Debug, Default)]
-pub(crate) struct Standings {
+pub(crate) struct ApplyLags {
     /// When the leader learned that some node had applied an index. Both values rise from front to back.
     best: VecDeque<(Instant, LogIndex)>,
 }
 
-impl Standings {
+impl ApplyLags {
     /// Records the highest index that this leader or one of `candidates` has applied.
     pub(crate) fn record<'a>(
         &mut self,

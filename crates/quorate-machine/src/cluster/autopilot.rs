@@ -16,7 +16,7 @@ use crate::cluster::voter_changes::{
     WitnessStep, pair, promotion, rebalancing, removals, replacement, seating, wants_witness,
     witness_replacement,
 };
-use crate::cluster::voter_set::{self, Seat, Standing};
+use crate::cluster::voter_set::{self, Candidacy, Seat};
 use crate::setup::AutopilotConfig;
 
 /// The leader's observations of the members.
@@ -110,7 +110,7 @@ impl Autopilot {
         let waits = self.shrinks_since.is_some_and(|since| now.since(since) < SHRINK_AFTER)
             && !mutant!("pause-leaves-one-voter");
         let zones = members.zones();
-        let is_steady = seats.iter().all(|seat| !seat.votes || seat.standing == Standing::Stable);
+        let is_steady = seats.iter().all(|seat| !seat.votes || seat.candidacy == Candidacy::Stable);
         let stable = |id: &NodeId| self.is_stable(now, id, config);
         let spread = if is_steady {
             rebalancing(members.configuration(), Some(members.me()), stable, &zones)
@@ -231,20 +231,20 @@ impl Autopilot {
         all.sort_by_key(|(id, member)| (*id != members.me(), Reverse(member.priority)));
         let seat = |(id, member): (&'a NodeId, &Member)| {
             let votes = member.kind.votes();
-            let standing = if members.is_leaving(id) {
-                Standing::Leaving
+            let candidacy = if members.is_leaving(id) {
+                Candidacy::Leaving
             } else if self.is_lost(now, id, members, config) {
-                Standing::Lost
+                Candidacy::Lost
             } else if !members.responds(id) {
-                Standing::Away
+                Candidacy::Away
             } else if votes || self.is_stable(now, id, config) {
-                Standing::Stable
+                Candidacy::Stable
             } else if self.healthy.contains_key(id) {
-                Standing::CaughtUp
+                Candidacy::CaughtUp
             } else {
-                Standing::Away
+                Candidacy::Away
             };
-            Seat { id, votes, standing }
+            Seat { id, votes, candidacy }
         };
         all.into_iter().map(seat).collect()
     }

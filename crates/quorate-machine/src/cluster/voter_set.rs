@@ -12,12 +12,12 @@ use crate::cluster::placement::Zones;
 pub(crate) struct Seat<'a> {
     pub(crate) id: &'a NodeId,
     pub(crate) votes: bool,
-    pub(crate) standing: Standing,
+    pub(crate) candidacy: Candidacy,
 }
 
 /// Whether a member can have a vote. The best candidates come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Standing {
+pub(crate) enum Candidacy {
     /// A reachable voter, or a learner that has been caught up for `stabilisation`.
     Stable,
     /// A learner that has caught up only recently.
@@ -32,9 +32,9 @@ pub(crate) enum Standing {
 /// Whether a leaving voter would be succeeded by a single one, only because another member is away.
 pub(crate) fn would_leave_one(seats: &[Seat<'_>]) -> bool {
     let has_leaving_voter =
-        seats.iter().any(|seat| seat.votes && seat.standing == Standing::Leaving);
-    let is_any_away = seats.iter().any(|seat| seat.standing == Standing::Away);
-    let candidates = seats.iter().filter(|seat| seat.standing <= Standing::CaughtUp);
+        seats.iter().any(|seat| seat.votes && seat.candidacy == Candidacy::Leaving);
+    let is_any_away = seats.iter().any(|seat| seat.candidacy == Candidacy::Away);
+    let candidates = seats.iter().filter(|seat| seat.candidacy <= Candidacy::CaughtUp);
     has_leaving_voter && is_any_away && candidates.count() == 1
 }
 
@@ -47,12 +47,12 @@ pub(crate) fn change(
 ) -> Option<Change> {
     let count = |wanted: fn(&Seat<'_>) -> bool| seats.iter().filter(|seat| wanted(seat)).count();
     let voters = count(|seat| seat.votes);
-    let must_change = count(|seat| seat.votes && seat.standing >= Standing::Lost) > 0;
-    if !must_change && count(|seat| seat.votes && seat.standing == Standing::Away) > 0 {
+    let must_change = count(|seat| seat.votes && seat.candidacy >= Candidacy::Lost) > 0;
+    if !must_change && count(|seat| seat.votes && seat.candidacy == Candidacy::Away) > 0 {
         return None;
     }
-    let stable = count(|seat| seat.standing == Standing::Stable);
-    let candidates = count(|seat| seat.standing <= Standing::CaughtUp);
+    let stable = count(|seat| seat.candidacy == Candidacy::Stable);
+    let candidates = count(|seat| seat.candidacy <= Candidacy::CaughtUp);
     // A successor takes a seat at once, but a new seat needs a stable node. Two voters tolerate no failure, so they don't wait.
     let existing_seats = if voters == 2 { 3 } else { voters };
     let seats_max = stable.max(existing_seats).min(max_voters);
@@ -63,7 +63,7 @@ pub(crate) fn change(
         even if even.is_multiple_of(2) => even - 1,
         odd => odd,
     };
-    seats.sort_by_key(|seat| seat.standing);
+    seats.sort_by_key(|seat| seat.candidacy);
     let mut chosen = best_candidates(&seats, size, zones);
     // New seats must not make the cluster depend on one zone.
     let sizes = (existing_seats.min(size)..=size).filter(|fewer| (size - fewer).is_multiple_of(2));
@@ -71,7 +71,7 @@ pub(crate) fn change(
     chosen.truncate(size);
     let unreachable = seats
         .iter()
-        .filter(|seat| seat.votes && matches!(seat.standing, Standing::Away | Standing::Lost));
+        .filter(|seat| seat.votes && matches!(seat.candidacy, Candidacy::Away | Candidacy::Lost));
     // Two voters need each other. With a third seat, either of them may fail once its owner is back.
     if size == 2 && max_voters > 2 {
         chosen.extend(unreachable.take(1).map(|seat| seat.id));
@@ -87,7 +87,7 @@ fn best_candidates<'a>(seats: &[Seat<'a>], count: usize, zones: &Zones<'_>) -> V
     let mut chosen = Vec::new();
     for votes in [true, false] {
         let group =
-            seats.iter().filter(|it| it.votes == votes && it.standing <= Standing::CaughtUp);
+            seats.iter().filter(|it| it.votes == votes && it.candidacy <= Candidacy::CaughtUp);
         let room = count - chosen.len();
         let next: Vec<_> = zones.spread(&chosen, group.map(|seat| seat.id)).take(room).collect();
         chosen.extend(next);
@@ -105,16 +105,16 @@ mod tests {
             (0..before.len()).map(|n| NodeId::new(&format!("n{n}")).unwrap()).collect();
         let seat = |(id, letter): (_, char)| {
             let all = [
-                Standing::Stable,
-                Standing::CaughtUp,
-                Standing::Away,
-                Standing::Lost,
-                Standing::Leaving,
+                Candidacy::Stable,
+                Candidacy::CaughtUp,
+                Candidacy::Away,
+                Candidacy::Lost,
+                Candidacy::Leaving,
             ];
             Seat {
                 id,
                 votes: letter.is_uppercase(),
-                standing: all["scalx".find(letter.to_ascii_lowercase()).unwrap()],
+                candidacy: all["scalx".find(letter.to_ascii_lowercase()).unwrap()],
             }
         };
         let Some(Change::Recast { kinds }) = change(
@@ -135,10 +135,13 @@ mod tests {
     #[test]
     fn a_leaving_voter_waits_for_a_learner_that_is_away() {
         let id = &NodeId::new("n").unwrap();
-        let seat = |votes, standing| Seat { id, votes, standing };
-        for (learner, waits) in [(Standing::Away, true), (Standing::Lost, false)] {
-            let seats =
-                [seat(true, Standing::Stable), seat(true, Standing::Leaving), seat(false, learner)];
+        let seat = |votes, candidacy| Seat { id, votes, candidacy };
+        for (learner, waits) in [(Candidacy::Away, true), (Candidacy::Lost, false)] {
+            let seats = [
+                seat(true, Candidacy::Stable),
+                seat(true, Candidacy::Leaving),
+                seat(false, learner),
+            ];
             assert_eq!(would_leave_one(&seats), waits);
         }
     }

@@ -12,7 +12,7 @@ use crate::wire::tags::TagsError;
 /// Why a membership did not start. Nothing runs, and no port is bound.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum StartError {
+pub enum MembershipStartError {
     /// The configuration is inconsistent.
     #[error(transparent)]
     Config(#[from] ConfigError),

@@ -19,7 +19,7 @@ mod member_snapshot;
 mod options;
 mod saved_state;
 
-pub use error::{End, LeaveError, RequestError, StartError};
+pub use error::{End, LeaveError, MembershipStartError, RequestError};
 pub use events::{Events, Notification};
 pub use handle::{Metrics, Running};
 pub use member_snapshot::{MemberSnapshot, Members};
@@ -41,13 +41,13 @@ impl Membership {
     /// let node = Membership::start(Options::new("shop")).await?;
     /// assert_eq!(node.members().iter().count(), 1, "itself");
     /// node.leave().await.expect("there are no other members");
-    /// # Ok::<(), quorate_membership::StartError>(())
+    /// # Ok::<(), quorate_membership::MembershipStartError>(())
     /// # }).unwrap();
     /// ```
     ///
     /// # Errors
     ///
-    /// [`StartError`]; its message says what to fix.
+    /// [`MembershipStartError`]; its message says what to fix.
     ///
     /// # Cancel safety
     ///
@@ -57,15 +57,15 @@ impl Membership {
     /// # Panics
     ///
     /// Outside of a tokio runtime with time and network enabled.
-    pub async fn start(options: Options) -> Result<Running, StartError> {
+    pub async fn start(options: Options) -> Result<Running, MembershipStartError> {
         Self::starting(options).await
     }
 
-    fn starting(options: Options) -> BoxedFuture<Result<Running, StartError>> {
+    fn starting(options: Options) -> BoxedFuture<Result<Running, MembershipStartError>> {
         Box::pin(Self::launch(options))
     }
 
-    async fn launch(options: Options) -> Result<Running, StartError> {
+    async fn launch(options: Options) -> Result<Running, MembershipStartError> {
         options.check()?;
         let saved_state = load_saved_state(&options).await?;
         let seed = quorate_tokio::entropy();
@@ -92,11 +92,11 @@ impl Membership {
 }
 
 /// Reads the data directory, if one is configured.
-async fn load_saved_state(options: &Options) -> Result<SavedState, StartError> {
+async fn load_saved_state(options: &Options) -> Result<SavedState, MembershipStartError> {
     let id = options.id.clone();
     let Some(path) = options.directory.clone() else { return Ok(SavedState::none(id)) };
     let opened = tokio::task::spawn_blocking(move || SavedState::open(&path, id)).await;
-    opened.map_err(|error| StartError::Disk(std::io::Error::other(error)))?
+    opened.map_err(|error| MembershipStartError::Disk(std::io::Error::other(error)))?
 }
 
 fn spawn(

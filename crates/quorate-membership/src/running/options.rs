@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use quorate_core::NodeId;
 use quorate_tokio::{Keyring, Resolver};
 
-use super::error::StartError;
+use super::error::MembershipStartError;
 use crate::config::Config;
 use crate::wire::tags::Tags;
 
@@ -135,18 +135,18 @@ impl Options {
     }
 
     /// Validates the options before a port is bound.
-    pub(super) fn check(&self) -> Result<(), StartError> {
+    pub(super) fn check(&self) -> Result<(), MembershipStartError> {
         let open = !self.bind.ip().is_loopback();
         if open && self.keyring.is_none() && !self.insecure {
-            return Err(StartError::NoKeyring { bind: self.bind });
+            return Err(MembershipStartError::NoKeyring { bind: self.bind });
         }
         if self.bind.ip().is_unspecified() && self.advertise.is_none() {
-            return Err(StartError::NoAdvertise { bind: self.bind });
+            return Err(MembershipStartError::NoAdvertise { bind: self.bind });
         }
         if !Resolver::knows_srv()
             && let Some(seed) = self.config.seeds.iter().find(|seed| Resolver::is_srv(seed))
         {
-            return Err(StartError::NoSrv { seed: seed.clone() });
+            return Err(MembershipStartError::NoSrv { seed: seed.clone() });
         }
         self.tags.validate()?;
         // The address is known only after the port is bound. Any valid one will do here.

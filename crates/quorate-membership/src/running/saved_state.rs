@@ -6,11 +6,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use quorate_core::{BootEpoch, NodeId};
-use quorate_tokio::{ReadError, StateDir, boot_by_clock, entropy};
+use quorate_tokio::{StateDir, StateFileError, boot_by_clock, entropy};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::error::StartError;
+use super::error::MembershipStartError;
 
 /// The known peers with their addresses, reachable or not.
 pub(super) type Peers = BTreeMap<NodeId, String>;
@@ -54,7 +54,7 @@ impl SavedState {
     }
 
     /// Opens and locks the data directory, and counts the start. Blocks on the disk.
-    pub(super) fn open(path: &Path, id: Option<NodeId>) -> Result<Self, StartError> {
+    pub(super) fn open(path: &Path, id: Option<NodeId>) -> Result<Self, MembershipStartError> {
         let mut directory = StateDir::open(path)?;
         let mut damaged = Vec::new();
         let known: Option<NodeFile> = read(&mut directory, NODE, &mut damaged)?;
@@ -63,7 +63,7 @@ impl SavedState {
         let peers = peers.filter(|file| file.version == VERSION);
         let id = match (id, &known) {
             (Some(ours), Some(known)) if ours != known.id => {
-                return Err(StartError::OtherNode { ours, theirs: known.id.clone() });
+                return Err(MembershipStartError::OtherNode { ours, theirs: known.id.clone() });
             }
             (Some(id), _) => id,
             (None, Some(known)) => known.id.clone(),
@@ -84,10 +84,10 @@ fn read<T: serde::de::DeserializeOwned>(
     directory: &mut StateDir,
     name: &'static str,
     damaged: &mut Vec<&'static str>,
-) -> Result<Option<T>, StartError> {
+) -> Result<Option<T>, MembershipStartError> {
     match directory.read(name) {
         Ok(found) => Ok(found),
-        Err(ReadError::Disk(error)) => Err(error.into()),
+        Err(StateFileError::Disk(error)) => Err(error.into()),
         Err(error) => {
             tracing::warn!(file = name, %error, "ignored a damaged file in the data directory");
             damaged.push(name);
@@ -183,7 +183,9 @@ mod tests {
             random_id
         );
         let other = SavedState::open(directory.path(), Some(id("other")));
-        assert!(matches!(other, Err(StartError::OtherNode { theirs, .. }) if theirs == random_id));
+        assert!(
+            matches!(other, Err(MembershipStartError::OtherNode { theirs, .. }) if theirs == random_id)
+        );
     }
 
     #[test]

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use quorate_core::NodeId;
 use quorate_membership::{
-    Config, End, Event, LeaveError, Membership, Notification, Options, RequestError, Running,
-    StartError, State, Tags,
+    Config, End, Event, LeaveError, Membership, MembershipStartError, Notification, Options,
+    RequestError, Running, State, Tags,
 };
 use quorate_tokio::{Key, Keyring};
 use tokio::net::UdpSocket;
@@ -369,11 +369,11 @@ async fn a_data_directory_serves_one_process_and_one_node() {
     let directory = tempfile::tempdir().unwrap();
     let a = start(with_data_dir("a", directory.path())).await;
     let second = Membership::start(with_data_dir("a", directory.path())).await.unwrap_err();
-    assert!(matches!(second, StartError::DataDir(_)), "{second:?}");
+    assert!(matches!(second, MembershipStartError::DataDir(_)), "{second:?}");
     assert!(second.to_string().contains("locked by another process"), "{second}");
     patiently(a.leave()).await.unwrap();
     let other = Membership::start(with_data_dir("b", directory.path())).await.unwrap_err();
-    assert!(matches!(other, StartError::OtherNode { .. }), "{other:?}");
+    assert!(matches!(other, MembershipStartError::OtherNode { .. }), "{other:?}");
     // Without a configured id, the node takes the id in the data directory, with a higher boot
     // epoch.
     let unnamed = Options::new("test").data_dir(directory.path());
@@ -423,7 +423,7 @@ async fn m12_listening_beyond_loopback_needs_keys_or_insecure() {
     let everywhere: SocketAddr = "0.0.0.0:0".parse().unwrap();
     let open = || options("a").bind(everywhere).advertise("127.0.0.1:0");
     let refused = Membership::start(open()).await.unwrap_err();
-    assert!(matches!(refused, StartError::NoKeyring { .. }), "{refused:?}");
+    assert!(matches!(refused, MembershipStartError::NoKeyring { .. }), "{refused:?}");
     let text = refused.to_string();
     assert!(
         text.contains("keyring") && text.contains("insecure(true)"),
@@ -439,9 +439,9 @@ async fn m12_listening_beyond_loopback_needs_keys_or_insecure() {
     }
     let nowhere = options("a").bind(everywhere).insecure(true);
     let refused = Membership::start(nowhere).await.unwrap_err();
-    assert!(matches!(refused, StartError::NoAdvertise { .. }), "{refused:?}");
+    assert!(matches!(refused, MembershipStartError::NoAdvertise { .. }), "{refused:?}");
     let refused = Membership::start(options("a").advertise("nowhere")).await.unwrap_err();
-    assert!(matches!(refused, StartError::Config(_)), "{refused:?}");
+    assert!(matches!(refused, MembershipStartError::Config(_)), "{refused:?}");
 }
 
 #[cfg(not(feature = "srv"))]
@@ -449,7 +449,7 @@ async fn m12_listening_beyond_loopback_needs_keys_or_insecure() {
 async fn an_srv_seed_without_the_feature_is_an_error_that_names_the_feature() {
     let refused = Membership::start(options("a").seeds(["_quorate._tcp.example.org"])).await;
     let error = refused.unwrap_err();
-    assert!(matches!(error, StartError::NoSrv { .. }), "{error:?}");
+    assert!(matches!(error, MembershipStartError::NoSrv { .. }), "{error:?}");
     assert!(error.to_string().contains("feature `srv`"), "{error}");
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_core::{LogId, NodeId};
 use quorate_tokio::entropy;
 
-use super::error::StartError;
+use super::error::MultiMasterStartError;
 use super::handle::Merged;
 use super::journal::{self, decode_store, encode_snapshot};
 use crate::crdt_store::{Change, Received, Store};
@@ -26,8 +26,8 @@ pub fn back_up(merged: &Merged) -> Option<Bytes> {
 ///
 /// # Errors
 ///
-/// [`StartError`] if the directory or the backup can't be read, or the disk fails.
-pub fn restore(data_dir: &Path, me: &NodeId, backup: &[u8]) -> Result<(), StartError> {
+/// [`MultiMasterStartError`] if the directory or the backup can't be read, or the disk fails.
+pub fn restore(data_dir: &Path, me: &NodeId, backup: &[u8]) -> Result<(), MultiMasterStartError> {
     let mut backup = decode_store(backup)?;
     backup.index();
     let opened = journal::open(data_dir, me)?;

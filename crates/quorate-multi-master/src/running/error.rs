@@ -6,7 +6,7 @@ use quorate_tokio::{BindError, DataDirError, JournalError};
 /// Why a master failed to start. Nothing is left running, and no port is bound.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum StartError {
+pub enum MultiMasterStartError {
     /// The data directory cannot be used. Most likely another process uses it.
     #[error(transparent)]
     DataDir(#[from] DataDirError),

@@ -16,7 +16,7 @@ use quorate_tokio::{
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::damaged_journal;
-use super::error::StartError;
+use super::error::MultiMasterStartError;
 use crate::crdt_store::{Change, Store};
 use crate::master::MultiMaster;
 use crate::version_vector::Actor;
@@ -31,12 +31,12 @@ pub(super) struct Opened {
 
 impl Opened {
     /// Makes `store` the data of the directory, atomically and durably.
-    pub(super) fn replace_data(mut self, store: Store) -> Result<(), StartError> {
+    pub(super) fn replace_data(mut self, store: Store) -> Result<(), MultiMasterStartError> {
         let snapshot = encode_snapshot(store, LogId::new(1, self.tail.last.0 + 1));
-        let snapshot =
-            snapshot.ok_or_else(|| StartError::Disk("the data is too large".to_owned()))?;
+        let snapshot = snapshot
+            .ok_or_else(|| MultiMasterStartError::Disk("the data is too large".to_owned()))?;
         complete_snapshot(&mut self.journal, snapshot)
-            .map_err(|error| StartError::Disk(error.to_string()))
+            .map_err(|error| MultiMasterStartError::Disk(error.to_string()))
     }
 }
 
@@ -60,7 +60,7 @@ impl Tail {
 
 /// Opens the data directory of the master `me`, and counts this start. Blocks for as long as reading all
 /// data takes.
-pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
+pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, MultiMasterStartError> {
     let (mut journal, recovered) = open_journal(data_dir, me)?;
     let identity = identity(me, recovered.identity.as_ref())?;
     // The journal is also empty after a crash between putting the old one aside and restoring from it.
@@ -68,7 +68,7 @@ pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
     let remains = if is_empty { journal.remains().map_err(JournalError::from)? } else { None };
     let mut write = |record: &Record| {
         let written = journal.write(record).and_then(|()| journal.sync());
-        written.map_err(|error| StartError::Disk(error.to_string()))
+        written.map_err(|error| MultiMasterStartError::Disk(error.to_string()))
     };
     write(&Record::Identity(identity.clone()))?;
     let (store, tail) = match remains {
@@ -90,7 +90,10 @@ pub(super) fn open(data_dir: &Path, me: &NodeId) -> Result<Opened, StartError> {
 }
 
 /// Opens the journal. Puts it aside if it is damaged.
-fn open_journal(data_dir: &Path, me: &NodeId) -> Result<(Journal, Recovered), StartError> {
+fn open_journal(
+    data_dir: &Path,
+    me: &NodeId,
+) -> Result<(Journal, Recovered), MultiMasterStartError> {
     let disk = open_disk(data_dir)?;
     let damage = match Journal::open(disk, JournalOptions::default()) {
         Err(damage) if damage.is_damage() => damage,
@@ -107,7 +110,7 @@ fn open_journal(data_dir: &Path, me: &NodeId) -> Result<(Journal, Recovered), St
     Ok(Journal::open(disk, JournalOptions::default())?)
 }
 
-fn open_disk(data_dir: &Path) -> Result<Box<dyn Disk>, StartError> {
+fn open_disk(data_dir: &Path) -> Result<Box<dyn Disk>, MultiMasterStartError> {
     Ok(match simulated_disk() {
         Some(disk) => disk.attach_in("merged"),
         None => Box::new(FileDisk::open(data_dir)?),
@@ -115,15 +118,19 @@ fn open_disk(data_dir: &Path) -> Result<Box<dyn Disk>, StartError> {
 }
 
 /// The identity for this start; `known` is the previous start's.
-fn identity(me: &NodeId, known: Option<&Identity>) -> Result<Identity, StartError> {
-    next_identity(me, known).map_err(|theirs| StartError::OtherMaster { ours: me.clone(), theirs })
+fn identity(me: &NodeId, known: Option<&Identity>) -> Result<Identity, MultiMasterStartError> {
+    next_identity(me, known)
+        .map_err(|theirs| MultiMasterStartError::OtherMaster { ours: me.clone(), theirs })
 }
 
-fn unreadable(why: DecodeError) -> StartError {
-    StartError::Unreadable(why.to_string())
+fn unreadable(why: DecodeError) -> MultiMasterStartError {
+    MultiMasterStartError::Unreadable(why.to_string())
 }
 
-fn restore(snapshot: Option<Snapshot>, entries: Vec<Entry>) -> Result<(Store, Tail), StartError> {
+fn restore(
+    snapshot: Option<Snapshot>,
+    entries: Vec<Entry>,
+) -> Result<(Store, Tail), MultiMasterStartError> {
     let mut store = Store::default();
     let mut tail = Tail::default();
     if let Some(snapshot) = snapshot {
@@ -143,10 +150,10 @@ fn restore(snapshot: Option<Snapshot>, entries: Vec<Entry>) -> Result<(Store, Ta
     Ok((store, tail))
 }
 
-pub(super) fn decode_store(state: &[u8]) -> Result<Store, StartError> {
+pub(super) fn decode_store(state: &[u8]) -> Result<Store, MultiMasterStartError> {
     match decode(state).map_err(unreadable)? {
         (FORMAT, store) => Ok(store),
-        (format, _) => Err(StartError::Unreadable(format!("its format is {format}"))),
+        (format, _) => Err(MultiMasterStartError::Unreadable(format!("its format is {format}"))),
     }
 }
 

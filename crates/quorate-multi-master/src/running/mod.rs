@@ -26,7 +26,7 @@ mod journal;
 mod link;
 mod options;
 
-pub use error::{End, StartError};
+pub use error::{End, MultiMasterStartError};
 pub use handle::Merged;
 pub use link::Link;
 pub use options::Options;
@@ -42,7 +42,7 @@ impl MultiMaster {
     ///
     /// # Errors
     ///
-    /// [`StartError`]; its message says what to fix. Nothing is left running.
+    /// [`MultiMasterStartError`]; its message says what to fix. Nothing is left running.
     ///
     /// # Cancel safety
     ///
@@ -51,7 +51,7 @@ impl MultiMaster {
     /// # Panics
     ///
     /// Outside of a tokio runtime with time and network.
-    pub async fn start(options: Options) -> Result<Merged, StartError> {
+    pub async fn start(options: Options) -> Result<Merged, MultiMasterStartError> {
         let opened = open(options.data_dir, options.me.clone()).await?;
         let (transport, events) = Transport::bind(TransportConfig {
             boot: opened.identity.boot,
@@ -87,14 +87,14 @@ impl MultiMaster {
         me: NodeId,
         data_dir: PathBuf,
         send: impl Fn(&NodeId, Bytes) + Send + Sync + 'static,
-    ) -> Result<(Merged, Link), StartError> {
+    ) -> Result<(Merged, Link), MultiMasterStartError> {
         run(open(data_dir, me).await?, Box::new(send), None)
     }
 }
 
-async fn open(data_dir: PathBuf, me: NodeId) -> Result<Opened, StartError> {
+async fn open(data_dir: PathBuf, me: NodeId) -> Result<Opened, MultiMasterStartError> {
     let opened = quorate_tokio::blocking(move || journal::open(&data_dir, &me)).await;
-    opened.map_err(|error| StartError::Disk(error.to_string()))?
+    opened.map_err(|error| MultiMasterStartError::Disk(error.to_string()))?
 }
 
 /// Starts the main loop of a master, which closes `transport` when it exits.
@@ -102,7 +102,7 @@ fn run(
     opened: Opened,
     send: SendMessage,
     transport: Option<Arc<Transport>>,
-) -> Result<(Merged, Link), StartError> {
+) -> Result<(Merged, Link), MultiMasterStartError> {
     let Opened { journal, identity, master, tail } = opened;
     let (main, inputs, stop) = MainLoop::new(INPUTS_MAX);
     let failed = main.failed.clone();
@@ -126,7 +126,7 @@ fn run(
             let _ = broken.try_send(End::Disk(error.to_string()));
         }
     })
-    .map_err(|error| StartError::Disk(error.to_string()))?;
+    .map_err(|error| MultiMasterStartError::Disk(error.to_string()))?;
     let performer =
         Performer { shared: Arc::clone(&shared), recorder: Recorder::new(storage, tail) };
     let ended = Arc::clone(&shared);

@@ -12,8 +12,8 @@ use quorate_core::{
     Snapshot,
 };
 use quorate_multi_master::{
-    Actor, ConsistencyLevel, End, Input, Key, Link, Merged, MultiMaster, Options, RequestId,
-    StartError, Store, Write, WriteError,
+    Actor, ConsistencyLevel, End, Input, Key, Link, Merged, MultiMaster, MultiMasterStartError,
+    Options, RequestId, Store, Write, WriteError,
 };
 use quorate_tokio::{FileDisk, Journal, JournalOptions, MemoryPermit, encode};
 use tokio::sync::mpsc;
@@ -299,7 +299,7 @@ async fn a_data_directory_belongs_to_one_master() {
     let options = |name: &str| Options::new("test", NodeId::new(name).unwrap(), folder.path());
     let master = patiently(MultiMaster::start(options("a"))).await.unwrap();
     let second = patiently(MultiMaster::start(options("a"))).await;
-    assert!(matches!(second, Err(StartError::DataDir(_))), "{second:?}");
+    assert!(matches!(second, Err(MultiMasterStartError::DataDir(_))), "{second:?}");
     patiently(master.stop()).await;
     let other = patiently(MultiMaster::start(options("b"))).await.unwrap_err();
     assert_eq!(

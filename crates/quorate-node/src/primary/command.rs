@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate::internal::{report_program_failure, report_stop_failure};
 use quorate::{Lock, Node};
-use quorate_supervisor::internal::{Order, ProgramSpec};
+use quorate_supervisor::internal::{ProgramOrder, ProgramSpec};
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
@@ -59,7 +59,7 @@ async fn run(node: Node, lock: Arc<Lock>, is_clean: IsClean) -> io::Result<()> {
     let result = match supervise(&node, &lock, &spec, &mut program).await {
         Ok(Ending::StopFailed) => {
             let finish = async move {
-                let result = program.finish(Order::Stop).await;
+                let result = program.finish(ProgramOrder::Stop).await;
                 *is_run_clean = program.is_clean();
                 // From now on, the stop command is repeated.
                 drop(is_run_clean);
@@ -98,18 +98,18 @@ async fn supervise(
             () = check_fails(node) => true,
         }
     };
-    match program.until(Order::Run, has_failed_check).await? {
+    match program.until(ProgramOrder::Run, has_failed_check).await? {
         None => program.failure().map_or(Ok(Ending::Stopped), Err),
         Some(true) => {
             tracing::warn!("stopping failover.command, because its check has failed");
-            program.finish(Order::Abort).await?;
+            program.finish(ProgramOrder::Abort).await?;
             Err(io::Error::other("the check of failover.command failed"))
         }
         Some(false) => {
             tracing::info!("stopping failover.command");
-            program.until(Order::Run, sleep(DRAIN)).await?;
+            program.until(ProgramOrder::Run, sleep(DRAIN)).await?;
             // The last step comes a quarter of the lease after the timeout, and the handover ends a whole lease after it.
-            program.until(Order::Stop, sleep(spec.stop_timeout + spec.lease / 2)).await?;
+            program.until(ProgramOrder::Stop, sleep(spec.stop_timeout + spec.lease / 2)).await?;
             Ok(if program.is_clean() { Ending::Stopped } else { Ending::StopFailed })
         }
     }

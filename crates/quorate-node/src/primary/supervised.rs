@@ -9,7 +9,7 @@ use quorate::config::Secret;
 use quorate::internal::remove_secrets;
 use quorate::{Config, Lock};
 use quorate_core::{BootClock, Clock as _, Instant};
-use quorate_supervisor::internal::{Order, Program, ProgramSpec, Report, supervise_program};
+use quorate_supervisor::internal::{Program, ProgramOrder, ProgramSpec, Report, supervise_program};
 use tokio::time::timeout;
 
 /// Runs this process as the supervisor, if it was started as one.
@@ -35,7 +35,7 @@ pub(super) async fn run_stop_command(config: &Config, report: &(dyn Fn(&str) + S
     let spec = ProgramSpec { command: None, ..program_spec(config) };
     let is_clean = async {
         let mut supervised = Supervised::start(&spec, None, report)?;
-        supervised.finish(Order::Stop).await?;
+        supervised.finish(ProgramOrder::Stop).await?;
         io::Result::Ok(supervised.is_clean())
     };
     is_clean
@@ -80,7 +80,7 @@ impl<'a> Supervised<'a> {
     /// Gives `order` until `event`. Returns `None` if all processes end first.
     pub(super) async fn until<T>(
         &mut self,
-        order: Order,
+        order: ProgramOrder,
         event: impl Future<Output = T>,
     ) -> io::Result<Option<T>> {
         tokio::pin!(event);
@@ -100,7 +100,7 @@ impl<'a> Supervised<'a> {
     }
 
     /// Gives `order`, and waits until all processes have ended.
-    pub(super) async fn finish(&mut self, order: Order) -> io::Result<()> {
+    pub(super) async fn finish(&mut self, order: ProgramOrder) -> io::Result<()> {
         self.until(order, pending::<()>()).await.map(drop)
     }
 
@@ -122,10 +122,10 @@ impl<'a> Supervised<'a> {
         self.is_clean == Some(true)
     }
 
-    fn tell(&mut self, mut order: Order) {
+    fn tell(&mut self, mut order: ProgramOrder) {
         match self.lock.map(held_until) {
             Some(Some(until)) => self.until = until,
-            Some(None) => order = Order::Abort,
+            Some(None) => order = ProgramOrder::Abort,
             None => {}
         }
         self.program.tell(order, self.until);

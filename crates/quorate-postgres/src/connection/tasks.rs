@@ -1,7 +1,7 @@
 //! [`Tasks`]: spawns the background tasks of one database, and ends its handles if one of them panics.
 
 use quorate_core::internal::Supervisor;
-use quorate_core::{Asked, Unanswered};
+use quorate_core::{StoreFuture, Unanswered};
 use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps};
 use tokio::runtime::Handle;
 
@@ -52,7 +52,7 @@ impl LifecycleHooks for Tasks {
         self.supervisor.first_panic().is_some()
     }
 
-    fn stopped(&self) -> Asked<'_, ()> {
+    fn stopped(&self) -> StoreFuture<'_, ()> {
         let result = match self.supervisor.first_panic() {
             Some(panic) => Err(Unanswered::Refused(panic.to_string())),
             None => Ok(()),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{Asked, BoxFuture, FencingToken, LockService};
+use quorate_core::{BoxFuture, FencingToken, LockService, StoreFuture};
 use quorate_dist_state::internal::LifecycleHooks as _;
 
 use super::PostgresLocks;
@@ -15,14 +15,14 @@ impl LockService for PostgresLocks {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         Box::pin(async move {
             let held = self.acquire(name, owner, ttl, TurnRequest::default()).await?.held;
             Ok((held.owner == owner).then_some(held.token))
         })
     }
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool> {
         self.extend_within(name, ticket, RESPONSE_WITHIN)
     }
 
@@ -31,7 +31,7 @@ impl LockService for PostgresLocks {
         name: &'a str,
         ticket: FencingToken,
         wait: Duration,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         Box::pin(async move { Ok(self.renew(name, ticket, wait).await?) })
     }
 
@@ -39,15 +39,15 @@ impl LockService for PostgresLocks {
         true
     }
 
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()> {
         Box::pin(async move { Ok(self.unlock(name, ticket).await.map(drop)?) })
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         Box::pin(async move { Ok(self.held(name).await?.map(|held| (held.owner, held.token))) })
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         Box::pin(async move { Ok(self.record(key).await?) })
     }
 
@@ -56,11 +56,11 @@ impl LockService for PostgresLocks {
         key: &'a str,
         version: u64,
         value: Vec<u8>,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         Box::pin(async move { Ok(self.swap(key, version, &value).await?) })
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         Box::pin(async move { Ok(self.wait(prefix, seen, wait).await?) })
     }
 
@@ -68,7 +68,7 @@ impl LockService for PostgresLocks {
         Box::pin(self.table.tasks.shutdown().stopping())
     }
 
-    fn stopped(&self) -> Asked<'_, ()> {
+    fn stopped(&self) -> StoreFuture<'_, ()> {
         self.table.tasks.stopped()
     }
 

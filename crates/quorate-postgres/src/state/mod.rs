@@ -22,8 +22,8 @@ use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
 use quorate_dist_state::internal::{new_pools, ttl_subject};
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
 use quorate_dist_state::{
-    Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Reply, Revision, Seen,
-    UnknownOutcome, is_reserved,
+    Command, Failure, Found, LockError, NotDone, Op, Query, ReadLevel, Reply, Revision, Seen,
+    UnknownOutcome, WriteResponse, is_reserved,
 };
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -146,7 +146,7 @@ impl Link for Postgres {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, NotDone> {
+    ) -> Result<WriteResponse, NotDone> {
         // As in a cluster, the level doesn't apply to locks, or to the records of jobs and failover.
         let has_level = !matches!(command.op, Op::Lock(_)) && command.op.check_reserved().is_ok();
         if has_level && level == Some(ConsistencyLevel::Strong) {
@@ -166,7 +166,7 @@ impl Link for Postgres {
             Reply::Rejected(why) => Err(NotDone::Failed(Failure::Rejected(why))),
             reply => {
                 self.0.saw(reply.revision().unwrap_or_default());
-                Ok(Ran {
+                Ok(WriteResponse {
                     reply,
                     log_id: LogId::new(0, 0),
                     reached: ConsistencyLevel::Quorum,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_core::{Disk as _, LogView as _, NodeId, RestoreError};
 use quorate_election::Voter;
 use quorate_replication::{
-    End, PeerState, Progress, ProposeError, ReadError, Replicated, Running, StartError,
+    End, PeerState, Progress, ProposeError, ReadError, Replicated, ReplicationStartError, Running,
 };
 use quorate_storage::FileDisk;
 use tokio::task::spawn_blocking;
@@ -84,16 +84,19 @@ impl<S: StateMachine> Raft<S> {
     ///
     /// Outside of a tokio runtime with time and network, and if a newer version of the program wrote a
     /// command in the data directory that this one cannot read.
-    pub async fn start(options: Options, state: S) -> Result<Self, StartError> {
+    pub async fn start(options: Options, state: S) -> Result<Self, ReplicationStartError> {
         let Options { log, election, data_dir, drop_fields } = options;
-        election.validate().map_err(|error| StartError::Leadership(error.to_string()))?;
+        election
+            .validate()
+            .map_err(|error| ReplicationStartError::Leadership(error.to_string()))?;
         let transfer_max = election.election_max * 2;
         let lead = |me: &NodeId, ballot, rng, now| {
             Elected(Voter::new(me.clone(), election, ballot, rng, now).skipping_stalls(now))
         };
         let is_checked = spawn_blocking(move || mark_if_new(&data_dir)).await;
         let supervision = Supervision {
-            refuses_loss: is_checked.map_err(|error| StartError::Disk(error.to_string()))??,
+            refuses_loss: is_checked
+                .map_err(|error| ReplicationStartError::Disk(error.to_string()))??,
             drop_fields: drop_fields.clone(),
             ..Supervision::default()
         };
@@ -256,7 +259,7 @@ impl<S: StateMachine> fmt::Debug for Raft<S> {
 const WITHIN: Duration = Duration::from_secs(5);
 
 /// Marks a directory without data as checked, before the start writes any. Returns whether it has the mark.
-fn mark_if_new(data_dir: &Path) -> Result<bool, StartError> {
+fn mark_if_new(data_dir: &Path) -> Result<bool, ReplicationStartError> {
     let mut disk = FileDisk::open(data_dir)?;
     let mut mark = || {
         let mut names = disk.names()?;
@@ -267,5 +270,5 @@ fn mark_if_new(data_dir: &Path) -> Result<bool, StartError> {
         disk.open(CHECKED)?.sync()?;
         disk.sync_names().map(|()| true)
     };
-    mark().map_err(|error: std::io::Error| StartError::Disk(error.to_string()))
+    mark().map_err(|error: std::io::Error| ReplicationStartError::Disk(error.to_string()))
 }

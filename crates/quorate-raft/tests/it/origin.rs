@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_core::{Change, LogView as _, Member, MemberKind, NodeId};
-use quorate_raft::{Options, Raft, StartError};
+use quorate_raft::{Options, Raft, ReplicationStartError};
 use tokio::time::{sleep, timeout};
 
 use crate::clocks::without_stalls;
@@ -225,6 +225,8 @@ fn a_damaged_origin_is_refused_with_the_fix() {
         std::fs::write(root.path().join("a/origin"), "").unwrap();
         let options = Options::new("test", members[0].0.clone(), root.path().join("a"));
         let started = Raft::start(options, Ledger::default()).await;
-        assert!(matches!(started, Err(StartError::Disk(why)) if why.contains("copy it from")));
+        assert!(
+            matches!(started, Err(ReplicationStartError::Disk(why)) if why.contains("copy it from"))
+        );
     });
 }

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use quorate_raft::{Applied, ApplyError, NodeId, Options, Raft, StartError, StateMachine};
+use quorate_raft::{
+    Applied, ApplyError, NodeId, Options, Raft, ReplicationStartError, StateMachine,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{PATIENCE, patiently};
@@ -69,7 +71,9 @@ fn options(directory: &Path) -> Options {
     Options::new("test", me.clone(), directory).bootstrap([(me, "127.0.0.1:1")]).log(log)
 }
 
-async fn start<S: StateMachine + Default>(options: Options) -> Result<Raft<S>, StartError> {
+async fn start<S: StateMachine + Default>(
+    options: Options,
+) -> Result<Raft<S>, ReplicationStartError> {
     let node = patiently(Raft::start(options, S::default())).await?.within(PATIENCE);
     patiently(node.wait_for_leader()).await;
     Ok(node)

@@ -11,7 +11,7 @@ use crate::io::ProposeRefused;
 /// Why a replicated state was not started. Nothing runs then, and no port is bound.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum StartError {
+pub enum ReplicationStartError {
     /// Settings contradict each other.
     #[error(transparent)]
     Config(#[from] ConfigError),

@@ -34,7 +34,7 @@ mod peer_addresses;
 mod perform;
 
 pub use consistency_level::Written;
-pub use error::{End, ProposeError, ReadError, StartError};
+pub use error::{End, ProposeError, ReadError, ReplicationStartError};
 pub use handle::Running;
 pub use options::Options;
 
@@ -54,7 +54,7 @@ impl<S: RawStateMachine + 'static> Replicated<S> {
     ///
     /// # Errors
     ///
-    /// [`StartError`]; its text names the fix. Nothing runs then.
+    /// [`ReplicationStartError`]; its text names the fix. Nothing runs then.
     ///
     /// # Cancel safety
     ///
@@ -67,7 +67,7 @@ impl<S: RawStateMachine + 'static> Replicated<S> {
         options: Options,
         state: S,
         source: impl MasterSource + 'static,
-    ) -> Result<Running<S>, StartError> {
+    ) -> Result<Running<S>, ReplicationStartError> {
         let pace = options.pace;
         let mastership =
             |me: &NodeId, ballot, rng, now| Mastership::new(me.clone(), pace, ballot, rng, now);
@@ -83,7 +83,7 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
     ///
     /// # Errors
     ///
-    /// [`StartError`]; its text names the fix. Nothing runs then.
+    /// [`ReplicationStartError`]; its text names the fix. Nothing runs then.
     ///
     /// # Cancel safety
     ///
@@ -96,10 +96,10 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
         options: Options,
         state: S,
         lead: impl FnOnce(&NodeId, Ballot, Rng, Instant) -> L,
-    ) -> Result<Self, StartError> {
+    ) -> Result<Self, ReplicationStartError> {
         check_config(&options.config)?;
         let opening = tokio::task::spawn_blocking(move || (open_journal(&options), options));
-        let joined = opening.await.map_err(|error| StartError::Disk(error.to_string()));
+        let joined = opening.await.map_err(|error| ReplicationStartError::Disk(error.to_string()));
         let (opened, options) = joined?;
         let Opened { journal, recovered, identity, joining, origin } = opened?;
         let first_members = options.first_configuration();
@@ -133,7 +133,7 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
             Ok(token) => drop(persisted.blocking_send(ReplicatedInput::Persisted(token).into())),
             Err(error) => drop(disk_failed.try_send(End::Disk(error.to_string()))),
         })
-        .map_err(|error| StartError::Disk(error.to_string()))?;
+        .map_err(|error| ReplicationStartError::Disk(error.to_string()))?;
         let local = transport.local_addr();
         let shared = Arc::new(Shared::new(identity.node, identity.disk, inputs, failed, local));
         let receiving =
@@ -157,11 +157,11 @@ impl<S: RawStateMachine + 'static, L: Leadership> Running<S, L> {
 }
 
 /// Checks that the limits are consistent, and that the largest append fits into a message.
-fn check_config(config: &Config) -> Result<(), StartError> {
+fn check_config(config: &Config) -> Result<(), ReplicationStartError> {
     config.validate()?;
     let bytes = config.command_bytes.max(config.batch_bytes);
     if bytes > APPEND_BYTES_MAX {
-        return Err(StartError::AppendTooLarge { bytes });
+        return Err(ReplicationStartError::AppendTooLarge { bytes });
     }
     Ok(())
 }
@@ -175,18 +175,18 @@ struct Opened {
 }
 
 /// Opens the journal and writes this node's identity and the number of this start.
-fn open_journal(options: &Options) -> Result<Opened, StartError> {
+fn open_journal(options: &Options) -> Result<Opened, ReplicationStartError> {
     let disk = Box::new(FileDisk::open(&options.data_dir)?);
     let (mut journal, recovered) = Journal::open(disk, JournalOptions::default())?;
     let identity = next_identity(&options.me, recovered.identity.as_ref())
-        .map_err(|theirs| StartError::OtherNode { ours: options.me.clone(), theirs })?;
+        .map_err(|theirs| ReplicationStartError::OtherNode { ours: options.me.clone(), theirs })?;
     let written = journal.write(&Record::Identity(identity.clone())).and_then(|()| journal.sync());
-    written.map_err(|error| StartError::Disk(error.to_string()))?;
+    written.map_err(|error| ReplicationStartError::Disk(error.to_string()))?;
     let joining = JoiningMark::open(options, &mut journal, &recovered)
-        .map_err(|error| StartError::Disk(error.to_string()))?;
+        .map_err(|error| ReplicationStartError::Disk(error.to_string()))?;
     let has_log = recovered.snapshot.is_some() || !recovered.entries.is_empty();
     let origin = Origin::open(&options.data_dir, has_log.then_some(recovered.ballot.term))
-        .map_err(|error| StartError::Disk(error.to_string()))?;
+        .map_err(|error| ReplicationStartError::Disk(error.to_string()))?;
     Ok(Opened { journal, recovered, identity, joining, origin })
 }
 

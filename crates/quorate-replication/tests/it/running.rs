@@ -12,7 +12,7 @@ use quorate_core::{
 };
 use quorate_replication::{
     Config, ConsistencyLevel, End, Options, ProposeError, ProposeRefused, ReadError, Replica,
-    Replicated, Running, StartError,
+    Replicated, ReplicationStartError, Running,
 };
 
 use crate::clocks::without_stalls;
@@ -273,7 +273,7 @@ async fn a_data_directory_belongs_to_one_node_and_a_stopped_node_reports_its_end
         Replicated::start(options, Ledger::default(), FixedMaster::new(id(name)))
     };
     let node = patiently(begin("a")).await.unwrap();
-    assert!(matches!(patiently(begin("a")).await, Err(StartError::DataDir(_))));
+    assert!(matches!(patiently(begin("a")).await, Err(ReplicationStartError::DataDir(_))));
     assert!(patiently(node.wait_for_leader(&id("a"))).await);
     add(&node, 7).await.unwrap();
     let handle = node.clone();
@@ -283,7 +283,9 @@ async fn a_data_directory_belongs_to_one_node_and_a_stopped_node_reports_its_end
     assert!(!patiently(handle.wait_for_leader(&id("a"))).await);
     let theirs = id("a");
     let other = patiently(begin("b")).await;
-    assert!(matches!(other, Err(StartError::OtherNode { theirs: found, .. }) if found == theirs));
+    assert!(
+        matches!(other, Err(ReplicationStartError::OtherNode { theirs: found, .. }) if found == theirs)
+    );
 }
 
 #[tokio::test]
@@ -308,7 +310,7 @@ async fn appends_larger_than_a_message_are_refused_at_the_start() {
     let config = Config { command_bytes: 9 << 20, ..Config::default() };
     let options = options(&members[0], &members, folder.path()).config(config);
     let started = Replicated::start(options, Ledger::default(), FixedMaster::new(id("a"))).await;
-    assert!(matches!(started, Err(StartError::AppendTooLarge { .. })), "{started:?}");
+    assert!(matches!(started, Err(ReplicationStartError::AppendTooLarge { .. })), "{started:?}");
 }
 
 #[test]

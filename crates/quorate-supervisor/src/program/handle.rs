@@ -9,7 +9,7 @@ use std::process::{Child, Command};
 use quorate_core::Instant;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::messages::{Channel, Instruction, Order, Report};
+use super::messages::{Channel, Instruction, ProgramOrder, Report};
 use super::spec::ProgramSpec;
 use crate::launcher::own_launcher;
 
@@ -38,9 +38,9 @@ impl Program {
     }
 
     /// Gives an order. At `until` the supervisor stops the program in any case.
-    pub fn tell(&mut self, order: Order, until: Instant) {
+    pub fn tell(&mut self, order: ProgramOrder, until: Instant) {
         self.channel.send(&Instruction { order, until_nanos: until.as_nanos() });
-        if order > Order::Run {
+        if order > ProgramOrder::Run {
             self.resume_supervisor();
         }
     }

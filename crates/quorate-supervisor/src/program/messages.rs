@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// What the supervisor should do with the program, from the least to the most urgent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Order {
+pub enum ProgramOrder {
     /// Let it run.
     Run,
     /// Give it the stop timeout to exit, while the lease lasts.
@@ -20,7 +20,7 @@ pub enum Order {
 /// `quorated` repeats this all the time, so a lost one does no harm.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Instruction {
-    pub(super) order: Order,
+    pub(super) order: ProgramOrder,
     /// When the role is lost unless it is extended, on the boot clock.
     pub(super) until_nanos: u64,
 }

@@ -13,6 +13,6 @@ mod stop_sequence;
 mod supervisor;
 
 pub use handle::Program;
-pub use messages::{Order, Report};
+pub use messages::{ProgramOrder, Report};
 pub use spec::ProgramSpec;
 pub use supervisor::supervise_program;

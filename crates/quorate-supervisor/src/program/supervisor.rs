@@ -13,7 +13,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, kill_process};
 
 use super::guard::Guard;
-use super::messages::{Channel, Instruction, Order, Report};
+use super::messages::{Channel, Instruction, ProgramOrder, Report};
 use super::simple_command::with_exec;
 use super::spec::{ProgramSpec, shell};
 use super::stop_command::StopCommand;
@@ -34,7 +34,7 @@ struct Supervisor {
     channel: Channel,
     signals: Signals,
     guard: Guard,
-    order: Order,
+    order: ProgramOrder,
     /// When the role is lost; `None` before the first instruction.
     until: Option<Instant>,
     /// The process of the command, until it exits.
@@ -58,7 +58,7 @@ impl Supervisor {
             channel: Channel::new(socket()?.into())?,
             signals,
             guard,
-            order: Order::Run,
+            order: ProgramOrder::Run,
             until: None,
             command: None,
             has_crashed: false,
@@ -70,10 +70,10 @@ impl Supervisor {
     }
 
     fn run(mut self) -> io::Result<()> {
-        while self.listen() == Order::Run && self.until.is_none() {
+        while self.listen() == ProgramOrder::Run && self.until.is_none() {
             pause();
         }
-        if self.order == Order::Run {
+        if self.order == ProgramOrder::Run {
             self.run_command()?;
         }
         self.stop();
@@ -88,7 +88,7 @@ impl Supervisor {
         let Some(command) = &self.spec.command else { return Ok(()) };
         let command = self.spawn(shell(&with_exec(command)))?;
         self.command = Some(command);
-        while self.listen() == Order::Run {
+        while self.listen() == ProgramOrder::Run {
             let mut exit_code = None;
             reap_children(|child, code| {
                 if child == command {
@@ -98,7 +98,7 @@ impl Supervisor {
             if let Some(code) = exit_code {
                 self.command = None;
                 self.has_crashed = true;
-                self.order = Order::Abort;
+                self.order = ProgramOrder::Abort;
                 self.report(Report::Exited(code));
                 break;
             }
@@ -108,17 +108,17 @@ impl Supervisor {
     }
 
     /// Takes the instructions and signals that have arrived, and returns the most urgent order so far.
-    fn listen(&mut self) -> Order {
+    fn listen(&mut self) -> ProgramOrder {
         while let Some(Instruction { order, until_nanos }) = self.channel.receive() {
             self.order = self.order.max(order);
             self.until = Some(Instant::from_nanos(until_nanos));
         }
         if self.channel.is_closed() || self.until.is_some_and(|until| until <= BootClock.now()) {
-            self.order = Order::Abort;
+            self.order = ProgramOrder::Abort;
         }
         // Only a service manager sends SIGTERM, and it sends that to every process of the service.
         if self.signals.arrived().any(|received| received.signal == Signal::TERM) {
-            self.order = self.order.max(Order::Stop);
+            self.order = self.order.max(ProgramOrder::Stop);
             self.terminated = self.processes();
         }
         self.order
@@ -139,7 +139,7 @@ impl Supervisor {
             if !has_processes && !retries {
                 return;
             }
-            if order == Order::Abort {
+            if order == ProgramOrder::Abort {
                 sequence.hurry(self.until.map_or(now, |until| until.min(now)));
             }
             match self.stop_command {

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate::errors::StopReason;
-use quorate::parts::{Asked, BoxFuture, MasterNomination, MasterSource, PeerSource};
+use quorate::parts::{BoxFuture, MasterNomination, MasterSource, PeerSource, StoreFuture};
 use quorate::state::Applied;
 use quorate::{ConfigBuilder, Node, NodeBuilder, NodeId, StateMachine};
 use quorate_core::{BootClock, Clock as _};
@@ -188,7 +188,7 @@ async fn a_seed_of_another_cluster_is_reported_although_this_one_works() {
 struct Panicking;
 
 impl PeerSource for Panicking {
-    fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> Asked<'a, Vec<String>> {
+    fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> StoreFuture<'a, Vec<String>> {
         panic!("a bug in the peer source")
     }
 }

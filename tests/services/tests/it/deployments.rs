@@ -10,7 +10,9 @@ use quorate::internal::stop_without_drain;
 use quorate::offline::{Backup, restore_to};
 use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource, Registry};
 use quorate::{Config, ConfigBuilder, Node, NodeBuilder, NodeId};
-use quorate_core::{Asked, BootEpoch, ClusterId, Identity, Record, Unanswered, choose_mutant};
+use quorate_core::{
+    BootEpoch, ClusterId, Identity, Record, StoreFuture, Unanswered, choose_mutant,
+};
 use quorate_sim::{Direction, Fault, Latency, Seat};
 use quorate_storage::{Journal, Options, SimDisk};
 use tokio::task::JoinSet;
@@ -433,7 +435,7 @@ fn a_pod_whose_registry_is_down_points_to_it_and_not_to_init() {
     struct Down;
 
     impl PeerSource for Down {
-        fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> Asked<'a, Vec<String>> {
+        fn peers<'a>(&'a self, _: &'a NodeId, _: &'a str) -> StoreFuture<'a, Vec<String>> {
             Box::pin(async { Err(Unanswered::Unknown("it is down".to_owned())) })
         }
     }

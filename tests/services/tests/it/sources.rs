@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate::errors::Unanswered;
 use quorate::parts::{
-    Asked, ClusterRecord, DiskId, DnsPeers, MasterNomination, MemoryLocks, NamedMaster, PeerSource,
-    Registry,
+    ClusterRecord, DiskId, DnsPeers, MasterNomination, MemoryLocks, NamedMaster, PeerSource,
+    Registry, StoreFuture,
 };
 use quorate::{Config, Node, NodeId};
 use quorate_core::ClusterId;
@@ -123,7 +123,7 @@ fn a_witness_that_starts_first_does_not_take_the_right_to_bootstrap() {
 struct Outage(Registry<MemoryLocks>, bool);
 
 impl PeerSource for Outage {
-    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> StoreFuture<'a, Vec<String>> {
         match (crate::support::scene::now(), self.1) {
             (10_000..40_000, true) => Box::pin(std::future::pending()),
             (10_000..40_000, false) => {
@@ -133,7 +133,7 @@ impl PeerSource for Outage {
         }
     }
 
-    fn may_create(&self, disk: DiskId) -> Asked<'_, bool> {
+    fn may_create(&self, disk: DiskId) -> StoreFuture<'_, bool> {
         self.0.may_create(disk)
     }
 }
@@ -191,15 +191,15 @@ fn sources_that_lie_and_flap_cause_few_elections_and_lose_no_write() {
 struct Superseding(Registry<MemoryLocks>);
 
 impl PeerSource for Superseding {
-    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> Asked<'a, Vec<String>> {
+    fn peers<'a>(&'a self, me: &'a NodeId, address: &'a str) -> StoreFuture<'a, Vec<String>> {
         self.0.peers(me, address)
     }
 
-    fn may_create(&self, disk: DiskId) -> Asked<'_, bool> {
+    fn may_create(&self, disk: DiskId) -> StoreFuture<'_, bool> {
         self.0.may_create(disk)
     }
 
-    fn recorded_cluster(&self) -> Asked<'_, ClusterRecord> {
+    fn recorded_cluster(&self) -> StoreFuture<'_, ClusterRecord> {
         match crate::support::scene::now() {
             0..10_000 => self.0.recorded_cluster(),
             10_000..60_000 => Box::pin(async { Ok(ClusterRecord::Cluster(ClusterId(7))) }),
@@ -207,7 +207,7 @@ impl PeerSource for Superseding {
         }
     }
 
-    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> Asked<'_, bool> {
+    fn record_cluster(&self, expected: ClusterRecord, cluster: ClusterId) -> StoreFuture<'_, bool> {
         if crate::support::scene::now() < 60_000 {
             return self.0.record_cluster(expected, cluster);
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::http::HeaderMap;
 use quorate::errors::{Failure, WriteError};
-use quorate::parts::{Command, Found, Query, Ran, ReadLevel};
+use quorate::parts::{Command, Found, Query, ReadLevel, WriteResponse};
 use quorate::state::{ConsistencyLevel, Op, Revision};
 use quorate_dist_state::internal::as_relay;
 use tokio::time::{Instant, timeout_at};
@@ -90,7 +90,7 @@ pub(super) async fn write(
     headers: &HeaderMap,
     op: Op,
     level: Option<ConsistencyLevel>,
-) -> Result<Ran, Problem> {
+) -> Result<WriteResponse, Problem> {
     let tag = tag(app, headers)?;
     write_command(app, headers, Command { tag, op }, level).await
 }
@@ -101,7 +101,7 @@ pub(super) async fn write_command(
     headers: &HeaderMap,
     command: Command,
     level: Option<ConsistencyLevel>,
-) -> Result<Ran, Problem> {
+) -> Result<WriteResponse, Problem> {
     let tag = command.tag;
     refuse_forwarding(app, headers)?;
     let mut state = as_relay(app.node.state()).within(deadline(app, headers)?);

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use quorate::NodeId;
-use quorate::parts::Ran;
+use quorate::parts::WriteResponse;
 use quorate::state::{ConsistencyLevel, Item};
 use serde::Serialize;
 
@@ -51,12 +51,12 @@ pub(super) struct CopiesBody {
 }
 
 impl CopiesBody {
-    pub(super) fn of(ran: &Ran) -> Self {
+    pub(super) fn of(response: &WriteResponse) -> Self {
         Self {
-            log_id: ran.log_id.into(),
-            reached: ran.reached,
-            copies: ran.acked.len(),
-            acked: ran.acked.clone(),
+            log_id: response.log_id.into(),
+            reached: response.reached,
+            copies: response.acked.len(),
+            acked: response.acked.clone(),
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::running::error::Error;
 use crate::running::link::{Link, WriteFailure as _};
 use crate::running::session_pool::Loan;
 use crate::running::sessions::retries::has_session_ended;
-use crate::running::update_queue::{Input, Outcome, Place, Turn};
+use crate::running::update_queue::{Input, Outcome, QueuedUpdate, RoundGuard};
 use crate::running::{State, unexpected};
 
 /// As [`try_update`](super::Collection::try_update), for a change that runs outside of this task. It refuses by returning
@@ -62,9 +62,9 @@ pub(super) struct Update<'a, L> {
     state: &'a State<L>,
     key: &'a Bytes,
     ttl: Option<Duration>,
-    place: Place<'a>,
+    queued: QueuedUpdate<'a>,
     /// Lets the process keep its claim between two rounds.
-    _needs_key: turns::Place,
+    _needs_key: turns::KeyInterest,
     deadlines: Deadlines,
 }
 
@@ -72,7 +72,7 @@ pub(super) struct Update<'a, L> {
 struct Attempt<'a> {
     input: Input,
     /// `None` if the caller has passed its turn on, and has since got an input that is committed.
-    turn: Option<Turn<'a>>,
+    turn: Option<RoundGuard<'a>>,
 }
 
 impl Attempt<'_> {
@@ -97,13 +97,13 @@ impl<'a, L: Link> Update<'a, L> {
         ttl: Option<Duration>,
         swaps_max: usize,
     ) -> Self {
-        let place = state.pools().updates().join(key, swaps_max);
+        let queued = state.pools().updates().join(key, swaps_max);
         let needs_key = state.pools().turns().join(key);
         Self {
             state,
             key,
             ttl,
-            place,
+            queued,
             _needs_key: needs_key,
             deadlines: Deadlines::new(state.wait),
         }
@@ -143,7 +143,7 @@ impl<'a, L: Link> Update<'a, L> {
     }
 
     async fn first_attempt(&self) -> Result<Attempt<'_>, Error> {
-        let turn = self.wait_for_others(self.place.first_turn()).await?;
+        let turn = self.wait_for_others(self.queued.first_turn()).await?;
         self.attempt_in(turn).await
     }
 
@@ -151,12 +151,12 @@ impl<'a, L: Link> Update<'a, L> {
         if self.deadlines.until_last_commit().is_zero() {
             return Err(ErrorKind::Contended.into());
         }
-        let turn = self.wait_for_others(self.place.next_turn()).await?;
+        let turn = self.wait_for_others(self.queued.next_turn()).await?;
         self.attempt_in(turn).await
     }
 
     /// Joins the open round, or begins one.
-    async fn attempt_in<'t>(&self, mut turn: Turn<'t>) -> Result<Attempt<'t>, Error> {
+    async fn attempt_in<'t>(&self, mut turn: RoundGuard<'t>) -> Result<Attempt<'t>, Error> {
         let input = match turn.input() {
             Some(input) => input,
             // Hides the type, whose depth counts towards the recursion limit of the caller's crate.
@@ -166,7 +166,7 @@ impl<'a, L: Link> Update<'a, L> {
     }
 
     /// Reads the key once this process has the right of way.
-    async fn begin_round(&self, turn: &mut Turn<'_>) -> Result<Input, Error> {
+    async fn begin_round(&self, turn: &mut RoundGuard<'_>) -> Result<Input, Error> {
         let Self { state, key, .. } = *self;
         let mut held = RightOfWay::new(state.pools());
         self.wait_for_others(held.turns.take(&[(key.clone(), Access::Write)].into())).await?;

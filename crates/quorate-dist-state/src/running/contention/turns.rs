@@ -39,7 +39,7 @@ pub(in crate::running) struct Turns(Arc<Mutex<BTreeMap<Bytes, Queue>>>);
 #[derive(Debug)]
 struct Queue {
     permits: Arc<Semaphore>,
-    places: usize,
+    interests: usize,
     /// Never sends anything. It closes when the last call leaves.
     in_use: watch::Sender<()>,
 }
@@ -50,32 +50,32 @@ impl Turns {
         self.0.lock().get(key).map(|queue| queue.in_use.subscribe())
     }
 
-    pub(in crate::running) fn join(&self, key: &Bytes) -> Place {
+    pub(in crate::running) fn join(&self, key: &Bytes) -> KeyInterest {
         let mut queues = self.0.lock();
         let queue = queues.entry(key.clone()).or_insert_with(|| Queue {
             permits: Arc::new(Semaphore::new(READERS_MAX as usize)),
-            places: 0,
+            interests: 0,
             in_use: watch::Sender::new(()),
         });
-        queue.places += 1;
-        Place { turns: self.clone(), key: key.clone(), permits: Arc::clone(&queue.permits) }
+        queue.interests += 1;
+        KeyInterest { turns: self.clone(), key: key.clone(), permits: Arc::clone(&queue.permits) }
     }
 }
 
 /// A call in the queue of a key.
 #[derive(Debug)]
-pub(in crate::running) struct Place {
+pub(in crate::running) struct KeyInterest {
     turns: Turns,
     key: Bytes,
     permits: Arc<Semaphore>,
 }
 
-impl Drop for Place {
+impl Drop for KeyInterest {
     fn drop(&mut self) {
         let mut queues = self.turns.0.lock();
         let Some(queue) = queues.get_mut(&self.key) else { return };
-        queue.places -= 1;
-        if queue.places == 0 {
+        queue.interests -= 1;
+        if queue.interests == 0 {
             queues.remove(&self.key);
         }
     }
@@ -85,7 +85,7 @@ impl Drop for Place {
 struct Turn {
     access: Access,
     permit: Option<OwnedSemaphorePermit>,
-    _place: Place,
+    _interest: KeyInterest,
 }
 
 /// The turns that one call holds.
@@ -120,10 +120,10 @@ impl HeldTurns {
                 self.held.retain(|key, _| *key < busy);
             }
             let access = wanted[&busy];
-            let place = self.turns.join(&busy);
-            let acquired = Arc::clone(&place.permits).acquire_many_owned(access.permits());
+            let interest = self.turns.join(&busy);
+            let acquired = Arc::clone(&interest.permits).acquire_many_owned(access.permits());
             let permit = acquired.await.expect("the semaphore is never closed");
-            self.held.insert(busy, Turn { access, permit: Some(permit), _place: place });
+            self.held.insert(busy, Turn { access, permit: Some(permit), _interest: interest });
         }
     }
 
@@ -131,12 +131,12 @@ impl HeldTurns {
         if self.held.get(key).is_some_and(|turn| turn.access >= access) {
             return Ok(());
         }
-        let place = self.turns.join(key);
+        let interest = self.turns.join(key);
         // A reader that becomes a writer would be in its own way.
         self.held.remove(key);
-        let acquired = Arc::clone(&place.permits).try_acquire_many_owned(access.permits());
+        let acquired = Arc::clone(&interest.permits).try_acquire_many_owned(access.permits());
         let permit = acquired.map_err(|_| key.clone())?;
-        self.held.insert(key.clone(), Turn { access, permit: Some(permit), _place: place });
+        self.held.insert(key.clone(), Turn { access, permit: Some(permit), _interest: interest });
         Ok(())
     }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::internal::reserved_names::STORE_ID;
 use quorate_core::{
-    Asked, BootClock, Clock as _, FencingToken, Instant, LockService, Unanswered, entropy,
+    BootClock, Clock as _, FencingToken, Instant, LockService, StoreFuture, Unanswered, entropy,
 };
 use quorate_kv::{Failure, Found, LOCK_TTL_MS_MAX, NotDone, Query, ReadLevel, lock_calls};
 use quorate_lock::internal::STORE_ID_PREFIX;
@@ -86,7 +86,7 @@ impl FailoverStore {
 
     /// Passes on the result of a call that grants a lock, if it came from the right store. The address of a store may lead
     /// to another one after a reconnect, and a store may lose its data.
-    pub(super) async fn confirm<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
+    pub(super) async fn confirm<T>(&self, granted: StoreFuture<'_, T>) -> Result<T, Unanswered> {
         let granted = granted.await?;
         let id = self.store.get(STORE_ID).await?.map(|(id, _)| id);
         let mut bound_id = self.bound_id.lock();
@@ -156,7 +156,7 @@ impl FailoverStore {
         state: State<L>,
         name: &'a Bytes,
         external: FencingToken,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         Box::pin(async move {
             let _alone = self.taking.lock().await;
             match self.known(external) {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, FencingToken, Instant};
 use quorate_kv::{
-    Command, Failure, Found, NotDone, Op, Query, Ran, ReadLevel, Rejection, Reply, Revision,
-    TXN_MAX, UnknownOutcome,
+    Command, Failure, Found, NotDone, Op, Query, ReadLevel, Rejection, Reply, Revision, TXN_MAX,
+    UnknownOutcome, WriteResponse,
 };
 use tracing::Span;
 
@@ -26,14 +26,15 @@ impl<L: Link> State<L> {
         command: Command,
         mut loan: Option<Loan>,
         span: &Span,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         let deadline = BootClock.now() + self.wait;
         let mut state = self.with_fence(fence);
         loop {
-            let ran = state.send(command.clone(), loan.take(), span).await;
-            let is_refused = ran.as_ref().is_err_and(|error| error.failure() == Some(&LOCK_LOST));
+            let response = state.send(command.clone(), loan.take(), span).await;
+            let is_refused =
+                response.as_ref().is_err_and(|error| error.failure() == Some(&LOCK_LOST));
             if !is_refused || state.all_locks().iter().all(FencingLock::still_counts) {
-                return ran;
+                return response;
             }
             state.under = state.own_fence();
             state.wait = deadline.since(BootClock.now());
@@ -45,7 +46,7 @@ impl<L: Link> State<L> {
         &self,
         mut command: Command,
         mut wait: Duration,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         let locks = self.all_locks().len();
         if locks > TXN_MAX && writes_user_data(&command.op) {
             let why = format!(
@@ -61,15 +62,15 @@ impl<L: Link> State<L> {
             command = fenced;
             is_wrapped |= has_wrapped;
         }
-        let mut ran = tokio::select! {
+        let mut response = tokio::select! {
             biased;
-            ran = self.link.write(command, self.level, wait) => ran?,
+            response = self.link.write(command, self.level, wait) => response?,
             _ = self.fence_lost(), if !outlives_lock => return Err(NotDone::Unknown(UnknownOutcome::Deadline).into()),
         };
-        if is_wrapped && let Reply::Txn { replies, .. } = &mut ran.reply {
-            ran.reply = replies.swap_remove(0);
+        if is_wrapped && let Reply::Txn { replies, .. } = &mut response.reply {
+            response.reply = replies.swap_remove(0);
         }
-        Ok(ran)
+        Ok(response)
     }
 
     /// Reads once the earlier holders of `fence` can no longer write.

@@ -6,7 +6,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Asked, BoxFuture, FencingToken, LockService, Unanswered};
+use quorate_core::{BoxFuture, FencingToken, LockService, StoreFuture, Unanswered};
 use quorate_kv::internal::{extend_call, release_call};
 use quorate_kv::lock_calls;
 
@@ -23,7 +23,7 @@ impl<L: Link> State<L> {
     }
 
     /// Passes on the result of a call that grants a lock, once it is known to come from the right store.
-    async fn confirmed<T>(&self, granted: Asked<'_, T>) -> Result<T, Unanswered> {
+    async fn confirmed<T>(&self, granted: StoreFuture<'_, T>) -> Result<T, Unanswered> {
         match &self.external {
             Some(external) => external.confirm(granted).await,
             None => granted.await,
@@ -37,7 +37,7 @@ impl<L: Link> LockService for State<L> {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         Box::pin(async move {
             if self.lifecycle().is_stopping() {
                 return Err(Unanswered::Stopped);
@@ -49,7 +49,7 @@ impl<L: Link> LockService for State<L> {
         })
     }
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool> {
         self.extend_within(name, ticket, self.wait)
     }
 
@@ -58,7 +58,7 @@ impl<L: Link> LockService for State<L> {
         name: &'a str,
         ticket: FencingToken,
         wait: Duration,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         Box::pin(async move {
             match self.external().await? {
                 // The role must not outlive its node.
@@ -75,7 +75,7 @@ impl<L: Link> LockService for State<L> {
         })
     }
 
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let released = match self.external().await? {
                 Some(store) => store.release(name, ticket).await,
@@ -88,7 +88,7 @@ impl<L: Link> LockService for State<L> {
         })
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         Box::pin(async move {
             match self.external().await? {
                 Some(store) => store.holder(name).await,
@@ -97,7 +97,7 @@ impl<L: Link> LockService for State<L> {
         })
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         Box::pin(async move {
             match self.external().await? {
                 Some(store) => store.get(key).await,
@@ -111,7 +111,7 @@ impl<L: Link> LockService for State<L> {
         key: &'a str,
         version: u64,
         value: Vec<u8>,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         Box::pin(async move {
             match self.external().await? {
                 Some(store) => store.compare_and_swap(key, version, value).await,
@@ -120,7 +120,7 @@ impl<L: Link> LockService for State<L> {
         })
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         Box::pin(async move {
             match self.external().await? {
                 Some(store) => store.changed(prefix, seen, wait).await,
@@ -140,7 +140,7 @@ impl<L: Link> LockService for State<L> {
         Self::stopping(self)
     }
 
-    fn stopped(&self) -> Asked<'_, ()> {
+    fn stopped(&self) -> StoreFuture<'_, ()> {
         Box::pin(async { self.lifecycle().hooks().stopped().await })
     }
 

@@ -16,7 +16,7 @@ pub trait LockQueue: Link {
         &self,
         place: &QueuePlace,
         wait: Duration,
-    ) -> impl Future<Output = Result<Turn, LockError>> + Send;
+    ) -> impl Future<Output = Result<TurnStatus, LockError>> + Send;
 
     /// Whether another owner seems to hold the lock `name`, if the link can tell without a request. A wrong answer
     /// only costs time.
@@ -42,7 +42,7 @@ pub struct QueuePlace {
 /// The result of waiting for a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Turn {
+pub enum TurnStatus {
     /// The ticket holds the lock.
     Holds {
         /// A moment before the turn began, if the link knows a recent one.
@@ -87,7 +87,7 @@ pub async fn take_lock<L: LockQueue>(link: &L, call: TakeLock) -> Result<TakenLo
 
 /// Implements [`LockQueue::turn`] by querying the leader, for a link that cannot report a turn, such as a witness.
 /// It is cancel safe.
-pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> Turn {
+pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> TurnStatus {
     let end = BootClock.now() + wait;
     let mut seen = 0;
     loop {
@@ -95,10 +95,10 @@ pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> 
         let left = end.since(BootClock.now()).max(READ_WITHIN);
         match link.read(query, ReadLevel::Linearizable, left).await {
             Ok((Found::Ticket(TicketState::Holds), _)) => {
-                return Turn::Holds { since: None };
+                return TurnStatus::Holds { since: None };
             }
-            Ok((Found::Ticket(TicketState::Gone), _)) => return Turn::NotYet,
-            _ if BootClock.now() >= end => return Turn::NotYet,
+            Ok((Found::Ticket(TicketState::Gone), _)) => return TurnStatus::NotYet,
+            _ if BootClock.now() >= end => return TurnStatus::NotYet,
             _ => {}
         }
         match link.changed(&place.name, seen, POLL_EVERY).await {

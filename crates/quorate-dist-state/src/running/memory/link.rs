@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Asked, BootClock, Clock as _, ConsistencyLevel, Unanswered};
+use quorate_core::{BootClock, Clock as _, ConsistencyLevel, StoreFuture, Unanswered};
 use quorate_kv::internal::{answer_query, check_query};
 use quorate_kv::{
-    Command, Failure, Found, LockError, NotDone, Op, Query, Ran, ReadLevel, Revision, Seen,
-    TicketState, UnknownOutcome,
+    Command, Failure, Found, LockError, NotDone, Op, Query, ReadLevel, Revision, Seen, TicketState,
+    UnknownOutcome, WriteResponse,
 };
 use tokio::runtime::Handle;
 use tokio::task::yield_now;
@@ -20,7 +20,7 @@ use crate::running::lifecycle::LifecycleHooks;
 use crate::running::pools::new_pools;
 use crate::running::shutdown_steps::ShutdownSteps;
 use crate::running::{
-    Changes, Error, Link, LockQueue, Pools, QueuePlace, TakeLock, TakenLock, Turn, take_lock,
+    Changes, Error, Link, LockQueue, Pools, QueuePlace, TakeLock, TakenLock, TurnStatus, take_lock,
 };
 
 /// The [`Link`] of a handle from [`MemoryStore::connect`]. Each read and write yields once, so that concurrent callers
@@ -57,7 +57,7 @@ impl Link for MemoryLink {
         command: Command,
         level: Option<ConsistencyLevel>,
         _: Duration,
-    ) -> Result<Ran, NotDone> {
+    ) -> Result<WriteResponse, NotDone> {
         yield_now().await;
         if self.pools.lifecycle().has_stopped() {
             return Err(NotDone::Failed(Failure::Stopping));
@@ -73,7 +73,7 @@ impl Link for MemoryLink {
                     Some(ConsistencyLevel::Strong) => ConsistencyLevel::Strong,
                     _ => ConsistencyLevel::Quorum,
                 };
-                Ok(Ran { reply, log_id, reached, acked: Vec::new() })
+                Ok(WriteResponse { reply, log_id, reached, acked: Vec::new() })
             }
             Err(why) if why.is_unknown() => Err(NotDone::Unknown(UnknownOutcome::Session(why))),
             Err(why) => Err(NotDone::Failed(Failure::Rejected(why))),
@@ -155,7 +155,7 @@ impl Link for MemoryLink {
 }
 
 impl LockQueue for MemoryLink {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
         let end = BootClock.now() + wait;
         let name = Bytes::from(place.name.clone());
         let reading = self.store.0.changes.read(name.clone());
@@ -163,9 +163,9 @@ impl LockQueue for MemoryLink {
             let state = self.store.log().store.lock_image().state_of(&name, place.ticket);
             let left = end.since(BootClock.now());
             match state {
-                TicketState::Holds => return Ok(Turn::Holds { since: None }),
-                TicketState::Gone => return Ok(Turn::NotYet),
-                _ if left.is_zero() => return Ok(Turn::NotYet),
+                TicketState::Holds => return Ok(TurnStatus::Holds { since: None }),
+                TicketState::Gone => return Ok(TurnStatus::NotYet),
+                _ if left.is_zero() => return Ok(TurnStatus::NotYet),
                 _ => self.store.wait_for(&reading, left).await,
             }
         }
@@ -185,7 +185,7 @@ struct MemoryHooks {
 }
 
 impl LifecycleHooks for MemoryHooks {
-    fn stop<'a>(&'a self, steps: &'a ShutdownSteps) -> Asked<'a, ()> {
+    fn stop<'a>(&'a self, steps: &'a ShutdownSteps) -> StoreFuture<'a, ()> {
         steps.begin_stop();
         let steps = steps.clone();
         let has_stopped = Arc::clone(&self.has_stopped);

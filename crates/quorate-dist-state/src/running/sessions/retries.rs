@@ -6,7 +6,9 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use quorate_core::internal::Backoff;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
-use quorate_kv::{Command, Failure, NotDone, Op, Ran, Rejection, Reply, Tag, UnknownOutcome};
+use quorate_kv::{
+    Command, Failure, NotDone, Op, Rejection, Reply, Tag, UnknownOutcome, WriteResponse,
+};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
@@ -35,7 +37,7 @@ impl<L: Link> State<L> {
         loan: Option<Loan>,
         op: Op,
         span: &Span,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         let began = BootClock.now();
         let deadline = began + self.wait;
         let pool = match op {
@@ -52,8 +54,8 @@ impl<L: Link> State<L> {
                 continue;
             };
             let sent = BootClock.now();
-            let ran = self.repeat(Some(tag), &op, deadline, span).await;
-            match &ran {
+            let response = self.repeat(Some(tag), &op, deadline, span).await;
+            match &response {
                 Ok(_) => loan.renewed(sent),
                 // The write had no effect, so it can begin again in a new session.
                 Err(error) if error.failure() == Some(&SESSION_EXPIRED) => {
@@ -63,7 +65,7 @@ impl<L: Link> State<L> {
                 Err(error) if has_session_ended::<L>(error) => loan.expired(sent, BootClock.now()),
                 Err(_) => {}
             }
-            return ran;
+            return response;
         }
     }
 
@@ -131,11 +133,11 @@ impl<L: Link> State<L> {
     async fn open_session(&self, turn: TurnToOpen, deadline: Instant) -> Result<(), L::WriteError> {
         let op = Op::OpenSession { ttl_ms: millis(turn.ttl()) };
         match self.repeat(None, &op, deadline, &Span::none()).await {
-            Ok(Ran { reply: Reply::Session { session, .. }, .. }) => {
+            Ok(WriteResponse { reply: Reply::Session { session, .. }, .. }) => {
                 turn.opened(session);
                 Ok(())
             }
-            Ok(ran) => Err(unexpected(&ran.reply)),
+            Ok(response) => Err(unexpected(&response.reply)),
             // The write itself was not sent, and an unused session expires.
             Err(error) => Err(match error.unknown_outcome() {
                 Some(UnknownOutcome::Store(why)) => {
@@ -154,7 +156,7 @@ impl<L: Link> State<L> {
         op: &Op,
         deadline: Instant,
         span: &Span,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         let mut unknown = None;
         let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let mut attempts = 0_u32;
@@ -165,7 +167,7 @@ impl<L: Link> State<L> {
             span.record("attempts", attempts);
             let command = Command { tag, op: op.clone() };
             let error = match self.write_once(command, deadline.since(now)).await {
-                Ok(ran) => return Ok(ran),
+                Ok(response) => return Ok(response),
                 Err(error) => error,
             };
             // If the write was sent only once, a missing session proves that it had no effect.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::{Asked, FencingToken, LockService, Unanswered};
+use quorate_core::{FencingToken, LockService, StoreFuture, Unanswered};
 
 use super::patience::within;
 use super::{LONG_TTL, expect};
@@ -130,7 +130,10 @@ impl<'a> Pair<'a> {
 
 /// Repeats an idempotent call while its outcome is unknown. A store may derive its timeouts from the shortest TTL, so
 /// while a short lock is held, even a brief stall of the test's machine can leave a call unanswered.
-async fn patiently<'a, T>(method: &str, call: impl Fn() -> Asked<'a, T>) -> Result<T, String> {
+async fn patiently<'a, T>(
+    method: &str,
+    call: impl Fn() -> StoreFuture<'a, T>,
+) -> Result<T, String> {
     respond(method, repeat(REPEAT_FOR, call)).await
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use quorate_core::{Asked, BoxFuture, FencingToken, LockService, Unanswered};
+use quorate_core::{BoxFuture, FencingToken, LockService, StoreFuture, Unanswered};
 use tokio::sync::{mpsc, oneshot};
 
 /// A lock service that passes its calls on to a borrowed one. A job needs a service that it can clone and move into
@@ -53,8 +53,8 @@ impl Relay {
     /// Runs `call` on the service. Dropping the future cancels it there, too.
     fn send<T: Send + 'static>(
         &self,
-        call: impl for<'a> FnOnce(&'a dyn LockService) -> Asked<'a, T> + Send + 'static,
-    ) -> Asked<'_, T> {
+        call: impl for<'a> FnOnce(&'a dyn LockService) -> StoreFuture<'a, T> + Send + 'static,
+    ) -> StoreFuture<'_, T> {
         let (mut caller, response) = oneshot::channel();
         let call: Call = Box::new(move |service| {
             Box::pin(async move {
@@ -72,7 +72,7 @@ impl Relay {
         })
     }
 
-    fn timed<'a, T: Send + 'a>(&'a self, mut call: Asked<'a, T>) -> Asked<'a, T> {
+    fn timed<'a, T: Send + 'a>(&'a self, mut call: StoreFuture<'a, T>) -> StoreFuture<'a, T> {
         Box::pin(async move {
             tokio::select! {
                 biased;
@@ -90,7 +90,7 @@ impl LockService for Relay {
         name: &'a str,
         owner: &'a str,
         ttl: Duration,
-    ) -> Asked<'a, Option<FencingToken>> {
+    ) -> StoreFuture<'a, Option<FencingToken>> {
         let name = self.name(name);
         let owner = owner.to_owned();
         self.timed(self.send(move |service| {
@@ -98,7 +98,7 @@ impl LockService for Relay {
         }))
     }
 
-    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, bool> {
+    fn extend<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, bool> {
         let name = self.name(name);
         self.timed(
             self.send(move |service| Box::pin(async move { service.extend(&name, ticket).await })),
@@ -110,24 +110,24 @@ impl LockService for Relay {
         name: &'a str,
         ticket: FencingToken,
         wait: Duration,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         let name = self.name(name);
         self.timed(self.send(move |service| {
             Box::pin(async move { service.extend_within(&name, ticket, wait).await })
         }))
     }
 
-    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> Asked<'a, ()> {
+    fn release<'a>(&'a self, name: &'a str, ticket: FencingToken) -> StoreFuture<'a, ()> {
         let name = self.name(name);
         self.send(move |service| Box::pin(async move { service.release(&name, ticket).await }))
     }
 
-    fn holder<'a>(&'a self, name: &'a str) -> Asked<'a, Option<(String, FencingToken)>> {
+    fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>> {
         let name = self.name(name);
         self.send(move |service| Box::pin(async move { service.holder(&name).await }))
     }
 
-    fn get<'a>(&'a self, key: &'a str) -> Asked<'a, Option<(Vec<u8>, u64)>> {
+    fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>> {
         let key = self.name(key);
         self.send(move |service| Box::pin(async move { service.get(&key).await }))
     }
@@ -137,14 +137,14 @@ impl LockService for Relay {
         key: &'a str,
         version: u64,
         value: Vec<u8>,
-    ) -> Asked<'a, bool> {
+    ) -> StoreFuture<'a, bool> {
         let key = self.name(key);
         self.send(move |service| {
             Box::pin(async move { service.compare_and_swap(&key, version, value).await })
         })
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         let prefix = self.name(prefix);
         self.send(move |service| {
             Box::pin(async move { service.changed(&prefix, seen, wait).await })

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{Asked, LockService, Unanswered};
+use quorate_core::{LockService, StoreFuture, Unanswered};
 
 use super::steps::Run;
 use crate::job::Job;
@@ -112,7 +112,7 @@ impl<S: LockService + Clone + 'static> Runnable for Scheduled<S> {
         &self.job.name
     }
 
-    fn into_task(self, work: BoxedWork<Self::Argument>) -> Asked<'static, ()> {
+    fn into_task(self, work: BoxedWork<Self::Argument>) -> StoreFuture<'static, ()> {
         Box::pin(self.try_run(work))
     }
 }

@@ -70,7 +70,7 @@ pub(super) enum Step {
 
 /// What the commands mean for an attempt that is running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
+pub(super) enum AttemptOrder {
     Continue,
     /// The work should end soon, as in a shutdown.
     Finish,
@@ -273,16 +273,20 @@ impl Rules {
         run: &OpenRun,
         commands: Commands,
         ignored_pause: &mut Option<u64>,
-    ) -> Order {
+    ) -> AttemptOrder {
         if commands.cancel == Some(run.due) {
-            return Order::Cancel;
+            return AttemptOrder::Cancel;
         }
         // A pause that 0.1.0 has stored has no number, so the next one may have the same.
         if !commands.paused {
             *ignored_pause = None;
         }
         let is_new_pause = commands.current_pause() != *ignored_pause;
-        if is_new_pause && self.is_continuous() { Order::Finish } else { Order::Continue }
+        if is_new_pause && self.is_continuous() {
+            AttemptOrder::Finish
+        } else {
+            AttemptOrder::Continue
+        }
     }
 
     /// Returns when the open run is retried. If no run is open, it opens the one that is due.

@@ -389,7 +389,7 @@ fn a_pause_ends_continuous_work_unless_that_began_during_it() {
     let orders = [paused, Commands::default(), paused].map(|commands| {
         CONTINUOUS_JOB.order_for_attempt(&OpenRun::default(), commands, &mut ignored)
     });
-    assert_eq!(orders, [Order::Continue, Order::Continue, Order::Finish]);
+    assert_eq!(orders, [AttemptOrder::Continue, AttemptOrder::Continue, AttemptOrder::Finish]);
 }
 
 #[test]

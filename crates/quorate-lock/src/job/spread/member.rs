@@ -1,4 +1,4 @@
-//! [`Member`]: the task that keeps one process in the plan of a spread, and tells its jobs their homes.
+//! [`Member`]: the task that keeps one process in the plan of a spread, and tells its jobs their assignees.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::IsHealthy;
-use super::plan::{MemberId, Plan, Standing};
+use super::plan::{MemberId, MemberReport, Plan};
 use crate::change_hints::ChangeHints;
 use crate::paused_time::check_interval;
 use crate::renewal::{extend_lock, renew};
@@ -25,13 +25,13 @@ pub(super) type Offers = BTreeMap<String, usize>;
 /// What the plan says to the jobs of this process.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Advice {
-    /// The jobs that have a home.
-    pub(super) homes: BTreeMap<String, Home>,
+    /// The jobs that have an assignee.
+    pub(super) assignees: BTreeMap<String, Assignee>,
     pub(super) is_healthy: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Home {
+pub(super) enum Assignee {
     Here,
     Elsewhere(MemberId),
 }
@@ -71,7 +71,7 @@ struct PlanCopy {
 
 impl Member {
     /// A job's lock outlasts a crash by at least two thirds of its `takeover`. The member's lock has expired by then, so that
-    /// the job has a new home.
+    /// the job has a new assignee.
     pub(super) fn new(
         service: Arc<dyn LockService>,
         spread: Arc<str>,
@@ -185,7 +185,7 @@ impl Member {
         }
     }
 
-    fn standing(&self, own: Membership, settling: &mut Settling, plan: &Plan) -> Standing {
+    fn report(&self, own: Membership, settling: &mut Settling, plan: &Plan) -> MemberReport {
         let id = own.token.0;
         let is_healthy = (self.is_healthy)();
         if is_healthy != settling.is_healthy {
@@ -195,11 +195,11 @@ impl Member {
         if is_healthy != settling.is_healthy || !plan.has_member(id) {
             *settling = Settling { is_healthy, since: BootClock.now() };
         }
-        Standing { id, slot: own.slot, is_healthy, is_settled: settling.is_over() }
+        MemberReport { id, slot: own.slot, is_healthy, is_settled: settling.is_over() }
     }
 
     /// Enters this member into the plan, and removes the next one if that is gone. Returns whether the plan was right
-    /// already, in which case the jobs learn their homes.
+    /// already, in which case the jobs learn their assignees.
     async fn correct_plan(
         &self,
         copy: &mut PlanCopy,
@@ -213,7 +213,7 @@ impl Member {
             None => copy.refresh(self.service.get(&key).await?),
         };
         let mut plan = copy.plan.clone();
-        let own = self.standing(own, settling, &plan);
+        let own = self.report(own, settling, &plan);
         plan.offer(own, offered);
         let have_had_time = copy.failed_at.is_none_or(|at| BootClock.now().since(at) >= self.ttl);
         if let Some((id, slot)) = plan.member_after(own.id)
@@ -233,10 +233,10 @@ impl Member {
         Ok(true)
     }
 
-    fn advise(&self, plan: &Plan, own: Standing) {
-        let home = |id| if id == own.id { Home::Here } else { Home::Elsewhere(id) };
-        let homes = plan.homes().map(|(job, id)| (job.to_owned(), home(id))).collect();
-        let advice = Advice { homes, is_healthy: own.is_healthy };
+    fn advise(&self, plan: &Plan, own: MemberReport) {
+        let assignee = |id| if id == own.id { Assignee::Here } else { Assignee::Elsewhere(id) };
+        let assignees = plan.assignees().map(|(job, id)| (job.to_owned(), assignee(id))).collect();
+        let advice = Advice { assignees, is_healthy: own.is_healthy };
         if *self.advice.borrow() != advice {
             self.advice.send_replace(advice);
         }

@@ -1,7 +1,7 @@
 //! [`Spread`]: a set of jobs that quorate keeps balanced over the processes that offer them.
 //!
-//! Each process is a `member`, and together they keep a `plan` that gives every job a *home*. The plan is only advice: a job's
-//! `placement` gives the home a head start for the lock, and makes any other holder hand it over. The lock alone still
+//! Each process is a `member`, and together they keep a `plan` that gives every job an *assignee*. The plan is only advice: a job's
+//! `placement` gives the assignee a head start for the lock, and makes any other holder hand it over. The lock alone still
 //! decides who runs the job, so a wrong plan can neither double nor strand it.
 
 mod member;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::member::{Advice, Home, LEAVE_WITHIN, Offers};
+use super::member::{Advice, Assignee, LEAVE_WITHIN, Offers};
 use super::plan::MemberId;
 use crate::work::FORGIVE_AFTER;
 
@@ -26,7 +26,7 @@ pub(crate) struct Placement {
     roster: Arc<Roster>,
     offer: Mutex<Option<Offered>>,
     job: String,
-    /// A job with a single attempt never returns to a home that didn't run it, because each try could cost it a run.
+    /// A job with a single attempt never returns to an assignee that didn't run it, because each try could cost it a run.
     can_retry: bool,
     stay: Mutex<Stay>,
 }
@@ -40,12 +40,12 @@ struct Offered {
 /// The latest time that this process has had the job's lock.
 #[derive(Default)]
 struct Stay {
-    /// The other member that was the home when this process took the lock. It has failed the job, or didn't take it.
+    /// The other member that was the assignee when this process took the lock. It has failed the job, or didn't take it.
     in_place_of: Option<MemberId>,
     was_healthy: bool,
     /// How many stays in a row before this one were in its place.
     repeats: u32,
-    /// When the job returns to that home.
+    /// When the job returns to that assignee.
     until: Option<Instant>,
 }
 
@@ -62,36 +62,36 @@ impl Placement {
         }
     }
 
-    pub(crate) fn is_home(&self) -> bool {
-        self.home() == Some(Home::Here)
+    pub(crate) fn is_assignee(&self) -> bool {
+        self.assignee() == Some(Assignee::Here)
     }
 
     pub(crate) fn is_healthy(&self) -> bool {
         self.roster.advice.borrow().is_healthy
     }
 
-    /// The home, if it is another member.
-    pub(crate) fn other_home(&self) -> Option<MemberId> {
-        match self.home()? {
-            Home::Elsewhere(home) => Some(home),
-            Home::Here => None,
+    /// The assignee, if it is another member.
+    pub(crate) fn other_assignee(&self) -> Option<MemberId> {
+        match self.assignee()? {
+            Assignee::Elsewhere(assignee) => Some(assignee),
+            Assignee::Here => None,
         }
     }
 
-    fn home(&self) -> Option<Home> {
-        self.roster.advice.borrow().homes.get(&self.job).copied()
+    fn assignee(&self) -> Option<Assignee> {
+        self.roster.advice.borrow().assignees.get(&self.job).copied()
     }
 
-    /// Gives the home its head start for a free lock. Returns early if this process becomes the home.
-    pub(crate) async fn leave_lock_to_home(&self) {
-        let _ = timeout(HOME_HEAD_START, self.until_home()).await;
+    /// Gives the assignee its head start for a free lock. Returns early if this process becomes the assignee.
+    pub(crate) async fn leave_lock_to_assignee(&self) {
+        let _ = timeout(ASSIGNEE_HEAD_START, self.until_assignee()).await;
     }
 
-    pub(crate) async fn until_home(&self) {
-        self.until(|| self.is_home()).await;
+    pub(crate) async fn until_assignee(&self) {
+        self.until(|| self.is_assignee()).await;
     }
 
-    /// This process has taken the job's lock, perhaps in place of its home.
+    /// This process has taken the job's lock, perhaps in place of its assignee.
     pub(crate) fn acquired(&self, in_place_of: Option<MemberId>) {
         let mut stay = self.stay.lock();
         let repeats =
@@ -99,19 +99,20 @@ impl Placement {
         *stay = Stay { in_place_of, was_healthy: self.is_healthy(), repeats, until: None };
     }
 
-    /// Whether the holder should hand the job over. The time until it returns to a home that didn't run it counts from the
+    /// Whether the holder should hand the job over. The time until it returns to an assignee that didn't run it counts from the
     /// first call, so that the job gets to run here first.
     pub(crate) fn is_handover_due(&self) -> bool {
         let return_at = self.return_at();
-        if self.is_home() {
+        if self.is_assignee() {
             self.stay.lock().in_place_of = None;
         }
-        let Some(home) = self.other_home() else { return false };
+        let Some(assignee) = self.other_assignee() else { return false };
         let Stay { in_place_of, was_healthy, .. } = *self.stay.lock();
-        let is_new_home = in_place_of != Some(home);
+        let is_new_assignee = in_place_of != Some(assignee);
         let has_become_unhealthy = was_healthy && !self.is_healthy();
         let may_return = self.can_retry && BootClock.now() >= return_at;
-        (is_new_home || has_become_unhealthy || may_return) && !mutant!("spread-never-hands-over")
+        (is_new_assignee || has_become_unhealthy || may_return)
+            && !mutant!("spread-never-hands-over")
     }
 
     /// Returns when [the handover is due](Self::is_handover_due). This is cancel safe.
@@ -142,7 +143,7 @@ impl Placement {
         }
     }
 
-    /// The job is shutting down, so it needs another home.
+    /// The job is shutting down, so it needs another assignee.
     pub(crate) fn withdraw(&self) {
         self.offer.lock().take();
     }
@@ -166,10 +167,10 @@ impl Drop for Offered {
     }
 }
 
-/// How long the others leave a free lock to the job's home.
-pub(crate) const HOME_HEAD_START: Duration = Duration::from_secs(5);
+/// How long the others leave a free lock to the job's assignee.
+pub(crate) const ASSIGNEE_HEAD_START: Duration = Duration::from_secs(5);
 
-/// How long a job stays away from a home that didn't run it. Its failures are forgiven by then, so they don't add up. This
+/// How long a job stays away from an assignee that didn't run it. Its failures are forgiven by then, so they don't add up. This
 /// doubles each time, up to the longest pause of a retry.
 const RETURN_AFTER: Duration = FORGIVE_AFTER.saturating_add(Duration::from_secs(5));
 const RETURN_AFTER_MAX: Duration = Duration::from_secs(300);

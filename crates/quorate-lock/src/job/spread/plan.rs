@@ -1,4 +1,4 @@
-//! [`Plan`]: which member of a spread is the home of each job.
+//! [`Plan`]: which member of a spread is the assignee of each job.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The token of a member's lock, so a newer member has a higher ID.
 pub(super) type MemberId = u64;
 
-/// Every job has one home, which offers it.
+/// Every job has one assignee, which offers it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Plan {
     members: BTreeMap<MemberId, Member>,
@@ -20,7 +20,7 @@ struct Member {
     slot: u32,
     is_healthy: bool,
     is_settled: bool,
-    /// The jobs that are at home here, in the order of their arrival.
+    /// The jobs that are assigned here, in the order of their arrival.
     jobs: Vec<String>,
     /// The jobs that only other members offer, as during a rollout.
     lacks: BTreeSet<String>,
@@ -28,31 +28,31 @@ struct Member {
 
 /// What a member says about itself.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Standing {
+pub(super) struct MemberReport {
     pub(super) id: MemberId,
     pub(super) slot: u32,
     pub(super) is_healthy: bool,
-    /// Whether it has been this healthy or unhealthy for a while. Until then, it gets only jobs that have lost their home,
+    /// Whether it has been this healthy or unhealthy for a while. Until then, it gets only jobs that have lost their assignee,
     /// because in a rollout those are about to come. It also keeps its jobs, because the others may fail the same check next.
     pub(super) is_settled: bool,
 }
 
 impl Plan {
     /// Adds a member or updates it, and balances the jobs.
-    pub(super) fn offer(&mut self, standing: Standing, offers: &BTreeSet<String>) {
-        let known: BTreeSet<String> = self.homes().map(|(job, _)| job.to_owned()).collect();
-        let mut homeless: Vec<String> = offers.difference(&known).cloned().collect();
+    pub(super) fn offer(&mut self, report: MemberReport, offers: &BTreeSet<String>) {
+        let known: BTreeSet<String> = self.assignees().map(|(job, _)| job.to_owned()).collect();
+        let mut unassigned: Vec<String> = offers.difference(&known).cloned().collect();
         // Had another member offered one of these, it would be known.
         for member in self.members.values_mut() {
-            member.lacks.extend(homeless.iter().cloned());
+            member.lacks.extend(unassigned.iter().cloned());
         }
-        let own = self.members.entry(standing.id).or_default();
-        own.slot = standing.slot;
-        own.is_healthy = standing.is_healthy;
-        own.is_settled = standing.is_settled;
+        let own = self.members.entry(report.id).or_default();
+        own.slot = report.slot;
+        own.is_healthy = report.is_healthy;
+        own.is_settled = report.is_settled;
         own.lacks = &known - offers;
-        homeless.extend(own.jobs.extract_if(.., |job| !offers.contains(job)));
-        self.place(homeless);
+        unassigned.extend(own.jobs.extract_if(.., |job| !offers.contains(job)));
+        self.place(unassigned);
     }
 
     /// Removes a member, and gives its jobs to the others.
@@ -66,8 +66,8 @@ impl Plan {
         self.members.contains_key(&id)
     }
 
-    /// Each job with its home.
-    pub(super) fn homes(&self) -> impl Iterator<Item = (&str, MemberId)> {
+    /// Each job with its assignee.
+    pub(super) fn assignees(&self) -> impl Iterator<Item = (&str, MemberId)> {
         let members = self.members.iter();
         members.flat_map(|(id, member)| member.jobs.iter().map(|job| (job.as_str(), *id)))
     }
@@ -79,14 +79,14 @@ impl Plan {
         Some((*id, member.slot))
     }
 
-    fn place(&mut self, homeless: Vec<String>) {
-        for job in homeless {
+    fn place(&mut self, unassigned: Vec<String>) {
+        for job in unassigned {
             let offering =
                 self.members.iter_mut().filter(|(_, member)| !member.lacks.contains(&job));
             let best =
                 offering.min_by_key(|(id, it)| (!it.is_healthy, it.jobs.len(), Reverse(**id)));
             match best {
-                Some((_, home)) => home.jobs.push(job),
+                Some((_, assignee)) => assignee.jobs.push(job),
                 None => self.forget(&job),
             }
         }
@@ -146,7 +146,7 @@ mod tests {
     }
 
     fn offer(plan: &mut Plan, id: MemberId, is_settled: bool, offers: &BTreeSet<String>) {
-        plan.offer(Standing { id, slot: 0, is_healthy: true, is_settled }, offers);
+        plan.offer(MemberReport { id, slot: 0, is_healthy: true, is_settled }, offers);
     }
 
     fn loads(plan: &Plan) -> Vec<usize> {
@@ -157,14 +157,14 @@ mod tests {
     fn moves(plan: &mut Plan, change: impl FnOnce(&mut Plan)) -> usize {
         let before = plan.clone();
         change(plan);
-        let homes: BTreeMap<_, _> = plan.homes().collect();
-        before.homes().filter(|(job, home)| homes.get(job) != Some(home)).count()
+        let assignees: BTreeMap<_, _> = plan.assignees().collect();
+        before.assignees().filter(|(job, assignee)| assignees.get(job) != Some(assignee)).count()
     }
 
     proptest! {
         /// `None` removes the member.
         #[test]
-        fn each_offered_job_has_one_home_that_offers_it(
+        fn each_offered_job_has_one_assignee_that_offers_it(
             steps in prop::collection::vec(
                 (0..5_u64, any::<(bool, bool)>(), prop::option::weighted(0.8, prop::collection::vec(0..12_usize, 0..12))),
                 1..40,
@@ -175,16 +175,16 @@ mod tests {
             for (id, (is_healthy, is_settled), offered) in steps {
                 if let Some(offered) = offered {
                     offers.insert(id, jobs(offered));
-                    plan.offer(Standing { id, slot: 0, is_healthy, is_settled }, &offers[&id]);
+                    plan.offer(MemberReport { id, slot: 0, is_healthy, is_settled }, &offers[&id]);
                 } else {
                     offers.remove(&id);
                     plan.remove(id);
                 }
-                let mut placed: Vec<&str> = plan.homes().map(|(job, _)| job).collect();
+                let mut placed: Vec<&str> = plan.assignees().map(|(job, _)| job).collect();
                 placed.sort_unstable();
                 let offered: BTreeSet<&str> = offers.values().flatten().map(String::as_str).collect();
                 prop_assert_eq!(placed, Vec::from_iter(offered));
-                prop_assert!(plan.homes().all(|(job, home)| offers[&home].contains(job)));
+                prop_assert!(plan.assignees().all(|(job, assignee)| offers[&assignee].contains(job)));
             }
         }
 
@@ -232,13 +232,13 @@ mod tests {
     }
 
     #[test]
-    fn a_job_without_a_home_goes_to_a_healthy_member() {
+    fn a_job_without_an_assignee_goes_to_a_healthy_member() {
         let all = jobs(0..6);
         let mut plan = Plan::default();
         for id in 1..=3 {
             offer(&mut plan, id, true, &all);
         }
-        plan.offer(Standing { id: 2, slot: 0, is_healthy: false, is_settled: false }, &all);
+        plan.offer(MemberReport { id: 2, slot: 0, is_healthy: false, is_settled: false }, &all);
         plan.remove(3);
         assert_eq!(loads(&plan), [4, 2]);
     }
@@ -247,8 +247,8 @@ mod tests {
     fn the_stored_form_is_stable() {
         let text = r#"{"members":{"7":{"slot":1,"is_healthy":true,"is_settled":true,"jobs":["a"],"lacks":[]}}}"#;
         let mut plan = Plan::default();
-        let standing = Standing { id: 7, slot: 1, is_healthy: true, is_settled: true };
-        plan.offer(standing, &["a".to_owned()].into());
+        let report = MemberReport { id: 7, slot: 1, is_healthy: true, is_settled: true };
+        plan.offer(report, &["a".to_owned()].into());
         assert_eq!(serde_json::to_string(&plan).unwrap(), text);
     }
 }

@@ -15,7 +15,7 @@ use quorate_kv::{Answer, Failure};
 use quorate_membership::HealthDigest;
 use quorate_replication::{self as replication, PeerState, Progress};
 
-use crate::cluster::apply_lag_comparison::Standings;
+use crate::cluster::apply_lag_comparison::ApplyLags;
 use crate::cluster::leadership_transfer::slow_disk::FollowerLatency;
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
@@ -43,7 +43,7 @@ pub(crate) struct LeadershipTransfer {
     /// a stall of the whole process is not the disk's fault.
     disk_waits_since: Option<Instant>,
     follower_latency: FollowerLatency,
-    standings: Standings,
+    apply_lags: ApplyLags,
     drain: Option<Drain>,
     /// Whether the autopilot manages the members.
     is_managed: bool,
@@ -72,7 +72,7 @@ impl LeadershipTransfer {
             is_requested: false,
             disk_waits_since: None,
             follower_latency: FollowerLatency { longest: [Duration::ZERO; 2], since: now },
-            standings: Standings::default(),
+            apply_lags: ApplyLags::default(),
             drain: None,
             is_managed,
             is_stopping: false,
@@ -102,7 +102,7 @@ impl LeadershipTransfer {
     /// This node was elected.
     pub(crate) fn begin(&mut self, now: Instant, config: &election::Config) {
         self.transfer_policy.begin(now, config);
-        self.standings = Standings::default();
+        self.apply_lags = ApplyLags::default();
         self.commit_before = NOT_CHECKED;
         self.commit_earlier = NOT_CHECKED;
         self.check_at = now + config.election_min / 2;
@@ -118,8 +118,8 @@ impl LeadershipTransfer {
         if now < self.check_at {
             return false;
         }
-        self.standings.record(now, transfer_candidates(raft).map(|(id, _)| id), raft);
-        let trails = self.standings.leader_trails(now, raft);
+        self.apply_lags.record(now, transfer_candidates(raft).map(|(id, _)| id), raft);
+        let trails = self.apply_lags.leader_trails(now, raft);
         let hang = self.disk_hang(now, raft);
         let health = peers.health_of(raft.me());
         let unfit = hang.is_some_and(|hang| hang.duration >= hang.patience)
@@ -128,11 +128,11 @@ impl LeadershipTransfer {
         self.check_at = now + raft.config().election_min / 2;
         self.measure_followers(now, hang.is_some(), raft);
         let mut targets = self.transfer_targets(raft);
-        targets.retain(|(id, _)| !self.standings.follower_trails(id, raft));
+        targets.retain(|(id, _)| !self.apply_lags.follower_trails(id, raft));
         if trails {
             // Even a degraded node is better than one that applies nothing.
             let applied = raft.applier().applied().index;
-            targets.retain(|(id, _)| Standings::applied_by(id, raft) > applied);
+            targets.retain(|(id, _)| ApplyLags::applied_by(id, raft) > applied);
         } else {
             // A node in no better health is no target, even with a higher priority.
             let limit = health.max(HealthDigest::Degraded);
@@ -157,8 +157,8 @@ impl LeadershipTransfer {
         let targets = self.transfer_targets(raft).into_iter().rev();
         let best = targets.max_by_key(|(id, priority)| {
             let is_healthy = peers.health_of(id) < HealthDigest::Degraded;
-            let is_current = !self.standings.follower_trails(id, raft);
-            (is_current, is_healthy, *priority, Standings::applied_by(id, raft))
+            let is_current = !self.apply_lags.follower_trails(id, raft);
+            (is_current, is_healthy, *priority, ApplyLags::applied_by(id, raft))
         });
         best.map(|(id, _)| id)
     }
@@ -211,7 +211,7 @@ impl LeadershipTransfer {
             || raft.is_diverged()
             || now >= drain.until
             || raft.state().lag().is_stuck()
-            || self.standings.leader_trails(now, raft);
+            || self.apply_lags.leader_trails(now, raft);
         if !is_drained && !is_pointless {
             return false;
         }
@@ -240,7 +240,7 @@ impl LeadershipTransfer {
         {
             return Some(Answer::Failed(Failure::TransferInProgress));
         }
-        let trails = |id: &NodeId| self.standings.follower_trails(id, raft);
+        let trails = |id: &NodeId| self.apply_lags.follower_trails(id, raft);
         if current.is_none() && to.as_ref().is_some_and(trails) {
             return Some(Answer::Failed(Failure::TransferTimedOut));
         }
@@ -341,7 +341,7 @@ impl LeadershipTransfer {
         // A node that trails or has priority 0 leads only if no other node can.
         let votes = self.votes(raft, peers);
         let fit = votes.successors().filter(|(id, member)| {
-            let is_suitable = member.priority > 0 && !self.standings.follower_trails(id, raft);
+            let is_suitable = member.priority > 0 && !self.apply_lags.follower_trails(id, raft);
             (is_suitable || (self.is_stopping && !mutant!("stops-with-the-only-vote")))
                 && to.is_none_or(|to| to == *id)
                 && self.follows_closely(id, raft)

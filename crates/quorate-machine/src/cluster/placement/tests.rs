@@ -7,7 +7,7 @@ use crate::cluster::voter_changes::{
     WitnessStep, outlasts_autopilot, promotion, rebalancing, replacement, seating,
     witness_replacement,
 };
-use crate::cluster::voter_set::{self, Seat, Standing};
+use crate::cluster::voter_set::{self, Candidacy, Seat};
 use crate::setup::AutopilotConfig;
 
 /// Each letter is a member in that zone, and `_` is one without a zone. Capital letters vote.
@@ -50,7 +50,7 @@ impl Cluster {
         let seat = |id| Seat {
             id,
             votes: self.members.votes(id),
-            standing: if stable(id) { Standing::Stable } else { Standing::Away },
+            candidacy: if stable(id) { Candidacy::Stable } else { Candidacy::Away },
         };
         rebalancing(&self.members, self.members.voters().next(), stable, &zones).or_else(|| {
             if is_ephemeral {
@@ -225,15 +225,15 @@ fn a_lost_voter_is_replaced_from_the_zone_with_the_fewest_voters() {
 #[test]
 fn a_leaving_pod_hands_its_vote_to_its_own_zone_rather_than_to_an_older_pod() {
     let mut cluster = Cluster::new("ABCac");
-    let standings = [
-        Standing::Stable,
-        Standing::Stable,
-        Standing::Leaving,
-        Standing::Stable,
-        Standing::CaughtUp,
+    let candidacies = [
+        Candidacy::Stable,
+        Candidacy::Stable,
+        Candidacy::Leaving,
+        Candidacy::Stable,
+        Candidacy::CaughtUp,
     ];
-    let seat = |(id, standing)| Seat { id, votes: cluster.members.votes(id), standing };
-    let seats = cluster.members.ids().zip(standings).map(seat).collect();
+    let seat = |(id, candidacy)| Seat { id, votes: cluster.members.votes(id), candidacy };
+    let seats = cluster.members.ids().zip(candidacies).map(seat).collect();
     let change = voter_set::change(seats, 5, &cluster.zones());
     cluster.apply(&change.unwrap());
     assert_eq!(cluster.letters(), "ABcaC");

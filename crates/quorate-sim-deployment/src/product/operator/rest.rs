@@ -117,7 +117,7 @@ async fn expect_settled_shards(operator: &Operator) -> Checked {
         world.clusters.current().is_some_and(|cluster| world.shards.are_balanced(cluster, &pods))
             && world.shards.moved_at() + seconds(12) < world.conditions.now()
     };
-    // A shard that its home didn't take in time returns after a minute, or two the second time.
+    // A shard that its assignee didn't take in time returns after a minute, or two the second time.
     operator.expect((Invariant::Rest, "the shards settle evenly"), PATIENCE * 2, are_settled).await
 }
 

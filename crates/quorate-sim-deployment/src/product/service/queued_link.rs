@@ -9,7 +9,9 @@ use bytes::Bytes;
 use quorate::NodeId;
 use quorate_core::{ConsistencyLevel, Unanswered};
 use quorate_dist_state::running::{Link, Pools, TakeLock, TakenLock};
-use quorate_dist_state::{Command, Found, LockError, Query, Ran, ReadLevel, Revision, Seen};
+use quorate_dist_state::{
+    Command, Found, LockError, Query, ReadLevel, Revision, Seen, WriteResponse,
+};
 use tokio::time::sleep;
 
 #[derive(Debug, Clone)]
@@ -29,7 +31,7 @@ impl<L: Link> Link for Queued<L> {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         let link = self.0.clone();
         let sender = tokio::spawn(async move {
             sleep(QUEUED_FOR).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
 use quorate_dist_state::internal::{DEFAULT_CALL, waits_max};
-use quorate_dist_state::running::{LockQueue as _, QueuePlace, Turn};
+use quorate_dist_state::running::{LockQueue as _, QueuePlace, TurnStatus};
 use quorate_dist_state::{
     Answer, CLAIM, Failure, Found, LockOp, TicketState, UnknownOutcome, WaitCall,
 };
@@ -79,7 +79,7 @@ pub(super) async fn await_turn(inner: Arc<Inner>, place: QueuePlace, wait: Durat
     let mut abandoned = Abandoned { inner: &inner, place: (!is_shared).then_some(&place) };
     let turn = state.link().turn(&place, wait).await;
     abandoned.place = None;
-    let holds = matches!(turn, Ok(Turn::Holds { .. }));
+    let holds = matches!(turn, Ok(TurnStatus::Holds { .. }));
     found(&inner, Found::Ticket(if holds { TicketState::Holds } else { TicketState::Waits }))
 }
 

@@ -65,7 +65,7 @@ pub enum StartError {
     /// The multi-master data cannot be opened.
     #[cfg(feature = "multi-master")]
     #[error(transparent)]
-    Merged(#[from] quorate_multi_master::StartError),
+    Merged(#[from] quorate_multi_master::MultiMasterStartError),
     /// A port cannot be bound.
     #[error("{0} (cluster.address, cluster.port, cluster.advertise)")]
     Bind(#[from] BindError),

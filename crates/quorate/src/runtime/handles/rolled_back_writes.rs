@@ -99,7 +99,13 @@ impl RolledBackWrites {
             let command = Command { tag, op };
             let level = ConsistencyLevel::Quorum;
             let left = until.since(BootClock.now());
-            match self.inner.calls.request(Request::Write { command, level }, left).await.ran() {
+            match self
+                .inner
+                .calls
+                .request(Request::Write { command, level }, left)
+                .await
+                .into_write_response()
+            {
                 Ok(_) => done.written += 1,
                 Err(NotDone::Failed(Failure::Rejected(Rejection::AlreadyApplied))) => {
                     done.present += 1;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::Config;
-use quorate_core::{Asked, BoxFuture, Unanswered};
+use quorate_core::{BoxFuture, StoreFuture, Unanswered};
 use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps};
 
 use super::health_reports::NodeHealth;
@@ -54,7 +54,7 @@ impl LifecycleHooks for NodeHooks {
         self.leave_timeout
     }
 
-    fn stop<'a>(&'a self, _: &'a ShutdownSteps) -> Asked<'a, ()> {
+    fn stop<'a>(&'a self, _: &'a ShutdownSteps) -> StoreFuture<'a, ()> {
         Box::pin(async {
             self.stop.request();
             self.stop.ended().wait().await;
@@ -66,7 +66,7 @@ impl LifecycleHooks for NodeHooks {
         self.stop.ended().is_set()
     }
 
-    fn stopped(&self) -> Asked<'_, ()> {
+    fn stopped(&self) -> StoreFuture<'_, ()> {
         Box::pin(async {
             // A requested stop waits for the callers of this method, so they must not wait for it.
             if self.stop.has_begun() && !self.stop.ended().is_set() {

@@ -154,7 +154,7 @@ impl MergedData {
     pub(crate) async fn start(
         data_dir: PathBuf,
         me: &NodeId,
-    ) -> Result<Self, quorate_multi_master::StartError> {
+    ) -> Result<Self, quorate_multi_master::MultiMasterStartError> {
         let network = Arc::new(OnceLock::<Weak<Network>>::new());
         let sender = Arc::clone(&network);
         let send = move |to: &NodeId, message: Bytes| {

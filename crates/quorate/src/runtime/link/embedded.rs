@@ -10,8 +10,8 @@ use quorate_dist_state::running::{
     self, Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
 };
 use quorate_dist_state::{
-    Answer, Command, Failure, Found, LockError, Query, Ran, ReadLevel, Request, Revision, Seen,
-    UnknownOutcome,
+    Answer, Command, Failure, Found, LockError, Query, ReadLevel, Request, Revision, Seen,
+    UnknownOutcome, WriteResponse,
 };
 use quorate_replication::ConsistencyLevel;
 
@@ -48,14 +48,14 @@ impl Link for Embedded {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, WriteError> {
+    ) -> Result<WriteResponse, WriteError> {
         if !self.inner.config.state.enabled {
             return Err(WriteError::Disabled);
         }
         let level = level.unwrap_or_else(|| self.inner.current_config.consistency());
         let answer = self.inner.calls.request(Request::Write { command, level }, wait).await;
         self.inner.calls.note_revision(&answer);
-        Ok(answer.ran()?)
+        Ok(answer.into_write_response()?)
     }
 
     async fn read(

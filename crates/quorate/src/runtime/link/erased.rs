@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{Asked, BoxFuture, ConsistencyLevel, NodeId, Unanswered};
+use quorate_core::{BoxFuture, ConsistencyLevel, NodeId, StoreFuture, Unanswered};
 use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock, WriteFailure};
 use quorate_dist_state::{
-    Command, Failure, Found, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen,
+    Command, Failure, Found, LockError, NotDone, Query, ReadLevel, Revision, Seen, WriteResponse,
 };
 
 use crate::runtime::error::{ReadError, WriteError};
@@ -21,7 +21,7 @@ pub(super) trait ErasedLink: fmt::Debug + Send + Sync {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> BoxFuture<'_, Result<Ran, WriteError>>;
+    ) -> BoxFuture<'_, Result<WriteResponse, WriteError>>;
     fn read(
         &self,
         query: Query,
@@ -29,7 +29,7 @@ pub(super) trait ErasedLink: fmt::Debug + Send + Sync {
         wait: Duration,
     ) -> BoxFuture<'_, Result<(Found, Revision), ReadError>>;
     fn take_lock(&self, call: TakeLock) -> BoxFuture<'_, Result<TakenLock, LockError>>;
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64>;
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64>;
     fn spawn(&self, task: BoxFuture<'static, ()>);
     fn sees_changes(&self) -> bool;
     fn seen(&self) -> Revision;
@@ -57,7 +57,7 @@ impl<L: Link> ErasedLink for Adopted<L> {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> BoxFuture<'_, Result<Ran, WriteError>> {
+    ) -> BoxFuture<'_, Result<WriteResponse, WriteError>> {
         Box::pin(async move { self.link.write(command, level, wait).await.map_err(write_error) })
     }
 
@@ -74,7 +74,7 @@ impl<L: Link> ErasedLink for Adopted<L> {
         Box::pin(self.link.take_lock(call))
     }
 
-    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> Asked<'a, u64> {
+    fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         Box::pin(self.link.changed(prefix, seen, wait))
     }
 

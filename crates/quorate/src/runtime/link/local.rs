@@ -11,10 +11,10 @@ use quorate_core::{ConsistencyLevel, NodeId, Unanswered};
 use quorate_dist_state::internal::pools_of;
 use quorate_dist_state::running::{
     self, ChangeSource, Changes, CopyState, Error, ErrorKind, Link, LockQueue, Pools, QueuePlace,
-    TakeLock, TakenLock, Turn, poll_turn,
+    TakeLock, TakenLock, TurnStatus, poll_turn,
 };
 use quorate_dist_state::{
-    Command, Failure, Found, LockError, Query, Ran, ReadLevel, Revision, Seen, Watched,
+    Command, Failure, Found, LockError, Query, ReadLevel, Revision, Seen, Watched, WriteResponse,
 };
 use quorate_offline::Backup;
 
@@ -63,7 +63,7 @@ impl Link for Local {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> impl Future<Output = Result<Ran, WriteError>> + Send {
+    ) -> impl Future<Output = Result<WriteResponse, WriteError>> + Send {
         match &self.0 {
             Backend::Node(node) => Either::Left(node.write(command, level, wait)),
             Backend::Other(link) => Either::Right(link.write(command, level, wait)),
@@ -165,7 +165,7 @@ impl Link for Local {
 }
 
 impl LockQueue for Local {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
         match &self.0 {
             Backend::Node(node) => node.turn(place, wait).await,
             Backend::Other(_) => Ok(poll_turn(self, place, wait).await),

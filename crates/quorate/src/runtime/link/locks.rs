@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::running::{LockQueue, QueuePlace, Turn, poll_turn};
+use quorate_dist_state::running::{LockQueue, QueuePlace, TurnStatus, poll_turn};
 use quorate_dist_state::{Failure, LockError};
 use quorate_tokio::sleep_until;
 
@@ -12,7 +12,7 @@ use super::embedded::Embedded;
 use crate::runtime::error::WriteError;
 
 impl LockQueue for Embedded {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
         let inner = &self.inner;
         let began = BootClock.now();
         let turn = if inner.config.cluster.witness {
@@ -47,7 +47,7 @@ impl LockQueue for Embedded {
 
 impl Embedded {
     /// Waits until this node's own state shows the turn.
-    async fn turn_here(&self, place: &QueuePlace, wait: Duration) -> Turn {
+    async fn turn_here(&self, place: &QueuePlace, wait: Duration) -> TurnStatus {
         let began = BootClock.now();
         let until = |is_applied| {
             let wait = if is_applied { wait } else { wait.max(APPLY_WITHIN) };
@@ -55,16 +55,16 @@ impl Embedded {
         };
         let name = Bytes::from(place.name.clone());
         match self.inner.waits.locks().turn(&name, place.ticket, until).await {
-            Some(turn) => Turn::Holds { since: turn.since },
-            None => Turn::NotYet,
+            Some(turn) => TurnStatus::Holds { since: turn.since },
+            None => TurnStatus::NotYet,
         }
     }
 
     /// Asks the leader every second while this node is behind. The turn would otherwise go unused, and block the queue.
-    async fn missed_turn(&self, place: &QueuePlace) -> Turn {
+    async fn missed_turn(&self, place: &QueuePlace) -> TurnStatus {
         loop {
             self.inner.until_it_misses_changes().await;
-            if let turn @ Turn::Holds { .. } = poll_turn(self, place, Duration::ZERO).await {
+            if let turn @ TurnStatus::Holds { .. } = poll_turn(self, place, Duration::ZERO).await {
                 return turn;
             }
         }

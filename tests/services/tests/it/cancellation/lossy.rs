@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{ConsistencyLevel, Unanswered};
-use quorate_dist_state::running::{self, Link, LockQueue, QueuePlace, TakeLock, TakenLock, Turn};
+use quorate_dist_state::running::{
+    self, Link, LockQueue, QueuePlace, TakeLock, TakenLock, TurnStatus,
+};
 use quorate_dist_state::{
-    Command, Failure, Found, LockError, NotDone, Query, Ran, ReadLevel, Revision, Seen,
-    UnknownOutcome,
+    Command, Failure, Found, LockError, NotDone, Query, ReadLevel, Revision, Seen, UnknownOutcome,
+    WriteResponse,
 };
 
 use crate::support::forward::forward;
@@ -54,7 +56,7 @@ impl<L: LockQueue> Link for Lossy<L> {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         let response = self.link.write(command, level, wait).await;
         if self.loses() {
             Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into())
@@ -91,9 +93,9 @@ impl<L: LockQueue> Link for Lossy<L> {
 }
 
 impl<L: LockQueue> LockQueue for Lossy<L> {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
         let response = self.link.turn(place, wait).await;
-        if self.loses() { Ok(Turn::Interrupted) } else { response }
+        if self.loses() { Ok(TurnStatus::Interrupted) } else { response }
     }
 
     fn lock_error(error: L::WriteError) -> LockError {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_core::ConsistencyLevel;
 use quorate_dist_state::running::Link;
-use quorate_dist_state::{Command, Op, Ran};
+use quorate_dist_state::{Command, Op, WriteResponse};
 
 use crate::support::forward::forward;
 
@@ -37,12 +37,12 @@ impl<L: Link> Link for Bare<L> {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         if matches!(command.op, Op::OpenSession { .. }) {
             self.sessions.fetch_add(1, Ordering::Relaxed);
         }
-        let ran = self.link.write(command, level, wait).await;
+        let response = self.link.write(command, level, wait).await;
         tokio::time::sleep(self.write_delay).await;
-        ran
+        response
     }
 }

@@ -19,7 +19,7 @@ macro_rules! forward {
             command: quorate_dist_state::Command,
             level: Option<quorate_core::ConsistencyLevel>,
             wait: Duration
-        ) -> Result<quorate_dist_state::Ran, L::WriteError>);
+        ) -> Result<quorate_dist_state::WriteResponse, L::WriteError>);
     };
     (read) => {
         forward!(async fn read(

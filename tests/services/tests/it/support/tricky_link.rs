@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BoxFuture, ConsistencyLevel};
 use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps, new_pools};
-use quorate_dist_state::running::{Link, LockQueue, Pools, QueuePlace, Turn};
+use quorate_dist_state::running::{Link, LockQueue, Pools, QueuePlace, TurnStatus};
 use quorate_dist_state::{
-    Command, Condition, Failure, Found, LockError, LockOp, NotDone, Op, Query, Ran, ReadLevel,
-    Rejection, Revision, UnknownOutcome,
+    Command, Condition, Failure, Found, LockError, LockOp, NotDone, Op, Query, ReadLevel,
+    Rejection, Revision, UnknownOutcome, WriteResponse,
 };
 use tokio::time::sleep;
 
@@ -88,9 +88,9 @@ impl<L> Tricky<L> {
 }
 
 impl<L: LockQueue> LockQueue for Tricky<L> {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<Turn, LockError> {
+    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
         let turn = self.link.turn(place, wait).await?;
-        self.has_had_turn.fetch_or(matches!(turn, Turn::Holds { .. }), Ordering::Relaxed);
+        self.has_had_turn.fetch_or(matches!(turn, TurnStatus::Holds { .. }), Ordering::Relaxed);
         Ok(turn)
     }
 
@@ -111,7 +111,7 @@ impl<L: Link> Link for Tricky<L> {
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, L::WriteError> {
+    ) -> Result<WriteResponse, L::WriteError> {
         let write = |command| self.link.write(command, level, wait);
         if let Op::Lock(op) = &command.op
             && self.has_had_turn.load(Ordering::Relaxed)

@@ -13,8 +13,8 @@ use quorate::{Error, ErrorKind};
 use quorate_core::ConsistencyLevel;
 use quorate_dist_state::running::{ChangeSource, Changes, State, TakeLock, TakenLock};
 use quorate_dist_state::{
-    Command, Condition, Expected, Failure, Found, LockError, Op, Query, Ran, ReadLevel, Revision,
-    Seen, Tag, UnknownOutcome, Watched,
+    Command, Condition, Expected, Failure, Found, LockError, Op, Query, ReadLevel, Revision, Seen,
+    Tag, UnknownOutcome, Watched, WriteResponse,
 };
 
 use crate::support::forward::forward;
@@ -184,7 +184,7 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
         mut command: Command,
         mut level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<Ran, Self::WriteError> {
+    ) -> Result<WriteResponse, Self::WriteError> {
         let wait = self.drop_timeout_if(Defect::WritesHaveNoTimeout, wait).await;
         let is_explained = self.defect != Defect::FailuresAreNotExplained;
         let flawed = |error| FlawedError { error, is_explained };
@@ -243,7 +243,7 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
             Err(_) if self.defect == Defect::UnknownBecomesFailed => {
                 Err(NotDone::Failed(Failure::NoQuorum).into())
             }
-            ran => ran.map_err(flawed),
+            response => response.map_err(flawed),
         }
     }
 

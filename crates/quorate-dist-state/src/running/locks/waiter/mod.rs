@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::call_number::{CallNumber, new_call};
-use super::take_lock::{LockQueue, QueuePlace, Turn};
+use super::take_lock::{LockQueue, QueuePlace, TurnStatus};
 use crate::running::State;
 use crate::running::link::{TakeLock, TakenLock, WriteFailure as _};
 
@@ -237,9 +237,9 @@ impl<L: LockQueue> Waiter<L> {
         until: Instant,
     ) -> Result<Option<Lease>, LockError> {
         match self.wait_for_turn(place, queued, until).await? {
-            Turn::Holds { since } => Ok(Some(self.lease_after_turn(queued, since))),
-            Turn::NotYet => Ok(None),
-            Turn::Interrupted => {
+            TurnStatus::Holds { since } => Ok(Some(self.lease_after_turn(queued, since))),
+            TurnStatus::NotYet => Ok(None),
+            TurnStatus::Interrupted => {
                 self.call = CallNumber::Own(new_call());
                 Ok(None)
             }
@@ -252,7 +252,7 @@ impl<L: LockQueue> Waiter<L> {
         place: &QueuePlace,
         queued: Lease,
         until: Instant,
-    ) -> Result<Turn, LockError> {
+    ) -> Result<TurnStatus, LockError> {
         let link = self.state.link();
         let needs_renewal = queued.ttl() == CLAIM;
         let end = if needs_renewal { queued.renew_at().min(until) } else { until };

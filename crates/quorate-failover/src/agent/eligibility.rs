@@ -1,11 +1,11 @@
-//! [`Standing`]: how the fitness of this node compares with that of the others, and since when.
+//! [`Eligibility`]: how the fitness of this node compares with that of the others, and since when.
 
 use quorate_core::Instant;
 
 use crate::fitness::{Assessment, Fitness};
 
 #[derive(Debug)]
-pub(crate) struct Standing {
+pub(crate) struct Eligibility {
     own: Assessment,
     ineligible_since: Option<Instant>,
     /// The fitness of the best ready node, while this one is the primary.
@@ -23,7 +23,7 @@ enum Recheck {
     Running,
 }
 
-impl Standing {
+impl Eligibility {
     pub(super) const NEW: Self = Self {
         own: Assessment::FIT,
         ineligible_since: None,
