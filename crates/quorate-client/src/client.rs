@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{ConsistencyLevel, LogId, NodeId, Unanswered, WriteStatus};
-use quorate_dist_state::running::{
-    self, Changes, Dial, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
-};
-use quorate_dist_state::{
+use quorate_dist_state as running;
+use quorate_dist_state::{Changes, Dial, Error, Link, Pools, TakeLock, TakenLock, WriteFailure};
+use quorate_kv::{
     Answer, ClientCall, Command, Failure, Found, LockError, Op, Query, ReadLevel, Revision, Seen,
     UnknownOutcome, WaitCall, WriteResponse,
 };

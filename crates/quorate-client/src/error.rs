@@ -3,7 +3,7 @@
 use std::io;
 
 use quorate_core::Unanswered;
-use quorate_dist_state::{Failure, NotDone, UnknownOutcome};
+use quorate_kv::{Failure, NotDone, UnknownOutcome};
 use quorate_wire::ClientRefusal;
 
 /// Why a write did not succeed.

@@ -34,7 +34,7 @@
 //! # A tour of the API
 //!
 //! - [`Client`] is the same `State` handle that an embedded node returns, so it has the same methods. They are
-//!   documented on [`quorate_dist_state::running::State`]. Use a [`ClientBuilder`] to set the cluster name, a token or
+//!   documented on [`quorate_dist_state::State`]. Use a [`ClientBuilder`] to set the cluster name, a token or
 //!   TLS.
 //! - [`Collection`] stores serde values under a key prefix, and retries its writes safely. A [`Mirror`] is a local
 //!   cache of a collection, and `changes` reports the raw changes under a prefix.
@@ -58,7 +58,7 @@
 //! - **A7** Invalid bytes cost a node only the connection that carried them and one count in its statistics.
 //! - **A8** A client abandons a node that hangs or has no leader. It dials one node at a time with increasing backoff,
 //!   however many calls are waiting.
-//! - **A9** Clients can send only the calls in [`quorate_dist_state::ClientCall`].
+//! - **A9** Clients can send only the calls in [`quorate_kv::ClientCall`].
 //!
 //! # Out of scope
 //!
@@ -94,10 +94,10 @@ pub use locks::Lock;
 pub use watch::Watch;
 
 pub use quorate_core::{ConsistencyLevel, LogId, NodeId, WriteState, WriteStatus};
-pub use quorate_dist_state::running::{
+pub use quorate_dist_state::{
     BoxError, Changes, Entry, Error, ErrorKind, Event, Events, Mirror, RunnerError, Shutdown,
 };
-pub use quorate_dist_state::{
+pub use quorate_kv::{
     Command, Committed, Expected, Failure, FencingToken, Found, IntoKey, Item, KeyChange, Listing,
     LockError, Op, Page, Query, ReadLevel, Rejection, Reply, Revision, Seen, SessionId, Staleness,
     Swapped, Tag, Transaction, UnknownOutcome, Watched, WriteResponse, Written,

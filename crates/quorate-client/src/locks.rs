@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::running::{LockQueue, QueuePlace, TurnStatus};
-use quorate_dist_state::{Answer, Failure, Found, LockError, TicketState};
+use quorate_dist_state::{LockQueue, QueuePlace, TurnStatus};
+use quorate_kv::{Answer, Failure, Found, LockError, TicketState};
 use tokio::time::Instant;
 
 use crate::client::{Client, Remote};

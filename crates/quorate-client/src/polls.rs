@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_core::internal::limit;
 use quorate_core::{Rng, entropy};
-use quorate_dist_state::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
+use quorate_kv::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 

@@ -3,9 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_dist_state::{
-    Answer, ClientCall, Failure, LockReply, ReadLevel, Reply, UnknownOutcome,
-};
+use quorate_kv::{Answer, ClientCall, Failure, LockReply, ReadLevel, Reply, UnknownOutcome};
 use tokio::time::{Instant, sleep_until};
 
 use crate::client::Remote;

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::BoxFuture;
-use quorate_dist_state::running::{ChangeSource, Error};
-use quorate_dist_state::{Failure, Found, Revision, Seen, WaitCall, Watched};
+use quorate_dist_state::{ChangeSource, Error};
+use quorate_kv::{Failure, Found, Revision, Seen, WaitCall, Watched};
 
 use crate::client::Remote;
 use crate::error::{ReadError, WriteError};
 
 /// The changes of all keys with one prefix. It continues when the client moves to another node.
-/// [`Link::watch`](quorate_dist_state::running::Link::watch) returns it.
+/// [`Link::watch`](quorate_dist_state::Link::watch) returns it.
 pub struct Watch {
     link: Remote,
     prefix: Bytes,

@@ -1,26 +1,21 @@
 //! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
 #![doc(hidden)]
 
-pub use quorate_kv::internal::*;
-
-#[cfg(feature = "tokio")]
-pub use crate::running::{
-    collection::mirror::mirror_bytes,
-    collection::service_registration::Registration,
-    collection::transact::bytes_tx::BytesTx,
-    collection::unknown_fields::{Undecided, Versions, keep_unknown_fields},
-    collection::update_steps::update_bytes,
-    compare_and_swap::swap_with_ttl,
-    error::error_at,
-    jobs::jobs_as_known_here,
-    lifecycle::LifecycleHooks,
-    locks::failover_fencing::with_locks_in,
-    locks::fenced_calls::fence_off_predecessors,
-    locks::fencing::{in_current_scope, in_scope_of, under_lock},
-    pools::new_pools,
-    pools_of,
-    registered_keys::{Registered, as_relay},
-    sessions::retries::open_command_session,
-    shutdown_steps::{InUse, ShutdownSteps},
-    watch_buffer::{Reading, WatchBuffer, change_size},
-};
+pub use crate::collections::mirror::mirror_bytes;
+pub use crate::collections::service_registration::Registration;
+pub use crate::collections::transact::bytes_tx::BytesTx;
+pub use crate::collections::unknown_fields::{Undecided, Versions, keep_unknown_fields};
+pub use crate::collections::update_steps::update_bytes;
+pub use crate::error::error_at;
+pub use crate::keys::compare_and_swap::swap_with_ttl;
+pub use crate::keys::fenced_calls::fence_off_predecessors;
+pub use crate::keys::registered_keys::{Registered, as_relay};
+pub use crate::keys::sessions::retries::open_command_session;
+pub use crate::link::watch_buffer::{Reading, WatchBuffer, change_size};
+pub use crate::locks::failover_fencing::with_locks_in;
+pub use crate::locks::fencing::{in_current_scope, in_scope_of, under_lock};
+pub use crate::pools::new_pools;
+pub use crate::runner::jobs::jobs_as_known_here;
+pub use crate::runner::lifecycle::LifecycleHooks;
+pub use crate::runner::shutdown_steps::{InUse, ShutdownSteps};
+pub use crate::state::pools_of;

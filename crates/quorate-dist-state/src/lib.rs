@@ -18,7 +18,7 @@
 //! ```
 //!
 //! ```
-//! use quorate_dist_state::running::{Error, Link, State};
+//! use quorate_dist_state::{Error, Link, State};
 //!
 //! pub async fn count_visit(state: &State<impl Link>, page: &str) -> Result<u64, Error> {
 //!     let visits = state.collection::<u64>("visits/");
@@ -42,9 +42,40 @@
 //!
 //! This crate opens no connection and no file. A `Link` does that: a node, a remote client or PostgreSQL.
 
-pub mod internal;
-#[cfg(feature = "tokio")]
-pub mod running;
+// rustdoc lists the methods of `State` in the order of these modules, so the recommended ones come first.
+mod collections;
 
-#[doc(no_inline)]
-pub use quorate_kv::*;
+mod runner;
+
+mod locks;
+
+mod options;
+
+mod keys;
+
+mod conformance;
+mod error;
+pub mod internal;
+mod link;
+mod memory;
+mod pools;
+mod state;
+
+pub use collections::Collection;
+pub use collections::events::{Event, Events};
+pub use collections::mirror::Mirror;
+pub use collections::transact::tx::Tx;
+pub use conformance::check_link;
+pub use error::Error;
+pub use keys::sessions::Session;
+pub use keys::sessions::ephemeral_keys::Entry;
+pub use link::changes::{ChangeSource, Changes};
+pub use link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
+pub use locks::call_number::new_call;
+pub use locks::take_lock::{LockQueue, QueuePlace, TurnStatus, poll_turn, take_lock};
+pub use memory::{MemoryLink, MemoryStore, MemoryWatch};
+pub use pools::Pools;
+pub use quorate_kv::ErrorKind;
+pub use runner::lifecycle::Lifecycle;
+pub use runner::{BoxError, Runner, RunnerError, Shutdown};
+pub use state::{State, unexpected};

@@ -90,7 +90,7 @@ mod scan_pace;
 mod sql_values;
 mod state;
 
-use quorate_dist_state::running;
+use quorate_dist_state as running;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Socket};
 
@@ -99,8 +99,8 @@ pub use connection::SETUP;
 pub use fence::{CLAIM, Claim, FENCE, Fence, FenceError, arguments, claim_arguments};
 pub use locks::PostgresLocks;
 pub use quorate_core::Unanswered;
-pub use quorate_dist_state::running::{Error, ErrorKind, Event, Events, Mirror};
-pub use quorate_dist_state::{Failure, LockError, NotDone, Watched};
+pub use quorate_dist_state::{Error, ErrorKind, Event, Events, Mirror};
+pub use quorate_kv::{Failure, LockError, NotDone, Watched};
 pub use quorate_lock::Job;
 pub use state::Postgres;
 

@@ -2,9 +2,9 @@
 //! locks convert.
 
 pub use quorate_core::Unanswered;
-pub use quorate_dist_state::running::RunnerError;
-pub use quorate_dist_state::{Failure, LockError, Rejection, UnknownOutcome};
+pub use quorate_dist_state::RunnerError;
 pub use quorate_failover::{MoveError as FailoverError, PolicyError};
+pub use quorate_kv::{Failure, LockError, Rejection, UnknownOutcome};
 pub use quorate_storage::{DataDirError, OpenError};
 pub use quorate_tokio::KeyringError as RingError;
 

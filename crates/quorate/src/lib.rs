@@ -183,11 +183,9 @@ pub mod status;
 // What an ordinary service names. `cargo xtask tidy` checks this list.
 pub use quorate_config::{Config, ConfigBuilder};
 pub use quorate_core::{FencingToken, NodeId};
-pub use quorate_dist_state::Transaction;
 #[cfg(feature = "tokio")]
-pub use quorate_dist_state::running::{
-    BoxError, Error, ErrorKind, Event, Events, Mirror, Shutdown,
-};
+pub use quorate_dist_state::{BoxError, Error, ErrorKind, Event, Events, Mirror, Shutdown};
+pub use quorate_kv::Transaction;
 #[cfg(feature = "tokio")]
 pub use quorate_lock::Job;
 pub use quorate_raft::StateMachine;

@@ -5,7 +5,7 @@ pub use quorate_core::{
     ChangeRefused, Disk, DiskFile, DiskId, FixedMaster, LogIndex, MasterNomination, MasterSource,
     NamedMaster, Unanswered,
 };
-pub use quorate_dist_state::{
+pub use quorate_kv::{
     Answer, ClientCall, ClientRequest, Command, Commands, Found, KeyWrite, LockOp, LockReply,
     NodeMessage, Op, OtherStateMachine, Query, Rejection, Reply, Request, Seen, SequenceNumbers,
     SessionId, StateMachineOp, Tag, TicketState, WaitCall, lock_calls,

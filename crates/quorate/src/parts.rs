@@ -5,15 +5,15 @@ pub use quorate_core::{
     BootClock, BoxFuture, Clock, ClusterRecord, Disk, DiskFile, DiskId, DnsPeers, FixedMaster,
     LockService, MasterNomination, MasterSource, NamedMaster, PeerSource, StoreFuture,
 };
-pub use quorate_dist_state::running::{
+pub use quorate_dist_state::{
     ChangeSource, Lifecycle, Link, LockQueue, MemoryLink, MemoryStore, Pools, QueuePlace, State,
     TakeLock, TakenLock, TurnStatus, WriteFailure, check_link, poll_turn, take_lock,
 };
-pub use quorate_dist_state::{
-    Command, Found, LockOp, LockReply, NotDone, Query, ReadLevel, TicketState, WriteResponse,
-};
 #[cfg(feature = "health")]
 pub use quorate_health::{Checker, check_checker};
+pub use quorate_kv::{
+    Command, Found, LockOp, LockReply, NotDone, Query, ReadLevel, TicketState, WriteResponse,
+};
 pub use quorate_lock::{
     LockMaster, MemoryLocks, Registry, check_lock_service, check_lock_service_pair,
     check_master_source, check_peer_source,

@@ -2,8 +2,8 @@
 
 pub use quorate_core::{Applied, ConsistencyLevel};
 #[cfg(feature = "tokio")]
-pub use quorate_dist_state::running::{Changes, Entry};
-pub use quorate_dist_state::{
+pub use quorate_dist_state::{Changes, Entry};
+pub use quorate_kv::{
     Committed, Condition, Expected, IntoKey, Item, KeyChange, Listing, LockInfo, Op, Page, Reply,
     Revision, Seen, Staleness, Swapped, Watched, Written,
 };

@@ -88,7 +88,7 @@ pub(crate) fn one_key(app: &App, text: String, encoding: KeyEncoding) -> Result<
         // No path can name an empty key.
         return Err(Problem::bad_request(app, "a key has at least one byte"));
     }
-    let limit = quorate_dist_state::Limits::default().key_bytes_max;
+    let limit = quorate_kv::Limits::default().key_bytes_max;
     if key.len() as u64 > limit {
         return Err(Problem::too_large(app, format!("a key has at most {limit} bytes")));
     }

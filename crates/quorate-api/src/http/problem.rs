@@ -12,7 +12,7 @@ use quorate::machine::ChangeRefused;
 use quorate::state::ConsistencyLevel;
 use quorate::status::LogId;
 use quorate::{NodeId, merged};
-use quorate_dist_state::Rejection;
+use quorate_kv::Rejection;
 use serde::Serialize;
 
 use super::meta::{LogIdBody, Meta};

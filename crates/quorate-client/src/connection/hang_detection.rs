@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_dist_state::ClientRequest;
+use quorate_kv::ClientRequest;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 

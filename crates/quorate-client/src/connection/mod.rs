@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_core::{ClusterId, NodeId};
-use quorate_dist_state::internal::waits_max;
-use quorate_dist_state::running::QueuePlace;
-use quorate_dist_state::{Answer, ClientCall, ClientRequest, Failure, NodeMessage};
+use quorate_dist_state::QueuePlace;
+use quorate_kv::internal::waits_max;
+use quorate_kv::{Answer, ClientCall, ClientRequest, Failure, NodeMessage};
 use quorate_tls::Stream;
 use quorate_wire::{
     ClientGreeting, ClientHello, ClientWelcome, FrameDecoder, FrameHeader, FrameKind, Limit,
@@ -318,8 +318,8 @@ impl Connection {
             // No limit of the state is as high as that of a frame.
             let size = quorate_wire::encoded_len(message).map_or(u64::MAX, |size| size as u64);
             let limit = Limit::Client.bytes() as u64;
-            let what = quorate_dist_state::LimitKind::Value;
-            let rejection = quorate_dist_state::Rejection::TooLarge { what, size, limit };
+            let what = quorate_kv::LimitKind::Value;
+            let rejection = quorate_kv::Rejection::TooLarge { what, size, limit };
             return Err(CallResult::Answered(Answer::Failed(Failure::Rejected(rejection))));
         }
         calls.queued_bytes += (calls.out.len() - before) as u64;

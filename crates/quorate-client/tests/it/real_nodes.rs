@@ -9,7 +9,7 @@ use quorate_client::{
     Client, ConsistencyLevel, Expected, Failure, Found, Op, Query, ReadError, ReadLevel, Reply,
     WriteState,
 };
-use quorate_dist_state::running::ChangeSource as _;
+use quorate_dist_state::ChangeSource as _;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
@@ -139,7 +139,7 @@ async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
 
 #[tokio::test]
 async fn a_task_of_the_client_outlives_the_runtime_of_its_caller() {
-    use quorate_dist_state::running::Link as _;
+    use quorate_dist_state::Link as _;
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
     let (ran, has_run) = tokio::sync::oneshot::channel();

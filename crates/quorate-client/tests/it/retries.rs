@@ -7,7 +7,7 @@ use quorate::machine::{Answer, ClientCall, ClientRequest, NodeMessage};
 use quorate::parts::{Found, Query, ReadLevel};
 use quorate::state::{Reply, Revision};
 use quorate_client::{Client, Command, Op, ReadError, SessionId, WriteError};
-use quorate_dist_state::Tag;
+use quorate_kv::Tag;
 
 use crate::clocks::without_stalls;
 use crate::scripted::{CLUSTER, Node, RawConnection, set, written};

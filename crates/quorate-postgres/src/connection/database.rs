@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quorate_core::{BoxFuture, Unanswered};
-use quorate_dist_state::running::BoxError;
+use quorate_dist_state::BoxError;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;

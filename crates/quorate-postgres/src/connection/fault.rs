@@ -4,7 +4,7 @@ use std::error::Error as _;
 use std::io;
 
 use quorate_core::Unanswered;
-use quorate_dist_state::{Failure, NotDone, UnknownOutcome};
+use quorate_kv::{Failure, NotDone, UnknownOutcome};
 use tokio_postgres::Error;
 use tokio_postgres::error::{Severity, SqlState};
 

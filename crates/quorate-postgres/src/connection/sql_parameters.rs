@@ -1,7 +1,7 @@
 //! Parameters with their SQL types. Typed statements take one round trip, and need no name on the server.
 
 use bytes::{Bytes, BytesMut};
-use quorate_dist_state::running::BoxError;
+use quorate_dist_state::BoxError;
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 
 use super::fault::{Fault, Kind};

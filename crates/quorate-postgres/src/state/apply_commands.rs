@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, LogId, entropy, millis};
-use quorate_dist_state::internal::with_deadlines;
-use quorate_dist_state::{Command, KeyChange, Op, Reply, Revision, SessionId, Store};
+use quorate_kv::internal::with_deadlines;
+use quorate_kv::{Command, KeyChange, Op, Reply, Revision, SessionId, Store};
 
 use super::key_expiry::Deadlines;
 use super::rows::{Loaded, PROVISIONAL, Wanted, limits, lock_columns};

@@ -4,7 +4,7 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use quorate_dist_state::{Command, Op, SessionId};
+use quorate_kv::{Command, Op, SessionId};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

@@ -1,7 +1,7 @@
 //! Reads the keys of concurrent gets in one statement.
 
 use bytes::Bytes;
-use quorate_dist_state::Item;
+use quorate_kv::Item;
 
 use super::key_expiry::Deadlines;
 use super::rows::{Commit, Wanted};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Lease, Unanswered, millis};
-use quorate_dist_state::running::{TakeLock, TakenLock};
-use quorate_dist_state::{
+use quorate_dist_state::{TakeLock, TakenLock};
+use quorate_kv::{
     Expected, Failure, Found, Item, LockError, LockInfo, LockOp, LockReply, NotDone, Op, Reply,
     Revision, is_reserved,
 };

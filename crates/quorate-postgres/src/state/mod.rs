@@ -19,9 +19,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
-use quorate_dist_state::internal::{new_pools, ttl_subject};
-use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock};
-use quorate_dist_state::{
+use quorate_dist_state::internal::new_pools;
+use quorate_dist_state::{Changes, Link, Pools, TakeLock, TakenLock};
+use quorate_kv::internal::ttl_subject;
+use quorate_kv::{
     Command, Failure, Found, LockError, NotDone, Op, Query, ReadLevel, Reply, Revision, Seen,
     UnknownOutcome, WriteResponse, is_reserved,
 };
@@ -87,7 +88,7 @@ impl Postgres {
     }
 
     /// Begins the shutdown of this process: jobs finish their runs, the primary steps down, and registrations are
-    /// withdrawn. Reads and writes keep working. A [`Runner`](quorate_dist_state::running::Runner) calls it for you.
+    /// withdrawn. Reads and writes keep working. A [`Runner`](quorate_dist_state::Runner) calls it for you.
     pub fn stop(&self) {
         self.0.tasks.shutdown().begin_stop();
     }
@@ -247,7 +248,7 @@ impl Link for Postgres {
         Some(&self.0.pools)
     }
 
-    fn read_error(error: NotDone) -> quorate_dist_state::running::Error {
+    fn read_error(error: NotDone) -> quorate_dist_state::Error {
         error.into()
     }
 

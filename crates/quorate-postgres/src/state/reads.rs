@@ -1,8 +1,8 @@
 //! Reads. Each is one statement on the primary, so every level is linearizable.
 
 use bytes::Bytes;
-use quorate_dist_state::internal::{ttl_item, ttl_subject};
-use quorate_dist_state::{Found, Page, Query, Revision, Store, TicketState, is_reserved};
+use quorate_kv::internal::{ttl_item, ttl_subject};
+use quorate_kv::{Found, Page, Query, Revision, Store, TicketState, is_reserved};
 
 use super::Shared;
 use super::key_expiry::Deadlines;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_core::FencingToken;
-use quorate_dist_state::{
+use quorate_kv::{
     Command, Condition, Expected, Item, Limits, Op, Revision, Rows, SessionId, SessionRow,
 };
 use tokio_postgres::Row;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::entropy;
-use quorate_dist_state::{Command, Op, Reply, Revision};
+use quorate_kv::{Command, Op, Reply, Revision};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::LockService as _;
-use quorate_dist_state::Revision;
+use quorate_kv::Revision;
 use quorate_postgres::{PostgresLocks, Watched, connect};
 use quorate_tests::PATIENCE;
 use tokio::time::timeout;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use quorate_core::LockService;
 use quorate_core::internal::reserved_names::{JOB_INDEX, job_lock, job_record};
-use quorate_dist_state::{Op, Revision};
+use quorate_kv::{Op, Revision};
 use quorate_postgres::{State, connect};
 use quorate_tests::PATIENCE;
 use tokio::task::JoinSet;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::running::Changes;
-use quorate_dist_state::{KeyChange, Watched};
+use quorate_dist_state::Changes;
 use quorate_failover::{FailoverOptions, FailoverPolicy, FailoverRole};
+use quorate_kv::{KeyChange, Watched};
 use quorate_postgres::State;
 use quorate_tests::{PATIENCE, Server, postgres, postgres_program, start_postgres};
 use tokio_postgres::{Client, NoTls};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_core::LockService as _;
-use quorate_dist_state::Revision;
+use quorate_kv::Revision;
 use quorate_postgres::{NotDone, Watched, connect};
 use quorate_tests::{
     PATIENCE, pgbouncer_with, postgres, promote_standby, start_postgres, start_standby,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::{
     ClusterId, ClusterRecord, DiskId, FencingToken, LockService, NodeId, PeerSource as _,
 };
-use quorate_dist_state::{Command, Op, Reply, Revision, SessionId, Tag};
+use quorate_kv::{Command, Op, Reply, Revision, SessionId, Tag};
 use quorate_lock::{Outcome, Registry};
 use quorate_postgres::{Claim as _, FENCE, FenceError, LockError, State, Watched};
 use quorate_tests::PATIENCE;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_core::{ConsistencyLevel, NodeId};
-use quorate_dist_state::running::check_link;
-use quorate_dist_state::{Op, Rejection, Revision, Seen};
+use quorate_dist_state::check_link;
 use quorate_failover::Failover;
+use quorate_kv::{Op, Rejection, Revision, Seen};
 use quorate_lock::Jobs;
 use quorate_postgres::{Failure, LockError, NotDone, PostgresLocks, State, Watched, connect};
 use quorate_tests::{PATIENCE, pgbouncer};
@@ -325,11 +325,8 @@ async fn a_key_that_races_with_the_end_of_its_session_does_not_stay() {
         .await;
         blocker.batch_execute("COMMIT").await.unwrap();
     };
-    let (_, closed, ()) = tokio::join!(
-        other.write(quorate_dist_state::Command { tag: None, op }),
-        session.close(),
-        unblock
-    );
+    let (_, closed, ()) =
+        tokio::join!(other.write(quorate_kv::Command { tag: None, op }), session.close(), unblock);
     closed.unwrap();
     assert_eq!(
         (database.count("quorate_keys").await, database.count("quorate_sessions").await),

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 
-use quorate_dist_state::running::check_link;
+use quorate_dist_state::check_link;
 use quorate_postgres::{Unanswered, connect};
 use quorate_tests::Authority;
 

@@ -1,7 +1,7 @@
 //! Errors: why a node stopped, and why a call failed.
 
 use quorate_core::{DiskLossRisk, Unanswered};
-use quorate_dist_state::{Failure, NotDone, UnknownOutcome};
+use quorate_kv::{Failure, NotDone, UnknownOutcome};
 
 /// Why a running node stopped.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -9,7 +9,7 @@ use quorate::parts::Command;
 use quorate::state::{Applied, Op, Reply};
 use quorate::status::Level;
 use quorate::{Node, StateMachine};
-use quorate_dist_state::StateMachineOp;
+use quorate_kv::StateMachineOp;
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, member, until, until_advised, with_lasting_leader};

@@ -9,7 +9,7 @@ use quorate::machine::{Answer, Request};
 use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
 use quorate::state::{ConsistencyLevel, Op, Watched, Written};
 use quorate::{FencingToken, Node, State};
-use quorate_dist_state::StateMachineOp;
+use quorate_kv::StateMachineOp;
 
 use crate::common::{PATIENCE, alone, local, started_in_memory};
 

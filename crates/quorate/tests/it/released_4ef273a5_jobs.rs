@@ -1,7 +1,7 @@
 //! Continues the four jobs that release `4ef273a5` stored. Its data directory and its PostgreSQL tables
 //! have the same jobs, so the tests of `quorate-postgres` share this file.
 
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_lock::Outcome::{GaveUp, Interrupted, Succeeded};
 
 use crate::released_job_status::{HOUR, after_third_run, history, until_job};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorate_core::since_1970;
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 
 use crate::released_job_status::{HOUR, until_job};
 

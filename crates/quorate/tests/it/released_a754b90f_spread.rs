@@ -2,7 +2,7 @@
 //! tests of `quorate-postgres` share this file.
 
 use quorate_core::LockService;
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_lock::JobState;
 
 use crate::released_job_status::PATIENCE;

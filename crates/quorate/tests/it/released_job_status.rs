@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_lock::{JobStatus, Outcome};
 
 /// A TTL that no test outlasts.

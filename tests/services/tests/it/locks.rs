@@ -6,7 +6,7 @@ use quorate::Config;
 use quorate::errors::LockError;
 use quorate::parts::LockService as _;
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_lock::MemoryLocks;
 use quorate_sim::{Direction, Fault};
 use tokio::time::{sleep, timeout};

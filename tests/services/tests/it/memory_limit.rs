@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate::errors::WriteError;
 use quorate::status::Problem;
 use quorate::{Config, Node};
-use quorate_dist_state::{Failure, Rejection};
+use quorate_kv::{Failure, Rejection};
 
 use crate::support::scene::{FOREVER, at, crash, node_with, note, now, play};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate::Config;
 use quorate::errors::RunnerError;
 use quorate::parts::LockService as _;
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use tokio::time::{sleep, timeout};
 

@@ -27,7 +27,6 @@ const SANS_IO: &[&str] = &[
     "quorate-raft",
     "quorate-replication",
     "quorate-kv",
-    "quorate-dist-state",
     "quorate-failover",
     "quorate-health",
     "quorate-lin",

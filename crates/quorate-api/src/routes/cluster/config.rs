@@ -39,7 +39,7 @@ pub(crate) async fn config(State(app): State<App>) -> Response {
         let origin = origin.map_or_else(|| "default".to_owned(), |origin| origin.to_string());
         (name, OptionBody { value, origin, about })
     });
-    let limits = quorate_dist_state::Limits::default();
+    let limits = quorate_kv::Limits::default();
     let limits = LimitsBody {
         key_bytes: limits.key_bytes_max,
         value_bytes: limits.value_bytes_max,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use quorate::machine::SessionId;
 use quorate::parts::{Found, Query, ReadLevel};
 use quorate::state::{ConsistencyLevel, Expected, Item, Op, Reply, Revision};
-use quorate_dist_state::internal::swap_op;
+use quorate_kv::internal::swap_op;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate::parts::{Found, Query, ReadLevel};
 use quorate::state::{Item, Op, Revision};
 use quorate_core::millis;
-use quorate_dist_state::internal::{ttl_in, ttl_query};
+use quorate_kv::internal::{ttl_in, ttl_query};
 use serde::{Deserialize, Serialize};
 
 use super::execute::{read_at, wrong_reply};

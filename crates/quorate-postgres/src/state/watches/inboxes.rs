@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_dist_state::{KeyChange, Revision, Seen, Watched};
+use quorate_kv::{KeyChange, Revision, Seen, Watched};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_dist_state::running::{ChangeSource, Error};
-use quorate_dist_state::{NotDone, Revision, Seen, Watched};
+use quorate_dist_state::{ChangeSource, Error};
+use quorate_kv::{NotDone, Revision, Seen, Watched};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
 

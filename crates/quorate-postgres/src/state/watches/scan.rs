@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use quorate_dist_state::{KeyChange, Revision, Seen};
+use quorate_kv::{KeyChange, Revision, Seen};
 use tokio_postgres::Row;
 
 use crate::connection::{Fault, Lane, param};

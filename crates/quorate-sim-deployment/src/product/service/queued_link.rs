@@ -8,10 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate::NodeId;
 use quorate_core::{ConsistencyLevel, Unanswered};
-use quorate_dist_state::running::{Link, Pools, TakeLock, TakenLock};
-use quorate_dist_state::{
-    Command, Found, LockError, Query, ReadLevel, Revision, Seen, WriteResponse,
-};
+use quorate_dist_state::{Link, Pools, TakeLock, TakenLock};
+use quorate_kv::{Command, Found, LockError, Query, ReadLevel, Revision, Seen, WriteResponse};
 use tokio::time::sleep;
 
 #[derive(Debug, Clone)]

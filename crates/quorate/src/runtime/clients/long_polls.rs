@@ -5,11 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::internal::{DEFAULT_CALL, waits_max};
-use quorate_dist_state::running::{LockQueue as _, QueuePlace, TurnStatus};
-use quorate_dist_state::{
-    Answer, CLAIM, Failure, Found, LockOp, TicketState, UnknownOutcome, WaitCall,
-};
+use quorate_dist_state::{LockQueue as _, QueuePlace, TurnStatus};
+use quorate_kv::internal::{DEFAULT_CALL, waits_max};
+use quorate_kv::{Answer, CLAIM, Failure, Found, LockOp, TicketState, UnknownOutcome, WaitCall};
 use quorate_status::Problem;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -72,7 +70,7 @@ impl OpenWaits {
     }
 }
 
-/// Serves [`ClientRequest::AwaitTurn`](quorate_dist_state::ClientRequest::AwaitTurn).
+/// Serves [`ClientRequest::AwaitTurn`](quorate_kv::ClientRequest::AwaitTurn).
 pub(super) async fn await_turn(inner: Arc<Inner>, place: QueuePlace, wait: Duration) -> Answer {
     let state = Local::state(&inner);
     let is_shared = place.call == DEFAULT_CALL;

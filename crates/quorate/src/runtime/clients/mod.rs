@@ -6,10 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::running::QueuePlace;
-use quorate_dist_state::{
-    Answer, ClientCall, ClientRequest, Failure, NodeMessage, ReadLevel, Request,
-};
+use quorate_dist_state::QueuePlace;
+use quorate_kv::{Answer, ClientCall, ClientRequest, Failure, NodeMessage, ReadLevel, Request};
 use quorate_tokio::{ClientGone, ClientStream};
 
 use self::long_polls::{OpenWaits, await_turn, wait_for};

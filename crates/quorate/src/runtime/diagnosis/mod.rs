@@ -14,7 +14,7 @@ pub(super) mod warning_tags;
 use std::time::Duration;
 
 use quorate_core::NodeId;
-use quorate_dist_state::{Answer, Failure, Query, ReadLevel, Request};
+use quorate_kv::{Answer, Failure, Query, ReadLevel, Request};
 use quorate_status::internal::{Facts, advice, size_advice, stop_guards, summarize};
 use quorate_status::{StopGuard, Verdict};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_core::internal::SnapshotSource;
 use quorate_core::{Clock as _, Machine as _, Outbox, Record};
-use quorate_dist_state::{Answer, Failure};
+use quorate_kv::{Answer, Failure};
 use quorate_machine::internal::{copy_state, is_large, is_state_whole, split_snapshot, try_encode};
 use quorate_machine::{Effect, NamedStateMachine, NodeInput, NodeMachine};
 use quorate_offline::Recovery;

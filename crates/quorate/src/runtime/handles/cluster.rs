@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::{Change, ClusterId, Configuration, MemberKind, NodeId, Term};
-use quorate_dist_state::{Answer, Failure, Request};
+use quorate_kv::{Answer, Failure, Request};
 use quorate_machine::internal::{Zones, outlasts_autopilot};
 use quorate_machine::{NodeInput, NodeState};
 use quorate_membership::HealthDigest;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use quorate_config::Config;
 use quorate_core::{Clock as _, NodeId};
-use quorate_dist_state::{Answer, Failure, Request};
+use quorate_kv::{Answer, Failure, Request};
 use quorate_machine::{NodeEvent, NodeStatus};
 use quorate_raft::StateMachine;
 use quorate_tls::{ServerTls, Validity};

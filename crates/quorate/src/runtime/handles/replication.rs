@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_config::ReplicationMode;
 use quorate_core::{LogId, NodeId};
-use quorate_dist_state::{Answer, Failure, Request};
+use quorate_kv::{Answer, Failure, Request};
 use quorate_replication::{ConsistencyLevel, Replica, WriteStatus};
 
 use super::rolled_back_writes::RolledBackWrites;

@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Entry, LogId};
-use quorate_dist_state::{
-    Answer, Command, Failure, NotDone, Rejection, Request, Tag, UnknownOutcome,
-};
+use quorate_kv::{Answer, Command, Failure, NotDone, Rejection, Request, Tag, UnknownOutcome};
 use quorate_machine::internal::command;
 use quorate_replication::ConsistencyLevel;
 

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use quorate_config::Config;
 use quorate_core::NodeId;
-use quorate_dist_state::running::Pools;
+use quorate_dist_state::Pools;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_tokio::Transport;
 use quorate_tokio::internal::DurationHistogram;

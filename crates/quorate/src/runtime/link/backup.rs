@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::running::CopyState;
+use quorate_dist_state::CopyState;
 use quorate_machine::internal::{STATE_DAMAGED, SnapshotError, copy_state, split_snapshot};
 use quorate_machine::{NodeInput, NodeMachine};
 use quorate_offline::Backup;

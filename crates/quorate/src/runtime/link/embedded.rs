@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{NodeId, Unanswered};
-use quorate_dist_state::running::{
-    self, Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure,
-};
-use quorate_dist_state::{
+use quorate_dist_state as running;
+use quorate_dist_state::{Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure};
+use quorate_kv::{
     Answer, Command, Failure, Found, LockError, Query, ReadLevel, Request, Revision, Seen,
     UnknownOutcome, WriteResponse,
 };

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BoxFuture, ConsistencyLevel, NodeId, StoreFuture, Unanswered};
-use quorate_dist_state::running::{Changes, Link, Pools, TakeLock, TakenLock, WriteFailure};
-use quorate_dist_state::{
+use quorate_dist_state::{Changes, Link, Pools, TakeLock, TakenLock, WriteFailure};
+use quorate_kv::{
     Command, Failure, Found, LockError, NotDone, Query, ReadLevel, Revision, Seen, WriteResponse,
 };
 
@@ -149,8 +149,8 @@ fn failure_of_read(error: &dyn Any) -> Option<&Failure> {
 #[cfg(all(test, feature = "client"))]
 mod tests {
     use quorate_client as client;
-    use quorate_dist_state::UnknownOutcome;
-    use quorate_dist_state::running::{Error, ErrorKind};
+    use quorate_dist_state::{Error, ErrorKind};
+    use quorate_kv::UnknownOutcome;
 
     use super::*;
 

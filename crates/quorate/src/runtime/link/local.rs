@@ -8,12 +8,13 @@ use bytes::Bytes;
 use futures_util::future::Either;
 use parking_lot::Mutex;
 use quorate_core::{ConsistencyLevel, NodeId, Unanswered};
+use quorate_dist_state as running;
 use quorate_dist_state::internal::pools_of;
-use quorate_dist_state::running::{
-    self, ChangeSource, Changes, CopyState, Error, ErrorKind, Link, LockQueue, Pools, QueuePlace,
+use quorate_dist_state::{
+    ChangeSource, Changes, CopyState, Error, ErrorKind, Link, LockQueue, Pools, QueuePlace,
     TakeLock, TakenLock, TurnStatus, poll_turn,
 };
-use quorate_dist_state::{
+use quorate_kv::{
     Command, Failure, Found, LockError, Query, ReadLevel, Revision, Seen, Watched, WriteResponse,
 };
 use quorate_offline::Backup;

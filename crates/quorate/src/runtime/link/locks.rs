@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::running::{LockQueue, QueuePlace, TurnStatus, poll_turn};
-use quorate_dist_state::{Failure, LockError};
+use quorate_dist_state::{LockQueue, QueuePlace, TurnStatus, poll_turn};
+use quorate_kv::{Failure, LockError};
 use quorate_tokio::sleep_until;
 
 use super::embedded::Embedded;

@@ -15,7 +15,7 @@ mod state_machine;
 mod watches;
 mod witness_polls;
 
-use quorate_dist_state::running;
+use quorate_dist_state as running;
 
 pub use self::backup::BackupError;
 pub use self::connect::connect;

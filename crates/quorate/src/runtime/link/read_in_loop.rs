@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::running::Link as _;
-use quorate_dist_state::{Failure, Query, ReadLevel, Request, Revision};
+use quorate_dist_state::Link as _;
+use quorate_kv::{Failure, Query, ReadLevel, Request, Revision};
 use quorate_machine::NodeMachine;
 use tokio::sync::oneshot;
 

@@ -11,8 +11,8 @@ use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_dist_state::internal::{
     fence_off_predecessors, in_current_scope, open_command_session, under_lock,
 };
-use quorate_dist_state::running::{State, unexpected};
-use quorate_dist_state::{Command, Failure, Op, Rejection, Reply, StateMachineOp, UnknownOutcome};
+use quorate_dist_state::{State, unexpected};
+use quorate_kv::{Command, Failure, Op, Rejection, Reply, StateMachineOp, UnknownOutcome};
 use quorate_machine::NodeMachine;
 use quorate_machine::internal::keep_decoded;
 use quorate_raft::internal::{encode_and_read_back, finalization, with_enough_stack};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_dist_state::internal::{Reading, change_size};
-use quorate_dist_state::running::{ChangeSource, Error};
-use quorate_dist_state::{Answer, Found, Query, ReadLevel, Revision, Seen, Watched};
+use quorate_dist_state::{ChangeSource, Error};
+use quorate_kv::{Answer, Found, Query, ReadLevel, Revision, Seen, Watched};
 
 use super::local::Local;
 use crate::runtime::inner::Inner;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{Lane, NodeId};
 use quorate_dist_state::internal::error_at;
-use quorate_dist_state::running::{ChangeSource, Error, ErrorKind};
-use quorate_dist_state::{Answer, Found, Query, ReadLevel, Request, Revision, Seen, Watched};
+use quorate_dist_state::{ChangeSource, Error, ErrorKind};
+use quorate_kv::{Answer, Found, Query, ReadLevel, Request, Revision, Seen, Watched};
 use quorate_machine::PeerMessage;
 
 use super::watches::{CATCH_UP_POLL, NodeWatch};

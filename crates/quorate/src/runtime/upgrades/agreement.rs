@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant, MemberKind, NodeId};
-use quorate_dist_state::Failure;
+use quorate_kv::Failure;
 use quorate_machine::NodeStatus;
 use quorate_machine::internal::recode_command;
 use quorate_raft::internal::is_same_data;

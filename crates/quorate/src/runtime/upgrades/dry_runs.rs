@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_core::{BootClock, Clock as _, ConsistencyLevel, Instant, Lane, LogId, NodeId};
-use quorate_dist_state::{Answer, Command, Op, Reply, Request, Revision, StateMachineOp};
+use quorate_kv::{Answer, Command, Op, Reply, Request, Revision, StateMachineOp};
 use quorate_machine::internal::recode_command;
 use quorate_machine::{NamedStateMachine, PeerMessage};
 use quorate_tokio::Transport;

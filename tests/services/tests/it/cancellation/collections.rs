@@ -1,7 +1,7 @@
 //! The rows for collections, streams and mirrors.
 #![allow(clippy::unwrap_used, reason = "a failed trial reports its row and its mishap")]
 
-use quorate_dist_state::running::{Collection, ErrorKind, Event};
+use quorate_dist_state::{Collection, ErrorKind, Event};
 use tokio::time::{sleep, timeout};
 
 use super::lossy::Lossy;

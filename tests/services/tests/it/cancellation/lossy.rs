@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{ConsistencyLevel, Unanswered};
-use quorate_dist_state::running::{
-    self, Link, LockQueue, QueuePlace, TakeLock, TakenLock, TurnStatus,
-};
-use quorate_dist_state::{
+use quorate_dist_state as running;
+use quorate_dist_state::{Link, LockQueue, QueuePlace, TakeLock, TakenLock, TurnStatus};
+use quorate_kv::{
     Command, Failure, Found, LockError, NotDone, Query, ReadLevel, Revision, Seen, UnknownOutcome,
     WriteResponse,
 };

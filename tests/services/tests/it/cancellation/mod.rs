@@ -18,7 +18,7 @@ use quorate::Node;
 use quorate::parts::Link as _;
 use quorate::state::Watched;
 use quorate_client::{Client, Remote};
-use quorate_dist_state::running::{LockQueue, State};
+use quorate_dist_state::{LockQueue, State};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -202,23 +202,23 @@ fn every_call_survives_cancellation_and_lost_responses_in_a_client() {
 #[test]
 fn the_table_has_a_row_for_every_public_async_fn() {
     let sources = [
-        ("State", "quorate-dist-state/src/running/mod.rs"),
-        ("State", "quorate-dist-state/src/running/reads.rs"),
-        ("State", "quorate-dist-state/src/running/writes.rs"),
-        ("State", "quorate-dist-state/src/running/compare_and_swap.rs"),
-        ("State", "quorate-dist-state/src/running/remote_client.rs"),
-        ("State", "quorate-dist-state/src/running/locks/mod.rs"),
+        ("State", "quorate-dist-state/src/state.rs"),
+        ("State", "quorate-dist-state/src/keys/reads.rs"),
+        ("State", "quorate-dist-state/src/keys/writes.rs"),
+        ("State", "quorate-dist-state/src/keys/compare_and_swap.rs"),
+        ("State", "quorate-dist-state/src/link/remote_client.rs"),
+        ("State", "quorate-dist-state/src/locks/mod.rs"),
         ("Transaction", "quorate-kv/src/caller/transaction.rs"),
-        ("Session", "quorate-dist-state/src/running/sessions/mod.rs"),
-        ("Session", "quorate-dist-state/src/running/sessions/ephemeral_keys.rs"),
-        ("Collection", "quorate-dist-state/src/running/collection/mod.rs"),
-        ("Collection", "quorate-dist-state/src/running/collection/update.rs"),
-        ("Collection", "quorate-dist-state/src/running/collection/ttl.rs"),
-        ("State", "quorate-dist-state/src/running/collection/transact/mod.rs"),
-        ("Tx", "quorate-dist-state/src/running/collection/transact/tx.rs"),
-        ("Events", "quorate-dist-state/src/running/collection/events.rs"),
-        ("Mirror", "quorate-dist-state/src/running/collection/mirror.rs"),
-        ("Changes", "quorate-dist-state/src/running/watch.rs"),
+        ("Session", "quorate-dist-state/src/keys/sessions/mod.rs"),
+        ("Session", "quorate-dist-state/src/keys/sessions/ephemeral_keys.rs"),
+        ("Collection", "quorate-dist-state/src/collections/mod.rs"),
+        ("Collection", "quorate-dist-state/src/collections/update.rs"),
+        ("Collection", "quorate-dist-state/src/collections/ttl.rs"),
+        ("State", "quorate-dist-state/src/collections/transact/mod.rs"),
+        ("Tx", "quorate-dist-state/src/collections/transact/tx.rs"),
+        ("Events", "quorate-dist-state/src/collections/events.rs"),
+        ("Mirror", "quorate-dist-state/src/collections/mirror.rs"),
+        ("Changes", "quorate-dist-state/src/link/changes.rs"),
         ("Lock", "quorate-lock/src/guard.rs"),
         ("Watch", "quorate/src/runtime/link/local.rs"),
         ("Watch", "quorate-client/src/watch.rs"),

@@ -11,7 +11,7 @@ use quorate::state::{ConsistencyLevel, Expected, Op, Reply, Watched};
 use quorate::status::FailoverKind;
 use quorate_client::Client;
 use quorate_core::{BoxFuture, WriteState};
-use quorate_dist_state::running::State;
+use quorate_dist_state::State;
 use quorate_failover::internal::stop_for_restart;
 use quorate_failover::{Failover, FailoverOptions};
 use tokio::task::JoinHandle;

@@ -1,7 +1,7 @@
 //! The rows for typed transactions. A call of `Tx` is dropped inside the closure, which then goes on to commit.
 #![allow(clippy::unwrap_used, reason = "a failed trial reports its row and its mishap")]
 
-use quorate_dist_state::running::{Error, ErrorKind};
+use quorate_dist_state::{Error, ErrorKind};
 
 use super::rows::{Row, TTL, call, rows};
 use super::{Mishap, TestLink};

@@ -6,7 +6,7 @@ use quorate::FencingToken;
 use quorate::errors::LockError;
 use quorate::parts::Command;
 use quorate::state::Op;
-use quorate_dist_state::running::{Link, LockQueue, State, TakeLock, TakenLock, take_lock};
+use quorate_dist_state::{Link, LockQueue, State, TakeLock, TakenLock, take_lock};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 

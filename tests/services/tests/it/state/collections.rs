@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::status::HealthDigest;
 use quorate::{ErrorKind, Event};
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_sim::Direction;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};

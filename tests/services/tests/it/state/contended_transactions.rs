@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use quorate::{Error, ErrorKind};
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use tokio::time::sleep;
 
 use super::over_both_links;

@@ -8,7 +8,7 @@ use quorate::Config;
 use quorate::parts::ReadLevel;
 use quorate::state::Item;
 use quorate_core::{Rng, choose_mutant, chosen_mutant, entropy};
-use quorate_dist_state::{Found, Query};
+use quorate_kv::{Found, Query};
 use quorate_sim::service::Me;
 use quorate_sim::{Hunt, service};
 use quorate_testnet::seeds;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use quorate::{Config, Error, ErrorKind};
 use quorate_dist_state::internal::update_bytes;
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_sim::service::SimDisk;
 use quorate_sim::{Fault, Latency, Seat, SeatSet};
 use tokio::task::JoinSet;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::ErrorKind;
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_sim::{Direction, Fault};
 
 use super::over_both_links;

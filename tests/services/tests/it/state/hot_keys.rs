@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate::{ErrorKind, Event};
-use quorate_dist_state::running::{Collection, Link, State};
+use quorate_dist_state::{Collection, Link, State};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::stream::StreamExt as _;
 use quorate::{ErrorKind, Event};
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_sim::{Direction, Fault};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};

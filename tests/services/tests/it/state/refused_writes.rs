@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate::{Error, ErrorKind};
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate::errors::{Failure, WriteError};
 use quorate::parts::Local;
-use quorate_dist_state::running::State;
+use quorate_dist_state::State;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use quorate::{Error, ErrorKind};
 use quorate_core::ConsistencyLevel;
-use quorate_dist_state::running::{Link, State};
+use quorate_dist_state::{Link, State};
 use quorate_sim::{Direction, Fault};
 use tokio::time::{sleep, timeout};
 

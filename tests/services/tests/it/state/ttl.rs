@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::status::Problem;
 use quorate_core::millis;
-use quorate_dist_state::running::{Event, Link, State};
+use quorate_dist_state::{Event, Link, State};
 use quorate_sim::{Direction, Fault};
 use tokio::time::sleep;
 

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use quorate_core::ConsistencyLevel;
-use quorate_dist_state::running::Link;
-use quorate_dist_state::{Command, Op, WriteResponse};
+use quorate_dist_state::Link;
+use quorate_kv::{Command, Op, WriteResponse};
 
 use crate::support::forward::forward;
 

@@ -16,28 +16,28 @@ macro_rules! forward {
     };
     (write) => {
         forward!(async fn write(
-            command: quorate_dist_state::Command,
+            command: quorate_kv::Command,
             level: Option<quorate_core::ConsistencyLevel>,
             wait: Duration
-        ) -> Result<quorate_dist_state::WriteResponse, L::WriteError>);
+        ) -> Result<quorate_kv::WriteResponse, L::WriteError>);
     };
     (read) => {
         forward!(async fn read(
-            query: quorate_dist_state::Query,
-            level: quorate_dist_state::ReadLevel,
+            query: quorate_kv::Query,
+            level: quorate_kv::ReadLevel,
             wait: Duration
-        ) -> Result<(quorate_dist_state::Found, quorate_dist_state::Revision), L::ReadError>);
+        ) -> Result<(quorate_kv::Found, quorate_kv::Revision), L::ReadError>);
     };
     (take_lock) => {
         forward!(async fn take_lock(call: quorate::parts::TakeLock)
-            -> Result<quorate::parts::TakenLock, quorate_dist_state::LockError>);
+            -> Result<quorate::parts::TakenLock, quorate_kv::LockError>);
     };
     (changed) => {
         forward!(async fn changed(prefix: &str, seen: u64, wait: Duration)
             -> Result<u64, quorate_core::Unanswered>);
     };
-    (watch) => { forward!(fn watch(prefix: bytes::Bytes, seen: quorate_dist_state::Seen) -> L::Watch); };
-    (seen) => { forward!(fn seen() -> quorate_dist_state::Revision); };
+    (watch) => { forward!(fn watch(prefix: bytes::Bytes, seen: quorate_kv::Seen) -> L::Watch); };
+    (seen) => { forward!(fn seen() -> quorate_kv::Revision); };
     (spawn) => { forward!(fn spawn(task: impl Future<Output = ()> + Send + 'static)); };
     (node_here) => { forward!(fn node_here() -> Option<&quorate_core::NodeId>); };
     (pools) => { forward!(fn pools() -> Option<&quorate::parts::Pools>); };

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BoxFuture, ConsistencyLevel};
 use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps, new_pools};
-use quorate_dist_state::running::{Link, LockQueue, Pools, QueuePlace, TurnStatus};
-use quorate_dist_state::{
+use quorate_dist_state::{Link, LockQueue, Pools, QueuePlace, TurnStatus};
+use quorate_kv::{
     Command, Condition, Failure, Found, LockError, LockOp, NotDone, Op, Query, ReadLevel,
     Rejection, Revision, UnknownOutcome, WriteResponse,
 };

@@ -11,8 +11,8 @@ use quorate::errors::Unanswered;
 use quorate::parts::{Link, NotDone, Pools, TicketState, WriteFailure};
 use quorate::{Error, ErrorKind};
 use quorate_core::ConsistencyLevel;
-use quorate_dist_state::running::{ChangeSource, Changes, State, TakeLock, TakenLock};
-use quorate_dist_state::{
+use quorate_dist_state::{ChangeSource, Changes, State, TakeLock, TakenLock};
+use quorate_kv::{
     Command, Condition, Expected, Failure, Found, LockError, Op, Query, ReadLevel, Revision, Seen,
     Tag, UnknownOutcome, Watched, WriteResponse,
 };

@@ -71,7 +71,7 @@ pub(super) async fn replay(
         me: identity.node.clone(),
         election: config.election_config(),
         replication,
-        limits: quorate_dist_state::Limits::default(),
+        limits: quorate_kv::Limits::default(),
         membership: config.membership_config(&transport.local_addr().to_string()),
         tags,
         bootstrap: config.bootstrap_config(),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::{Clock as _, Instant};
-use quorate_dist_state::{Answer, Found, KeyDeadlines, Query, ReadLevel, Request, Revision};
+use quorate_kv::{Answer, Found, KeyDeadlines, Query, ReadLevel, Request, Revision};
 use quorate_machine::internal::{ReadView, read_view};
 use quorate_machine::{NodeInput, NodeMachine, RequestId};
 use quorate_tokio::internal::ViewSlots;

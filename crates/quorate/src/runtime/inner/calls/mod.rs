@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::Clock as _;
-use quorate_dist_state::{Answer, Failure, Request, Revision, UnknownOutcome};
+use quorate_kv::{Answer, Failure, Request, Revision, UnknownOutcome};
 use quorate_machine::{NodeInput, RequestId};
 use quorate_tokio::internal::DurationHistogram;
 use quorate_tokio::{BootClock, WithPermit};

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Instant};
-use quorate_dist_state::{Answer, Failure, Request, UnknownOutcome};
+use quorate_kv::{Answer, Failure, Request, UnknownOutcome};
 use quorate_tokio::internal::DurationHistogram;
 
 /// The reads and writes of the shared state that a node has received.

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_dist_state::{Answer, Failure, Found, Item, KeyChange, Reply, Watched};
+use quorate_kv::{Answer, Failure, Found, Item, KeyChange, Reply, Watched};
 use quorate_tokio::ClientMemory;
 use tokio::sync::{Notify, oneshot};
 
@@ -163,7 +163,7 @@ const ITEM_BYTES: usize = 128;
 
 #[cfg(test)]
 mod tests {
-    use quorate_dist_state::Revision;
+    use quorate_kv::Revision;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::{ClusterTime, Instant, LogIndex, millis};
 use quorate_dist_state::internal::{Reading, WatchBuffer};
-use quorate_dist_state::{CLAIM, FencingToken, LockImage, Place, Store, TicketState};
+use quorate_kv::{CLAIM, FencingToken, LockImage, Place, Store, TicketState};
 use quorate_machine::NodeMachine;
 use quorate_machine::internal::tickets_after;
 use tokio::sync::Notify;
@@ -159,7 +159,7 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     use quorate_core::{Applied, ClusterTime, LogId};
-    use quorate_dist_state::{Command, Limits, LockOp, Op, Store};
+    use quorate_kv::{Command, Limits, LockOp, Op, Store};
 
     use super::*;
 

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use parking_lot::Mutex;
-use quorate_dist_state::Revision;
+use quorate_kv::Revision;
 use quorate_machine::NodeMachine;
 use quorate_machine::internal::is_state_whole;
 

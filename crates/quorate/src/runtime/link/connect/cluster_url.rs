@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use quorate_client::{Client, ReadError};
-use quorate_dist_state::running::{Error, ErrorKind};
+use quorate_dist_state::{Error, ErrorKind};
 
 /// It has no `Debug`, because the token is a secret.
 pub(super) struct ClusterUrl {

@@ -5,7 +5,7 @@ mod cluster_url;
 
 use std::time::Duration;
 
-use quorate_dist_state::running::{Error, ErrorKind, MemoryStore};
+use quorate_dist_state::{Error, ErrorKind, MemoryStore};
 
 use super::State;
 use super::local::adopt;

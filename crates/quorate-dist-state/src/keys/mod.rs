@@ -1,0 +1,15 @@
+//! The calls on raw keys, and the path that every read and write takes to the link.
+
+// rustdoc lists the methods of `State` in the order of these modules.
+mod reads;
+pub(crate) mod writes;
+
+pub(crate) mod compare_and_swap;
+pub(crate) mod listing;
+mod transactions;
+
+pub(crate) mod feed;
+pub(crate) mod fenced_calls;
+pub(crate) mod outage_checks;
+pub(crate) mod registered_keys;
+pub(crate) mod sessions;

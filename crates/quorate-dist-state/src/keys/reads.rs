@@ -1,0 +1,189 @@
+//! Reads of keys and prefixes, at each consistency level.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_kv::internal::{ttl_in, ttl_query};
+use quorate_kv::{
+    Failure, Found, IntoKey, Item, NotDone, Page, Query, ReadLevel, Revision, Staleness,
+};
+use tracing::Instrument as _;
+use tracing::field::Empty;
+
+use super::writes::{key_field, record_value};
+use crate::link::Link;
+use crate::locks::fencing::Fence;
+use crate::state::State;
+
+/// # Reading raw keys
+///
+/// These calls and the following ones work on bytes. Prefer a [`collection`](Self::collection).
+impl<L: Link> State<L> {
+    /// The item of `key`. Includes every write acknowledged before the call.
+    ///
+    /// # Errors
+    ///
+    /// A failed read changes nothing.
+    pub async fn get<M>(&self, key: impl IntoKey<M> + Send) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Linearizable).await
+    }
+
+    async fn item(&self, key: Bytes, level: ReadLevel) -> Result<Option<Item>, L::ReadError> {
+        match self.read(Query::Get { key }, level).await? {
+            Found::Item(item) => Ok(item),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// As [`get`](Self::get), with the revision at which the key was read.
+    pub(crate) async fn get_with_revision(
+        &self,
+        key: Bytes,
+    ) -> Result<(Option<Item>, Revision), L::ReadError> {
+        match self.read_at(Query::Get { key }, ReadLevel::Linearizable).await? {
+            (Found::Item(item), revision) => Ok((item, revision)),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// The time until `key` expires; `None` if it has no TTL or doesn't exist. The read is linearizable.
+    pub async fn ttl<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+    ) -> Result<Option<Duration>, L::ReadError> {
+        match self.read(ttl_query(&key.into_key()), ReadLevel::Linearizable).await? {
+            Found::Item(item) => {
+                item.map(|item| ttl_in(&item).ok_or_else(wrong_answer)).transpose()
+            }
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// Up to `limit` keys that start with `prefix` and follow `after`, in order.
+    pub async fn range<M>(
+        &self,
+        prefix: impl IntoKey<M> + Send,
+        after: Option<Bytes>,
+        limit: u32,
+    ) -> Result<Page, L::ReadError> {
+        let query = Query::Range { prefix: prefix.into_key(), after, limit };
+        match self.read(query, ReadLevel::Linearizable).await? {
+            Found::Page { items, more } => Ok(Page { items, more }),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// The largest page of a listing, and the revision at which it was read.
+    pub(crate) async fn page(
+        &self,
+        prefix: &Bytes,
+        after: Option<Bytes>,
+    ) -> Result<(Page, Revision), L::ReadError> {
+        let query = Query::Range { prefix: prefix.clone(), after, limit: u32::MAX };
+        match self.read_at(query, ReadLevel::Linearizable).await? {
+            (Found::Page { items, more }, revision) => Ok((Page { items, more }, revision)),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// Sends a raw query at any level. The other reads are built on it, and are easier to use.
+    pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, L::ReadError> {
+        self.read_at(query, level).await.map(|(found, _)| found)
+    }
+
+    /// As [`read`](Self::read), with the revision of the state that was read.
+    pub async fn read_at(
+        &self,
+        query: Query,
+        level: ReadLevel,
+    ) -> Result<(Found, Revision), L::ReadError> {
+        self.read_under(self.current_fence(), query, level).await
+    }
+
+    pub(crate) async fn read_under(
+        &self,
+        fence: Option<Fence>,
+        query: Query,
+        level: ReadLevel,
+    ) -> Result<(Found, Revision), L::ReadError> {
+        let key = || match &query {
+            Query::Get { key } | Query::Range { prefix: key, .. } => Some(key_field(key)),
+            _ => None,
+        };
+        let span = tracing::debug_span!(
+            "quorate.read",
+            key = key(),
+            attempts = 1,
+            outcome = Empty,
+            revision = Empty,
+            value = Empty
+        );
+        let found = match fence {
+            // Boxed, so that the futures of reads without a fence stay small.
+            Some(fence) => {
+                Box::pin(self.read_fenced(fence, query, level)).instrument(span.clone()).await
+            }
+            None => self.link.read(query, level, self.wait).instrument(span.clone()).await,
+        };
+        span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
+        span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));
+        if let Ok((Found::Item(item), _)) = &found {
+            record_value(&span, item.as_ref().map(|item| &item.value));
+        }
+        found
+    }
+}
+
+/// # Weaker reads
+///
+/// These reads give up some of the guarantees of [`get`](Self::get) for a lower latency.
+impl<L: Link> State<L> {
+    /// Like [`get`](Self::get), but without a round trip to a majority while the leader holds a
+    /// lease. Relies on clocks that drift apart by no more than `election.drift`.
+    pub async fn get_by_lease<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+    ) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Lease).await
+    }
+
+    /// The item of `key` from the state of the queried node, no older than `staleness` permits: a maximum age, and
+    /// optionally a number of newest writes that may be missing. Costs a round trip to the leader if the node does not
+    /// know that its state is fresh enough.
+    pub async fn get_bounded<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+        staleness: impl Into<Staleness> + Send,
+    ) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), staleness.into().into()).await
+    }
+
+    /// The item that `key` will have if all entries of the leader are committed. It may be rolled
+    /// back. Use it to see your own writes at [`Eventual`](quorate_core::ConsistencyLevel::Eventual).
+    pub async fn get_dirty<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+    ) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Dirty).await
+    }
+
+    /// The item of `key` from the state of the queried node, as soon as that includes the revision `seen`. Pass the
+    /// highest [`seen`](Self::seen) of the handles that you used before: you then read your own writes and never an
+    /// older state.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get); [`Behind`](Failure::Behind) if the node does not catch up in time.
+    pub async fn get_since<M>(
+        &self,
+        key: impl IntoKey<M> + Send,
+        seen: Revision,
+    ) -> Result<Option<Item>, L::ReadError> {
+        self.item(key.into_key(), ReadLevel::Session { seen }).await
+    }
+}
+
+/// The error for a read that got the response to another request, which is a bug.
+fn wrong_answer<E: From<NotDone>>() -> E {
+    NotDone::Failed(Failure::ForwardLost).into()
+}

@@ -1,0 +1,204 @@
+//! [`Changes`]: a watch as a stream, with the same items over every link.
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
+use parking_lot::Mutex;
+use quorate_kv::{ErrorKind, IntoKey, Revision, Seen, Watched};
+
+use super::Link;
+use crate::error::Error;
+use crate::state::State;
+
+/// Every change of the keys with a common prefix, once and in order, or an explicit gap: see [`State::changes`].
+///
+/// During an outage the stream yields an error, within 7 s and then repeatedly. It continues after every error, and ends
+/// only when a [`Runner`](crate::Runner) drains its tasks, or the node in this process has stopped.
+#[must_use = "a stream does nothing until it is polled"]
+pub struct Changes {
+    /// The responses of the source, each with the position after it.
+    responses: BoxStream<'static, (Result<Option<Watched>, Error>, Seen)>,
+    /// The revision at which the next request to the source should return, if there is no change before it.
+    until: Arc<Mutex<Option<Revision>>>,
+    outage_checks: BoxStream<'static, Result<(), Error>>,
+    /// Whether the source has failed since the last outage check.
+    has_failed: bool,
+    seen: Seen,
+}
+
+/// The watch of a [`Link`], from which [`Changes`] reads.
+pub trait ChangeSource: Send + 'static {
+    /// The next change; `None` if there will be none.
+    fn next_change(&mut self) -> impl Future<Output = Option<Result<Watched, Error>>> + Send;
+
+    /// Like [`next_change`](Self::next_change), but returns `Ok(None)` instead of waiting once the
+    /// [position](Self::position) has reached `revision`, which is committed.
+    ///
+    /// A mirror uses this to find the end of a transaction. The default returns `Ok(None)` at once, so a mirror over such
+    /// a source may show part of one.
+    fn next_change_until(
+        &mut self,
+        _revision: Revision,
+    ) -> impl Future<Output = Option<Result<Option<Watched>, Error>>> + Send {
+        async { Some(Ok(None)) }
+    }
+
+    /// The position after the last change that was returned.
+    fn position(&self) -> Seen;
+}
+
+/// What a watch has learned.
+pub(crate) enum Progress {
+    Watched(Watched),
+    /// There is no further change up to the revision that the caller asked for.
+    Reached,
+    /// Nothing has changed lately, and there is no outage.
+    Quiet,
+}
+
+/// # Watching raw keys
+impl<L: Link> State<L> {
+    /// The changes of all keys that begin with `prefix`, as a stream. `since` is a revision, such as that of a
+    /// [listing](Self::list), or the position of an earlier stream at any node.
+    ///
+    /// A remote stream that resumes in the middle of a transaction may repeat some of its changes, but skips none.
+    pub fn changes<M>(&self, prefix: impl IntoKey<M>, since: impl Into<Seen>) -> Changes {
+        let changes = self.changes_beyond_drain(prefix.into_key(), since.into());
+        let responses = changes.responses.take_until(self.shutdown_steps().watches_end()).boxed();
+        Changes { responses, ..changes }
+    }
+
+    /// Like [`changes`](Self::changes), but the stream outlasts the drain, in which requests still read their mirrors.
+    pub(crate) fn changes_beyond_drain(&self, prefix: Bytes, since: Seen) -> Changes {
+        Changes { outage_checks: self.outage_checks(), ..self.link.changes(prefix, since) }
+    }
+}
+
+impl Changes {
+    /// The changes from `source`, which begins after `since`. For implementations of [`Link::changes`].
+    pub fn new(source: impl ChangeSource, since: Seen) -> Self {
+        let until = Arc::new(Mutex::new(None));
+        let start = (source, Arc::clone(&until), false);
+        let responses = stream::unfold(start, |(mut source, until, has_failed)| async move {
+            if has_failed {
+                tokio::time::sleep(RETRY).await;
+            }
+            // A reader with a backlog never waits, but its job must still renew its lock and obey commands.
+            tokio::task::coop::consume_budget().await;
+            let revision = *until.lock();
+            let response = match revision {
+                Some(revision) => source.next_change_until(revision).await?,
+                None => source.next_change().await?.map(Some),
+            };
+            let has_failed = response.is_err();
+            let seen = source.position();
+            Some(((response, seen), (source, until, has_failed)))
+        });
+        Self {
+            responses: responses.fuse().boxed(),
+            until,
+            outage_checks: stream::empty().boxed(),
+            has_failed: false,
+            seen: since,
+        }
+    }
+
+    /// A stream that only yields errors with this `reason`, for a link that cannot watch.
+    pub fn unsupported(reason: &'static str, prefix: &Bytes, since: Seen) -> Self {
+        let error = Error::new(ErrorKind::Rejected, reason).at(prefix);
+        Self::new(Unsupported { error, since }, since)
+    }
+
+    /// The next change.
+    ///
+    /// # Cancel safety
+    ///
+    /// Safe: the stream keeps its pending request.
+    pub async fn next(&mut self) -> Option<Result<Watched, Error>> {
+        stream::StreamExt::next(self).await
+    }
+
+    /// The position after the last item that the stream has yielded.
+    #[must_use]
+    pub const fn seen(&self) -> Seen {
+        self.seen
+    }
+
+    /// Like [`next`](Self::next), but also says when the stream has reached `until`, or is quiet.
+    pub(crate) async fn progress(
+        &mut self,
+        until: Option<Revision>,
+    ) -> Option<Result<Progress, Error>> {
+        *self.until.lock() = until;
+        std::future::poll_fn(|cx| self.poll_progress(cx)).await
+    }
+
+    fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Progress, Error>>> {
+        if let Poll::Ready(next) = self.responses.poll_next_unpin(cx) {
+            let Some((response, seen)) = next else { return Poll::Ready(None) };
+            self.seen = seen;
+            self.has_failed |= response.is_err();
+            let progress = response.map(|found| found.map_or(Progress::Reached, Progress::Watched));
+            return Poll::Ready(Some(progress));
+        }
+        while let Some(check) = ready!(self.outage_checks.poll_next_unpin(cx)) {
+            // Reads may work although the source keeps failing, so it must get through a whole interval.
+            let has_failed = std::mem::take(&mut self.has_failed);
+            if !has_failed {
+                return Poll::Ready(Some(check.map(|()| Progress::Quiet)));
+            }
+        }
+        Poll::Pending
+    }
+}
+
+impl Stream for Changes {
+    type Item = Result<Watched, Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        loop {
+            return Poll::Ready(match ready!(self.poll_progress(cx)) {
+                Some(Ok(Progress::Watched(watched))) => Some(Ok(watched)),
+                Some(Ok(Progress::Reached | Progress::Quiet)) => continue,
+                Some(Err(error)) => Some(Err(error)),
+                None => None,
+            });
+        }
+    }
+}
+
+impl fmt::Debug for Changes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Changes").field("seen", &self.seen).finish_non_exhaustive()
+    }
+}
+
+struct Unsupported {
+    error: Error,
+    since: Seen,
+}
+
+impl ChangeSource for Unsupported {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        Some(Err(self.error.clone()))
+    }
+
+    async fn next_change_until(&mut self, _: Revision) -> Option<Result<Option<Watched>, Error>> {
+        Some(Err(self.error.clone()))
+    }
+
+    fn position(&self) -> Seen {
+        self.since
+    }
+}
+
+/// The pause after an error, so that a consumer that ignores errors does not spin.
+pub(crate) const RETRY: Duration = Duration::from_millis(250);
+
+/// How often a link that cannot watch reads instead.
+pub(crate) const POLL: Duration = Duration::from_secs(1);

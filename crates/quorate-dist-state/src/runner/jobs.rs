@@ -1,0 +1,64 @@
+//! The entry points for jobs, which `quorate-lock` runs over the locks and keys of a [`State`], and for their shutdown.
+
+use std::sync::Arc;
+
+use quorate_core::BoxFuture;
+use quorate_lock::internal::on_this_process;
+use quorate_lock::{Job, Jobs, Spread};
+
+use super::Runner;
+use super::lifecycle::Lifecycle;
+use crate::link::Link;
+use crate::state::State;
+
+/// # Jobs and shutdown
+impl<L: Link> State<L> {
+    /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/jobs.md` has
+    /// examples.
+    pub fn job(&self, name: impl AsRef<str>) -> Job<Self> {
+        let job = self.pools().jobs().include(Job::new(self.for_lock(), name));
+        match self.link.node_here() {
+            Some(node) => job.on(node.as_str()),
+            None => job,
+        }
+    }
+
+    /// A set of jobs that spread evenly over the processes that offer them. A process whose critical check fails hands them
+    /// over after 10 s, unless all others fail too.
+    pub fn spread(&self, name: impl AsRef<str>) -> Spread<Self> {
+        let lifecycle = self.lifecycle();
+        let is_healthy = Arc::new(move || lifecycle.is_healthy());
+        let state = self.delaying_stop(false);
+        let new_job = move |job: &str| match state.link.node_here() {
+            Some(_) => state.job(job),
+            None => on_this_process(state.job(job)),
+        };
+        self.pools().jobs().spread(name.as_ref(), is_healthy, new_job)
+    }
+
+    /// Lists and controls the jobs of the cluster.
+    pub fn jobs(&self) -> Jobs<Self> {
+        Jobs::new(self.unfenced())
+    }
+
+    /// Creates a runner, to which you add the servers, jobs and tasks of this service.
+    pub fn runner(&self) -> Runner<L> {
+        Runner::new(self.delaying_stop(false))
+    }
+
+    /// Returns when the shutdown begins, or the node or connection has failed. This is cancel safe.
+    pub fn stopping(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.lifecycle().stopping().await })
+    }
+
+    /// The health and the shutdown of this process, and of its node or connection.
+    #[must_use]
+    pub fn lifecycle(&self) -> Lifecycle {
+        self.pools().lifecycle().clone()
+    }
+}
+
+/// As [`jobs`](State::jobs), but it reads the local replica, so that metrics work without a leader.
+pub fn jobs_as_known_here<L: Link>(state: &State<L>) -> Jobs<State<L>> {
+    State { finds_locally: true, ..state.clone() }.jobs()
+}
