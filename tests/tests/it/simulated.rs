@@ -7,8 +7,7 @@ use std::fs;
 use quorate_sim_cluster::{Outcome, Profile, run_plan, run_seed};
 use quorate_sim_engine::Plan;
 
-const PLANS: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/quorate-sim-cluster/tests/plans");
+const PLANS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/sim-cluster/tests/plans");
 
 fn violation(outcome: Outcome) -> Option<String> {
     outcome.failure.map(|failure| format!("{}: {}", failure.invariant, failure.message))

@@ -117,18 +117,17 @@ fn parallel_runs_equal_sequential_runs() {
 
 #[test]
 fn the_list_of_seeded_bugs_matches_the_code() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut found = BTreeSet::new();
-    for member in fs::read_dir(crates).unwrap() {
+    for member in fs::read_dir(tests.join("../crates")).unwrap() {
         let member = member.unwrap().path();
         let mut bugs = seeded_bugs(&member.join("src"));
         // Seeded bugs that a crate's own tests must find are listed in those tests. `MUTANTS` lists
         // the bugs that need the whole node. Services under faults, or the model checker, find the others.
         let hunted = hunted_by_its_own_tests(&member)
-            + &hunted_by_its_own_tests(&member.with_file_name("../tests/services"))
-            + &hunted_by_its_own_tests(&member.with_file_name("quorate-sim-models"))
-            + &fs::read_to_string(member.with_file_name("quorate-sim-deployment/tests/it.rs"))
-                .unwrap();
+            + &hunted_by_its_own_tests(&tests.join("services"))
+            + &hunted_by_its_own_tests(&tests.join("sim-models"))
+            + &fs::read_to_string(tests.join("sim-deployment/tests/it.rs")).unwrap();
         bugs.retain(|name| !hunted.contains(&format!("\"{name}\"")) || is_listed(name));
         found.append(&mut bugs);
     }

@@ -3,7 +3,7 @@
 //! `quorate-tests` checks that all of them pass, so that plain `cargo test` includes that.
 //!
 //! A plan with the name of a seeded bug was minimised from a failing run by `cargo xtask sim
-//! --mutants --minimise --plans crates/quorate-sim-cluster/tests/plans`.
+//! --mutants --minimise --plans tests/sim-cluster/tests/plans`.
 
 use std::collections::BTreeMap;
 use std::fs;
