@@ -38,13 +38,7 @@ const PAGES_WITH_FEATURES: &[&str] = &[
 ];
 
 /// The crates that users reach only through others. Their front pages need no example program.
-const INTERNAL: &[&str] = &[
-    "quorate-machine",
-    "quorate-sim-cluster",
-    "quorate-sim-deployment",
-    "quorate-sim-engine",
-    "quorate-supervisor",
-];
+const INTERNAL: &[&str] = &["quorate-machine", "quorate-sim-engine", "quorate-supervisor"];
 
 /// Whether the programs in the README, the tutorial, the pages on other stores, each library's page and `examples/`
 /// compile with the dependencies that they state. They are copied to a separate workspace in `target/outside`.

@@ -16,7 +16,7 @@ const API_VERSION: &str = "--features=quorate-kubernetes/latest";
 /// The features that must compile one at a time.
 const FEATURES: [(&str, &[&str]); 2] = [
     ("quorate", &["", "tokio", "health", "multi-master", "cron", "srv", "client", "postgres"]),
-    ("quorate-sim", &["", "service", "membership", "cluster"]),
+    ("quorate-sim", &["", "service", "cluster"]),
 ];
 
 pub(crate) fn run() -> bool {

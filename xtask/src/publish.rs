@@ -10,8 +10,8 @@ use crate::cargo::{cargo, cargo_command, libraries};
 const HELP: &str = "\
 Verifies all crates, and publishes those whose current version the registry lacks. Run `cargo login` first.
 
-The registry accepts five new crates at once, and then one every ten minutes, so the first release takes five hours.
-You can interrupt this command at any time, and run it again.
+The registry accepts five new crates at once, and then one every ten minutes, so the first release takes over four
+hours. You can interrupt this command at any time, and run it again.
 
 Usage: cargo xtask publish";
 

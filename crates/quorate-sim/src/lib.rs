@@ -12,7 +12,6 @@
 //! | a tokio service with its quorate nodes | `service()` | `service` |
 //! | a replicated state machine | `cluster::state_machine` | `cluster` |
 //! | a sans-I/O protocol | [`machine`] | |
-//! | a gossip protocol with thousands of nodes | `membership` | `membership` |
 //!
 //! # Example
 //!
@@ -57,11 +56,6 @@ struct Readme;
 
 #[cfg(feature = "cluster")]
 pub mod cluster;
-/// Simulates the gossip of thousands of nodes; see [`quorate_sim_gossip`].
-#[cfg(feature = "membership")]
-pub mod membership {
-    pub use quorate_sim_gossip::*;
-}
 #[cfg(feature = "service")]
 pub mod service;
 

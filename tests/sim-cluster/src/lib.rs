@@ -3,8 +3,7 @@
 //! The nodes run the production code: [`quorate_machine::NodeMachine`], the wire codec and the write-ahead log. Only
 //! the network, disks, clocks and clients are simulated, with the faults of a plan injected into them.
 //!
-//! This crate tests quorate itself. Run it with `cargo xtask sim`, or through its re-export in `quorate_sim::cluster`.
-//! To test your own service, use `quorate-sim`.
+//! This crate tests quorate itself. Run it with `cargo xtask sim`. To test your own service, use `quorate-sim`.
 
 mod campaign;
 mod checks;

@@ -6,15 +6,9 @@
 //! wrong beliefs about members, so it is cheap to check whether all views have converged.
 //!
 //! [`Member`] is quorate's SWIM implementation. Implement [`Gossiper`] to run another protocol on the same network, as
-//! the benchmarks do for comparison. `quorate-sim` re-exports this crate as `quorate_sim::membership`.
+//! the benchmarks do for comparison. `cargo xtask sim --members 1000` runs its scenarios.
 //!
 //! # Example
-//!
-//! ```toml
-//! # REPOSITORY is the URL of quorate's git repository.
-//! [dependencies]
-//! quorate-sim-gossip = { git = "REPOSITORY" }
-//! ```
 //!
 //! ```
 //! use std::time::Duration;

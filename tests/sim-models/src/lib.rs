@@ -2,16 +2,10 @@
 //!
 //! The models run the production code rather than a separate specification. In the election model, each node is a
 //! [`Voter`](quorate_election::Voter). In the replication model, it is a [`Consensus`](quorate_replication::Consensus)
-//! of a voter and a log, as in `NodeMachine`. This crate tests quorate itself, and `quorate_sim::cluster` re-exports
-//! it. To model check a protocol of your own, use `quorate_sim::exhaust`.
+//! of a voter and a log, as in `NodeMachine`. This crate tests quorate itself, with `cargo xtask sim exhaust`.
+//! To model check a protocol of your own, use `quorate_sim::exhaust`.
 //!
 //! # Example
-//!
-//! ```toml
-//! # REPOSITORY is the URL of quorate's git repository.
-//! [dependencies]
-//! quorate-sim-models = { git = "REPOSITORY" }
-//! ```
 //!
 //! ```
 //! use quorate_sim_models::{Bounds, Scope, exhaust};

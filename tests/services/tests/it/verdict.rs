@@ -287,7 +287,7 @@ fn the_table_has_each_kind_of_fault_that_a_service_can_meet() {
     use FaultKind as Kind;
     // Results of crashes; disorder, which TCP repairs; and damage, which shows only at the next start.
     let unseen = [Kind::Unsynced, Kind::Torn, Kind::Reorder, Kind::Rot, Kind::Misdirect];
-    // Only `quorate_sim::cluster` carries these out.
+    // Only `quorate-sim-cluster` carries these out.
     let of_operators = [Kind::Move, Kind::Members, Kind::Versions, Kind::Transfer];
     let of_clients = [Kind::Burst, Kind::Clients, Kind::Astray];
     let rows = [of_one(&[0]), of_several(3)].concat();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_sim::membership::{Figures, Scenario, Tally};
+use quorate_sim_gossip::{Figures, Scenario, Tally};
 
 use crate::job::{JobResult, Subject};
 

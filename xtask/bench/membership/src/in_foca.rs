@@ -9,7 +9,7 @@ use foca::{
     Foca, Identity, Member, NoCustomBroadcast, Notification, PostcardCodec, Runtime, Timer,
 };
 use quorate_core::{Instant, Rng};
-use quorate_sim::membership::{
+use quorate_sim_gossip::{
     Belief, Gossiper, Incoming, MemberRecord, NodeStart, StepOutput, Transport, number_of,
 };
 use rand::SeedableRng;

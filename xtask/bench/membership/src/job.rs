@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use quorate_sim::membership::{
+use quorate_sim_gossip::{
     CheckedInvariants, Figures, Gossiper, Member, Members, Scenario, Size, Stall,
 };
 

@@ -24,7 +24,7 @@ use job::{Effort, Job, JobResult, Subject, Topic};
 /// Compares quorate-membership with foca, with hundreds to thousands of nodes in a simulated
 /// network
 ///
-/// Both protocols run in quorate-sim with the same seeds. A datagram takes 0.5 to 1.5 ms. At the
+/// Both protocols run in one simulator with the same seeds. A datagram takes 0.5 to 1.5 ms. At the
 /// start all nodes know each other, except for the cold boot. The event of the scenario follows
 /// after ten quiet seconds. quorate uses `Config::lan` and its own codec, bincode. foca uses
 /// `Config::new_lan` for the actual number of nodes, renewable identities, and its own codec,

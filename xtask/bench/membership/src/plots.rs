@@ -5,7 +5,7 @@ use std::path::Path;
 
 use plotters::prelude::*;
 use plotters::style::RGBColor as Colour;
-use quorate_sim::membership::{Scenario, Stall};
+use quorate_sim_gossip::{Scenario, Stall};
 
 use crate::group::Group;
 use crate::job::{JobResult, Subject, Topic};

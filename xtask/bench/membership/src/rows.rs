@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_sim::membership::{Figures, Scenario, Stall};
+use quorate_sim_gossip::{Figures, Scenario, Stall};
 use serde::Serialize;
 
 use crate::group::Group;

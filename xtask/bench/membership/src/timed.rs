@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::time::{Duration, Instant as Clock};
 
 use quorate_core::Instant;
-use quorate_sim::membership::{Gossiper, Incoming, MemberRecord, NodeStart, StepOutput};
+use quorate_sim_gossip::{Gossiper, Incoming, MemberRecord, NodeStart, StepOutput};
 use rustix::time::{ClockId, clock_gettime};
 
 /// Measures each call of a node: the protocol, its codec, and the copy of sent data, but not the

@@ -37,16 +37,20 @@ const SANS_IO: &[&str] = &[
 /// The optional driver in such a crate.
 const DRIVER: &str = "src/running";
 
+/// The simulations in `tests` that check quorate itself. They follow the same rules as the crates.
+const PROOFS: &[&str] = &["sim-cluster", "sim-deployment", "sim-gossip", "sim-models"];
+
 /// The longest source file, in lines.
 const LINES_MAX: usize = 800;
 
 pub(crate) fn run() -> ExitCode {
     let mut broken = Vec::new();
-    let crates = crates();
+    let mut crates = crates();
     if crates.is_empty() {
         broken.push(format!("{} has no crates: build xtask-rules again", root().display()));
     }
     default_members(&crates, &mut broken);
+    crates.extend(PROOFS.iter().map(|name| root().join("tests").join(name)));
     for folder in &crates {
         manifest(folder, &mut broken);
         sources(folder, &mut broken);
@@ -142,7 +146,7 @@ fn manifest(folder: &Path, broken: &mut Vec<String>) {
             forbid(&format!("quorate-{other}"), "the API must reach the cluster through a `Link`");
         }
     }
-    if name == "quorate-sim-cluster" {
+    if name == "sim-cluster" {
         forbid("quorate-dist-state", "use quorate-kv, or each change to the API rebuilds it");
     }
     if name == "quorate" {

@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use clap::builder::RangedU64ValueParser;
 
-use quorate_sim::Plan;
-use quorate_sim::cluster::{KvOperation, Profile};
+use quorate_sim_cluster::{KvOperation, Profile};
 use quorate_sim_deployment::product;
+use quorate_sim_engine::Plan;
 
 /// The first invalid seed: the largest integer of TOML is 2^63 - 1.
 pub(super) const SEEDS_END: u64 = 1 << 63;

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use quorate_sim::cluster::{Failure, Outcome, Summary, run_parallel};
+use quorate_sim_cluster::{Failure, Outcome, Summary, run_parallel};
 use xtask::now;
 
 use super::{Sim, choose};

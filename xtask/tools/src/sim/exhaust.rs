@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::ValueEnum;
 use indicatif::ProgressBar;
-use quorate_sim::cluster::{Bounds, Scope, exhaust};
+use quorate_sim_models::{Bounds, Scope, exhaust};
 use xtask::now;
 
 use super::{choose, silence_panics};

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_sim::cluster::{Failure, KvOperation, Outcome, Profile, meaning, minimise, trace_plan};
-use quorate_sim::{DiskWork, Plan, Timeline, TraceEvent, TraceKind, to_ndjson};
+use quorate_sim_cluster::{Failure, KvOperation, Outcome, Profile, meaning, minimise, trace_plan};
+use quorate_sim_engine::{DiskWork, Plan, Timeline, TraceEvent, TraceKind, to_ndjson};
 use serde_json::{Value, json};
 use xtask::now;
 
@@ -231,7 +231,7 @@ fn sizes(plan: &Plan<KvOperation>) -> Value {
 
 fn figures(campaign: &Campaign) -> Value {
     let summary = &campaign.summary;
-    let faults: serde_json::Map<String, Value> = quorate_sim::FaultKind::ALL
+    let faults: serde_json::Map<String, Value> = quorate_sim_engine::FaultKind::ALL
         .iter()
         .map(|kind| (kind.id().to_owned(), summary.tally.faults.of(*kind).into()))
         .collect();

@@ -8,9 +8,7 @@ use std::time::Duration;
 
 use comfy_table::{CellAlignment, Table, presets::UTF8_FULL_CONDENSED};
 use indicatif::{ProgressBar, ProgressStyle};
-use quorate_sim::membership::{
-    Figures, InvariantViolation, Member, Members, Scenario, Size, Stall,
-};
+use quorate_sim_gossip::{Figures, InvariantViolation, Member, Members, Scenario, Size, Stall};
 
 use xtask::{USAGE, say};
 

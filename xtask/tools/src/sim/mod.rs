@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_core::choose_mutant as choose;
-use quorate_sim::cluster::MUTANTS;
+use quorate_sim_cluster::MUTANTS;
 
 use args::Kind;
 use campaign::Campaign;

@@ -3,8 +3,8 @@
 use std::fs;
 use std::process::ExitCode;
 
-use quorate_sim::Goal;
-use quorate_sim::cluster::{Failure, MUTANTS, Mutant};
+use quorate_sim_cluster::{Failure, MUTANTS, Mutant};
+use quorate_sim_engine::Goal;
 
 use super::Sim;
 use super::failure_report::minimise_plan;

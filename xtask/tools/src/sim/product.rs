@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use quorate_core::choose_mutant;
-use quorate_sim::{Plan, Timeline, Violation};
 use quorate_sim_deployment::MUTANTS;
 use quorate_sim_deployment::product::{self, OPTIONS, Survey};
+use quorate_sim_engine::{Plan, Timeline, Violation};
 
 use super::Sim;
 use super::args::{SEEDS_END, is_of_product};

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use comfy_table::{Table, presets};
-use quorate_sim::Seat;
-use quorate_sim::cluster::{Profile, Scenario, scenarios};
+use quorate_sim_cluster::{Profile, Scenario, scenarios};
+use quorate_sim_engine::Seat;
 
 use super::{Sim, product};
 use xtask::say;

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Subcommand;
-use quorate_sim::Plan;
-use quorate_sim::cluster::{KvOperation, meaning};
+use quorate_sim_cluster::{KvOperation, meaning};
+use quorate_sim_engine::Plan;
 
 use super::{Sim, args, exhaust};
 use xtask::{USAGE, say};

@@ -1,7 +1,7 @@
 //! Prints the results of a campaign as tables of at most 80 columns.
 
-use quorate_sim::FaultKind;
-use quorate_sim::cluster::Summary;
+use quorate_sim_cluster::Summary;
+use quorate_sim_engine::FaultKind;
 
 use super::campaign::Campaign;
 use xtask::say;
