@@ -59,6 +59,7 @@ const SIMULATIONS: &[&str] = &[
     "quorate-testnet",
     "simulated-services",
     "xtask",
+    "xtask-product",
     "xtask-rules",
     "xtask-tools",
 ];
@@ -165,24 +166,34 @@ fn unchecked_cargo(arguments: &[&str]) -> Command {
     cargo
 }
 
-/// The built program `xtask-tools`, which has the tasks `sim` and `lin`.
+/// A built program with the tasks `sim` and `lin`.
 pub(crate) struct Tools(PathBuf);
 
+/// Building a program for its test gives the dependencies the same features as in the other tests.
+const BUILD_FOR_TEST: &[&str] = &["build", "--test=simulations"];
+
 impl Tools {
-    /// Builds the program with overflow checks and debug assertions.
+    /// Builds all simulators, with overflow checks and debug assertions, in the build of the searches.
     pub(crate) fn checked() -> Option<Self> {
-        Self::build("search", of_simulations)
+        Self::build(&mut of_simulations(BUILD_FOR_TEST), "search", "xtask-product")
     }
 
-    /// Builds the program without those checks, as in a release.
+    /// Leaves out `--scenario product`, which needs the whole product. The crates then have fewer features, so a task
+    /// that also runs the searches uses [`checked`](Self::checked) to compile them only once.
+    pub(crate) fn without_product() -> Option<Self> {
+        let mut cargo = cargo_command();
+        cargo.args(["build", SEEDED_TOKIO, "--package=xtask-tools"]);
+        Self::build(&mut cargo, "search", "xtask-tools")
+    }
+
+    /// Leaves out the product and also the checks, as in a release.
     pub(crate) fn unchecked() -> Option<Self> {
-        Self::build("unchecked", unchecked_cargo)
+        Self::build(&mut unchecked_cargo(BUILD_FOR_TEST), "unchecked", "xtask-tools")
     }
 
-    fn build(profile: &str, cargo: fn(&[&str]) -> Command) -> Option<Self> {
-        // Building it for its test gives the dependencies the same features as in the other tests.
-        let status = cargo(&["build", "--profile", profile, "--test=simulations"]).status().ok()?;
-        status.success().then(|| Self(target().join(profile).join("xtask-tools")))
+    fn build(cargo: &mut Command, profile: &str, program: &str) -> Option<Self> {
+        let status = cargo.args(["--profile", profile]).status().ok()?;
+        status.success().then(|| Self(target().join(profile).join(program)))
     }
 
     pub(crate) fn command(&self) -> Command {

@@ -1,4 +1,4 @@
-//! `cargo xtask sim` and `lin`, which the program `xtask-tools` carries out.
+//! `cargo xtask sim` and `lin`, which `xtask-tools` carries out, or `xtask-product` for `--scenario product`.
 
 use std::process::ExitCode;
 
@@ -22,7 +22,10 @@ pub(crate) fn run(task: &str, options: &[String]) -> ExitCode {
         say(help(task, options).trim_end());
         return ExitCode::SUCCESS;
     }
-    match Tools::checked() {
+    let needs_product =
+        crate::split_options(options).windows(2).any(|pair| pair == ["--scenario", "product"]);
+    let tools = if needs_product { Tools::checked() } else { Tools::without_product() };
+    match tools {
         Some(tools) => exit_code(tools.command().arg(task).args(options)),
         None => ExitCode::FAILURE,
     }

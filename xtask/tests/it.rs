@@ -26,6 +26,12 @@ fn with_own_target(name: &str) -> (PathBuf, Command) {
     (target, xtask)
 }
 
+/// Puts `program` where cargo would have built a simulator.
+fn stand_in(program: &str, path: &Path) {
+    fs::create_dir(path.with_file_name("")).expect("the directory is writable");
+    symlink(program, path).expect("the directory is writable");
+}
+
 #[test]
 fn a_part_that_lacks_its_tool_is_summarised_as_incomplete() {
     let output = xtask(&["lint", "--only", "ruff"]).env("PATH", "").output().unwrap();
@@ -57,6 +63,23 @@ fn the_simulator_explains_itself_without_a_build() {
             output.status.success() && text.contains(&format!("Usage: cargo xtask {usage}")),
             "{text}"
         );
+    }
+}
+
+#[test]
+fn only_the_scenario_product_builds_the_product() {
+    for (words, program) in [
+        ("sim --seeds 0..100", "xtask-tools"),
+        ("sim --scenario geo --report product", "xtask-tools"),
+        ("sim --scenario product", "xtask-product"),
+        ("sim replay 7 --scenario=product", "xtask-product"),
+    ] {
+        let (target, mut xtask) = with_own_target("scenarios");
+        stand_in("/bin/true", &target.join("search").join(program));
+        let output = xtask.args(words.split(' ')).env("CARGO", ECHO_CARGO).output().unwrap();
+        assert!(output.status.success(), "{words}: {output:?}");
+        let call = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(call.contains("xtask-product"), program == "xtask-product", "{words}: {call}");
     }
 }
 
@@ -100,8 +123,7 @@ fn a_search_that_selects_nothing_names_the_crates_that_it_leaves_out() {
 fn fuzz_includes_the_slow_property_tests_and_fails_if_a_batch_does() {
     for (simulator, code) in [("/bin/true", 0), ("/bin/false", 1)] {
         let (target, mut xtask) = with_own_target("fuzz");
-        fs::create_dir(target.join("search")).unwrap();
-        symlink(simulator, target.join("search/xtask-tools")).unwrap();
+        stand_in(simulator, &target.join("search/xtask-product"));
         let output = xtask.args(["fuzz", "--budget=1s"]).env("CARGO", ECHO_CARGO).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(code), "{text}");
@@ -120,10 +142,8 @@ fn a_failed_simulation_fails_the_release_check_and_the_search_for_seeded_bugs() 
         (["campaign", "bugs"], "/bin/true", "/bin/false", 1),
     ] {
         let (target, mut xtask) = with_own_target("simulations");
-        for (profile, simulator) in [("search", checked), ("unchecked", unchecked)] {
-            fs::create_dir(target.join(profile)).unwrap();
-            symlink(simulator, target.join(profile).join("xtask-tools")).unwrap();
-        }
+        stand_in(checked, &target.join("search/xtask-product"));
+        stand_in(unchecked, &target.join("unchecked/xtask-tools"));
         let output = xtask.args(arguments).env("CARGO", ECHO_CARGO).output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{arguments:?}: {output:?}");
     }

@@ -1,7 +1,7 @@
-//! `cargo xtask sim` and `lin`.
+//! `cargo xtask sim` and `lin`, as the programs `xtask-tools` and `xtask-product` share them.
 
 mod lin;
-mod sim;
+pub mod sim;
 
 use std::process::ExitCode;
 
@@ -24,14 +24,14 @@ enum Task {
     Lin(lin::Lin),
 }
 
-/// Runs the task that the command line names.
-pub fn run() -> ExitCode {
+/// Runs the task that the command line names. `run_product` carries out `sim --scenario product`.
+pub fn run(run_product: fn(&sim::Sim) -> ExitCode) -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(said) => return leave(&said),
     };
     match cli.task {
-        Task::Sim(sim) => sim.run(),
+        Task::Sim(sim) => sim.run(run_product),
         Task::Lin(lin) => lin.run(),
     }
 }

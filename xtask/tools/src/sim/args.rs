@@ -6,11 +6,13 @@ use std::ops::Range;
 use clap::builder::RangedU64ValueParser;
 
 use quorate_sim_cluster::{KvOperation, Profile};
-use quorate_sim_deployment::product;
 use quorate_sim_engine::Plan;
 
 /// The first invalid seed: the largest integer of TOML is 2^63 - 1.
-pub(super) const SEEDS_END: u64 = 1 << 63;
+pub const SEEDS_END: u64 = 1 << 63;
+
+/// Every plan of the product has 16 pods and a console. A test of `xtask-product` keeps it current.
+const PRODUCT_NODES: u8 = 17;
 
 /// Parses a range of seeds such as `0..1000`.
 pub(super) fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -84,8 +86,8 @@ pub(super) fn plan(text: &str, profile: &Profile) -> Result<Plan<KvOperation>, S
 }
 
 /// The simulation of the product has a fixed number of nodes, and its plans list no operations.
-pub(super) fn is_of_product<O>(plan: &Plan<O>) -> bool {
-    plan.nodes == product::plan(0, &[]).nodes && plan.operations.is_empty()
+pub const fn is_of_product<O>(plan: &Plan<O>) -> bool {
+    plan.nodes == PRODUCT_NODES && plan.operations.is_empty()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use xtask::say;
 
 /// The world to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum World {
+pub enum World {
     /// Voters only.
     Election,
     /// Voters with their logs.

@@ -88,13 +88,13 @@ impl Sim {
     }
 
     /// The directory of the report files.
-    pub(super) fn folder(&self) -> PathBuf {
+    pub fn folder(&self) -> PathBuf {
         let given = self.report.as_ref();
         given.map_or_else(|| root().join("target").join("sim"), |folder| here().join(folder))
     }
 
     /// Creates the directory of the report files.
-    pub(super) fn create_folder(&self) -> Result<(), String> {
+    pub fn create_folder(&self) -> Result<(), String> {
         let folder = self.folder();
         fs::create_dir_all(&folder)
             .map_err(|error| format!("--report {}: {error}", folder.display()))

@@ -6,7 +6,6 @@ mod exhaust;
 mod failure_report;
 mod members;
 mod mutants;
-mod product;
 mod scenario;
 mod single_run;
 mod table;
@@ -23,25 +22,30 @@ use quorate_sim_cluster::MUTANTS;
 use args::Kind;
 use campaign::Campaign;
 use scenario::Chosen;
-use single_run::SingleRun;
 use xtask::{USAGE, say};
+
+pub use args::{SEEDS_END, is_of_product};
+pub use exhaust::World;
+pub use scenario::PRODUCT;
+pub use single_run::SingleRun;
 
 /// Tests the node in simulated clusters with faults.
 #[derive(Debug, Args)]
 #[command(after_help = TEACHES)]
-pub(crate) struct Sim {
+pub struct Sim {
+    /// The command, if there is one instead of a campaign.
     #[command(subcommand)]
-    single_run: Option<SingleRun>,
+    pub single_run: Option<SingleRun>,
     /// Seeds from A up to, but not including, B [default: from 0, as many as the time budget
     /// allows].
     #[arg(long, value_name = "A..B", value_parser = args::seeds)]
-    seeds: Option<Range<u64>>,
+    pub seeds: Option<Range<u64>>,
     /// Time budget, such as 45s, 10m or 1h. Ignored with --seeds.
     #[arg(long, value_name = "TIME", default_value = "57s", value_parser = xtask::budget)]
     budget: Duration,
     /// Number of threads.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = args::jobs())]
-    jobs: usize,
+    pub jobs: usize,
     /// Run only short simulations: some seconds with many faults [default: a mix of short, long and
     /// bootstrap].
     #[arg(long, global = true)]
@@ -59,13 +63,13 @@ pub(crate) struct Sim {
     /// With --scenario product: turn these options on in every run, such as `reuse,stops`. An unknown
     /// name lists all options.
     #[arg(long, value_name = "OPTIONS", value_delimiter = ',', global = true)]
-    with: Vec<String>,
+    pub with: Vec<String>,
     /// List the scenarios.
     #[arg(long)]
     list: bool,
     /// Number of nodes in every run [default: drawn from the seed, or set by the scenario].
     #[arg(long, value_name = "N", value_parser = scenario::nodes, global = true)]
-    nodes: Option<u8>,
+    pub nodes: Option<u8>,
     /// Simulate only the membership, with this number of nodes (up to thousands). Runs every gossip
     /// scenario for each of --seeds [default: 0..1].
     #[arg(long, value_name = "N", value_parser = args::members(),
@@ -77,23 +81,23 @@ pub(crate) struct Sim {
     only: Option<String>,
     /// Same as `sim replay FILE`.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "mutants", "hashes"])]
-    plan: Option<PathBuf>,
+    pub plan: Option<PathBuf>,
     /// Activate this seeded bug; the run succeeds if the bug is found. An unknown name lists all
     /// bugs.
     #[arg(long, value_name = "NAME", global = true)]
-    mutant: Option<String>,
+    pub mutant: Option<String>,
     /// Activate every seeded bug in turn; each must be found within the time budget.
     #[arg(long, conflicts_with = "mutant")]
-    mutants: bool,
+    pub mutants: bool,
     /// With --mutants: also minimise the failing plan of each bug.
     #[arg(long, requires = "mutants")]
-    minimise: bool,
+    pub minimise: bool,
     /// With --minimise: write the minimised plans to this directory, as NAME.toml.
     #[arg(long, value_name = "FOLDER", requires = "minimise")]
     plans: Option<PathBuf>,
     /// Print a hash of each run. Equal seeds have equal hashes in every build and process.
     #[arg(long)]
-    hashes: bool,
+    pub hashes: bool,
     /// Directory for the plan, report, trace and timeline of a failure or replay [default:
     /// target/sim of the workspace].
     #[arg(long, value_name = "FOLDER", global = true)]
@@ -121,7 +125,7 @@ Try it:
   cargo xtask sim --members 5000 --only crashes --jobs 1   5,000 nodes need 10 GB of memory";
 
 impl Sim {
-    pub(crate) fn run(self) -> ExitCode {
+    pub(crate) fn run(self, run_product: fn(&Self) -> ExitCode) -> ExitCode {
         if self.list {
             return scenario::list();
         }
@@ -131,7 +135,7 @@ impl Sim {
             return members::run(nodes, self.only.as_deref(), self.seeds.as_ref(), self.jobs);
         }
         if matches!(self.scenario, Some(Chosen::Product)) {
-            return self.run_product();
+            return run_product(&self);
         }
         if !self.with.is_empty() {
             say("--with needs `--scenario product`");
@@ -161,7 +165,7 @@ impl Sim {
     }
 
     /// An error message for an option that has no effect on a single run.
-    fn unused_option(&self) -> Option<String> {
+    pub fn unused_option(&self) -> Option<String> {
         let single_run = self.single_run.as_ref()?;
         let mut given = vec![
             ("--seeds", self.seeds.is_some()),

@@ -13,15 +13,8 @@ use quorate_core::choose_mutant;
 use quorate_sim_deployment::MUTANTS;
 use quorate_sim_deployment::product::{self, OPTIONS, Survey};
 use quorate_sim_engine::{Plan, Timeline, Violation};
-
-use super::Sim;
-use super::args::{SEEDS_END, is_of_product};
-use super::single_run::SingleRun;
 use xtask::{USAGE, say};
-
-pub(super) const NAME: &str = "product";
-pub(super) const ABOUT: &str = "A whole service on real nodes and clients, with rollouts, disasters and an operator.\n\
-    shows that nothing is lost, commands are obeyed, the status is true, and stops cost nothing";
+use xtask_tools::sim::{PRODUCT, SEEDS_END, Sim, SingleRun, is_of_product};
 
 /// The seeds without `--seeds`, which must have every action.
 const SEEDS: Range<u64> = 0..50;
@@ -35,69 +28,72 @@ const SEEDS_FOR_BUGS: Range<u64> = 0..500;
 /// A run takes about a second.
 const MINIMISE_RUNS: u64 = 40;
 
-impl Sim {
-    pub(super) fn run_product(&self) -> ExitCode {
-        if !cfg!(tokio_unstable) {
-            say(
-                "warning: this build lacks `--cfg tokio_unstable`, so runs may not replay. Add it to RUSTFLAGS",
-            );
-        }
-        self.try_product().unwrap_or_else(|error| {
-            say(&error);
-            ExitCode::from(USAGE)
-        })
-    }
+fn main() -> ExitCode {
+    xtask_tools::run(run_product)
+}
 
-    fn try_product(&self) -> Result<ExitCode, String> {
-        self.check_product_options()?;
-        choose_mutant(self.mutant.as_deref());
-        let holds = match (&self.single_run, &self.plan) {
-            (Some(SingleRun::Replay { what }), _) => {
-                self.replay_product(&self.product_plan(what)?)?
-            }
-            (Some(SingleRun::Minimise { what }), _) => {
-                self.minimise_product(&self.product_plan(what)?)?
-            }
+fn run_product(sim: &Sim) -> ExitCode {
+    if !cfg!(tokio_unstable) {
+        say(
+            "warning: this build lacks `--cfg tokio_unstable`, so runs may not replay. Add it to RUSTFLAGS",
+        );
+    }
+    Product { sim }.run().unwrap_or_else(|error| {
+        say(&error);
+        ExitCode::from(USAGE)
+    })
+}
+
+/// The simulation of the product, with the options of the command line.
+struct Product<'a> {
+    sim: &'a Sim,
+}
+
+impl Product<'_> {
+    fn run(&self) -> Result<ExitCode, String> {
+        self.check_options()?;
+        choose_mutant(self.sim.mutant.as_deref());
+        let holds = match (&self.sim.single_run, &self.sim.plan) {
+            (Some(SingleRun::Replay { what }), _) => self.replay(&self.read_plan(what)?)?,
+            (Some(SingleRun::Minimise { what }), _) => self.minimise(&self.read_plan(what)?)?,
             (Some(SingleRun::Exhaust { .. }), _) => {
                 return Err("`exhaust` takes no scenario".to_owned());
             }
-            (None, Some(file)) => {
-                self.replay_product(&self.product_plan(&file.to_string_lossy())?)?
-            }
-            (None, None) if self.mutants => self.find_product_bugs(MUTANTS),
-            (None, None) => match &self.mutant {
-                Some(name) => self.find_product_bugs(&[name]),
-                None => self.product_campaign()?,
+            (None, Some(file)) => self.replay(&self.read_plan(&file.to_string_lossy())?)?,
+            (None, None) if self.sim.mutants => self.find_bugs(MUTANTS),
+            (None, None) => match &self.sim.mutant {
+                Some(name) => self.find_bugs(&[name]),
+                None => self.campaign()?,
             },
         };
         Ok(if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
-    fn check_product_options(&self) -> Result<(), String> {
-        if let Some(name) = self.mutant.as_deref().filter(|name| !MUTANTS.contains(name)) {
+    fn check_options(&self) -> Result<(), String> {
+        if let Some(name) = self.sim.mutant.as_deref().filter(|name| !MUTANTS.contains(name)) {
             return Err(format!(
                 "unknown seeded bug `{name}`; choose one of\n  {}",
                 MUTANTS.join("\n  ")
             ));
         }
-        if let Some(name) = self.with.iter().find(|name| !OPTIONS.contains(&name.as_str())) {
+        if let Some(name) = self.sim.with.iter().find(|name| !OPTIONS.contains(&name.as_str())) {
             return Err(format!("unknown option `{name}`; choose among {}", OPTIONS.join(", ")));
         }
-        if self.nodes.is_some() || self.minimise {
+        if self.sim.nodes.is_some() || self.sim.minimise {
             return Err(format!(
-                "--nodes and --minimise have no effect on `--scenario {NAME}`; remove them"
+                "--nodes and --minimise have no effect on `--scenario {PRODUCT}`; remove them"
             ));
         }
-        self.unused_option().map_or(Ok(()), Err)
+        self.sim.unused_option().map_or(Ok(()), Err)
     }
 
     fn plan_of(&self, seed: u64) -> Plan<()> {
-        let with: Vec<&str> = self.with.iter().map(String::as_str).collect();
+        let with: Vec<&str> = self.sim.with.iter().map(String::as_str).collect();
         product::plan(seed, &with)
     }
 
     /// The plan of a seed, or the plan in a file.
-    fn product_plan(&self, text: &str) -> Result<Plan<()>, String> {
+    fn read_plan(&self, text: &str) -> Result<Plan<()>, String> {
         if let Some(seed) = text.parse().ok().filter(|seed| *seed < SEEDS_END) {
             return Ok(self.plan_of(seed));
         }
@@ -108,19 +104,19 @@ impl Sim {
         if !is_of_product(&plan) {
             return Err(format!("{text} is a plan of another simulation"));
         }
-        if !self.with.is_empty() {
+        if !self.sim.with.is_empty() {
             return Err("a plan file has its own options; remove --with".to_owned());
         }
         Ok(plan)
     }
 
     /// The command that repeats `what`, a seed or a file.
-    fn product_command(&self, command: &str, what: &str, with: &[String]) -> String {
-        let mut line = format!("cargo xtask sim {command} {what} --scenario {NAME}");
+    fn command_line(&self, command: &str, what: &str, with: &[String]) -> String {
+        let mut line = format!("cargo xtask sim {command} {what} --scenario {PRODUCT}");
         if !with.is_empty() {
             line += &format!(" --with {}", with.join(","));
         }
-        if let Some(name) = &self.mutant {
+        if let Some(name) = &self.sim.mutant {
             line += &format!(" --mutant {name}");
         }
         line
@@ -144,7 +140,7 @@ impl Sim {
                 if mutant.is_some() && !survey.violations.is_empty() {
                     next.store(seeds.end, Ordering::Relaxed);
                 }
-                if self.hashes {
+                if self.sim.hashes {
                     bar.suspend(|| say(&format!("{seed} {:032x}", survey.report.hash)));
                 }
                 totals.lock().expect("no thread panics while it holds the lock").add(seed, survey);
@@ -152,7 +148,7 @@ impl Sim {
             }
         };
         std::thread::scope(|scope| {
-            for _ in 0..self.jobs {
+            for _ in 0..self.sim.jobs {
                 scope.spawn(work);
             }
         });
@@ -161,8 +157,8 @@ impl Sim {
     }
 
     /// Returns whether all invariants held, and every action occurred that should have.
-    fn product_campaign(&self) -> Result<bool, String> {
-        let seeds = self.seeds.clone().unwrap_or(SEEDS);
+    fn campaign(&self) -> Result<bool, String> {
+        let seeds = self.sim.seeds.clone().unwrap_or(SEEDS);
         let totals = self.survey_seeds(&seeds, None);
         for (claim, Violated { seeds, message }) in &totals.violated {
             let listed: Vec<String> = seeds.iter().take(5).map(u64::to_string).collect();
@@ -172,13 +168,13 @@ impl Sim {
                 listed.join(", ")
             ));
             if let Some(seed) = seeds.first() {
-                self.save_product_plan(&self.plan_of(*seed), &format!("product-{seed}.toml"))?;
+                self.save_plan(&self.plan_of(*seed), &format!("product-{seed}.toml"))?;
             }
         }
         if let Some((seed, _)) = totals.first_failure() {
             say(&format!(
                 "Next: {}",
-                self.product_command("minimise", &seed.to_string(), &self.with)
+                self.command_line("minimise", &seed.to_string(), &self.sim.with)
             ));
         } else {
             say("no invariant was violated");
@@ -187,7 +183,7 @@ impl Sim {
         let mut missing = product::actions();
         missing.retain(|action| !totals.actions.contains_key(action));
         let is_large_enough = seeds == SEEDS || totals.runs >= RUNS_FOR_ALL_ACTIONS;
-        let must_have_all = is_large_enough && self.with.is_empty();
+        let must_have_all = is_large_enough && self.sim.with.is_empty();
         if must_have_all && !missing.is_empty() {
             say(&format!("FAILED: these actions never occurred: {}", missing.join(", ")));
         }
@@ -195,19 +191,19 @@ impl Sim {
     }
 
     /// Writes `plan` to the directory of the report, and prints how to replay it.
-    fn save_product_plan(&self, plan: &Plan<()>, name: &str) -> Result<(), String> {
-        self.create_folder()?;
-        let file = self.folder().join(name);
+    fn save_plan(&self, plan: &Plan<()>, name: &str) -> Result<(), String> {
+        self.sim.create_folder()?;
+        let file = self.sim.folder().join(name);
         let text = plan.to_toml().map_err(|error| error.to_string())?;
         fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
-        let replay = self.product_command("replay", &file.to_string_lossy(), &[]);
+        let replay = self.command_line("replay", &file.to_string_lossy(), &[]);
         say(&format!("To replay it: {replay}"));
         Ok(())
     }
 
     /// Returns whether each of `bugs` is found.
-    fn find_product_bugs(&self, bugs: &[&str]) -> bool {
-        let seeds = self.seeds.clone().unwrap_or(SEEDS_FOR_BUGS);
+    fn find_bugs(&self, bugs: &[&str]) -> bool {
+        let seeds = self.sim.seeds.clone().unwrap_or(SEEDS_FOR_BUGS);
         let mut found = 0;
         for bug in bugs {
             match self.survey_seeds(&seeds, Some(bug)).first_failure() {
@@ -223,8 +219,8 @@ impl Sim {
     }
 
     /// Prints the operator's view of a run, and writes its whole timeline. Returns whether the invariants held.
-    fn replay_product(&self, plan: &Plan<()>) -> Result<bool, String> {
-        self.create_folder()?;
+    fn replay(&self, plan: &Plan<()>) -> Result<bool, String> {
+        self.sim.create_folder()?;
         let Survey { run, violations, report, .. } = product::trace(plan);
         if violations.is_empty() {
             say("no invariant was violated");
@@ -233,7 +229,7 @@ impl Sim {
             say(&format!("VIOLATED {violation}"));
         }
         say(&format!("\n{}\n", run.timeline.join("\n")));
-        let file = self.folder().join("timeline.txt");
+        let file = self.sim.folder().join("timeline.txt");
         let text = Timeline::new(plan, &report.trace).to_text();
         fs::write(&file, text).map_err(|error| format!("{}: {error}", file.display()))?;
         say(&format!(
@@ -245,8 +241,8 @@ impl Sim {
     }
 
     /// Minimises the first violation of a run. Returns `false`, because there is one.
-    fn minimise_product(&self, plan: &Plan<()>) -> Result<bool, String> {
-        self.create_folder()?;
+    fn minimise(&self, plan: &Plan<()>) -> Result<bool, String> {
+        self.sim.create_folder()?;
         let violations = product::search(plan).violations;
         let Some(Violation { invariant, .. }) = violations.first() else {
             return Err("no violation, so there is nothing to minimise. If it was found with --with or --mutant, add that option".to_owned());
@@ -256,7 +252,7 @@ impl Sim {
         // The report ends with how to replay the run in a test.
         let report = found.to_string();
         say(report.rsplit_once('\n').map_or(&report, |(report, _)| report));
-        self.save_product_plan(&found.small.plan, "plan.toml")?;
+        self.save_plan(&found.small.plan, "plan.toml")?;
         Ok(false)
     }
 }

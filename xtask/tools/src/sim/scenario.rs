@@ -6,8 +6,13 @@ use comfy_table::{Table, presets};
 use quorate_sim_cluster::{Profile, Scenario, scenarios};
 use quorate_sim_engine::Seat;
 
-use super::{Sim, product};
+use super::Sim;
 use xtask::say;
+
+/// The name of the scenario that simulates the whole product.
+pub const PRODUCT: &str = "product";
+const ABOUT_PRODUCT: &str = "A whole service on real nodes and clients, with rollouts, disasters and an operator.\n\
+    shows that nothing is lost, commands are obeyed, the status is true, and stops cost nothing";
 
 /// How many seeds must show the expected result of a scenario.
 const SEEDS_CHECKED: u64 = 20;
@@ -21,16 +26,11 @@ pub(super) enum Chosen {
 
 /// The scenario with this name.
 pub(super) fn scenario(name: &str) -> Result<Chosen, String> {
-    if name == product::NAME {
+    if name == PRODUCT {
         return Ok(Chosen::Product);
     }
     let known = || {
-        scenarios()
-            .iter()
-            .map(|known| known.name)
-            .chain([product::NAME])
-            .collect::<Vec<_>>()
-            .join(", ")
+        scenarios().iter().map(|known| known.name).chain([PRODUCT]).collect::<Vec<_>>().join(", ")
     };
     let scenario = Scenario::named(name)
         .ok_or_else(|| format!("unknown scenario `{name}`; choose one of {}", known()))?;
@@ -52,7 +52,7 @@ pub(super) fn list() -> ExitCode {
         let about = format!("{}\nshows that {}", scenario.story, scenario.shows);
         table.add_row([scenario.name, &about]);
     }
-    table.add_row([product::NAME, product::ABOUT]);
+    table.add_row([PRODUCT, ABOUT_PRODUCT]);
     say(&table.to_string());
     ExitCode::SUCCESS
 }

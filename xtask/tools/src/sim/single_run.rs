@@ -11,7 +11,7 @@ use xtask::{USAGE, say};
 
 /// Commands other than a campaign.
 #[derive(Debug, Clone, Subcommand)]
-pub(super) enum SingleRun {
+pub enum SingleRun {
     /// Repeat a seed or plan, and write its trace and timeline.
     Replay {
         /// A seed or a plan file. The run of a seed depends on --short, --long and --birth: use the
