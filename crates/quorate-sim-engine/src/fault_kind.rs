@@ -56,7 +56,7 @@ kinds! {
     /// A process crashes between two events.
     Crash "P1" "crash",
     /// A process crashes between two effects of one step.
-    Cut "P2" "crash between effects",
+    CrashAtPoint "P2" "crash between effects",
     /// A process pauses and resumes with its memory intact.
     Pause "P3" "pause",
     /// A process is slow.
@@ -74,7 +74,7 @@ kinds! {
     /// A crash leaves a write incomplete.
     Torn "D2" "torn write",
     /// Bits on the disk flip.
-    Rot "D3" "bit rot",
+    BitRot "D3" "bit rot",
     /// A write lands at the wrong offset.
     Misdirect "D4" "misdirected write",
     /// An fsync reports success without syncing.
@@ -115,7 +115,7 @@ kinds! {
     Clients "B2" "clients retry, crash or stall",
     /// The applied state of a replica diverges in memory. Last, so that the random draws of the
     /// other kinds stay the same.
-    Astray "P9" "state diverged in memory",
+    MemoryCorruption "P9" "state diverged in memory",
 }
 
 impl FaultKind {

@@ -157,21 +157,21 @@ impl Draw {
             FaultKind::Crash => {
                 Fault::Crash { target: self.target(), disk: self.disk_loss(), down: self.down() }
             }
-            FaultKind::Cut => self.crash_at_point(),
+            FaultKind::CrashAtPoint => self.crash_at_point(),
             FaultKind::Pause => Fault::Pause { target: self.target(), lasting: self.lasting() },
             FaultKind::Busy => self.busy(),
             FaultKind::Starve => self.starve(),
             FaultKind::CrashAll => self.crash_all(),
-            FaultKind::Rot => self.bit_rot(),
+            FaultKind::BitRot => self.bit_rot(),
             FaultKind::Misdirect => self.misdirect(),
             FaultKind::SyncLies => Fault::SyncLies { target: self.target() },
             FaultKind::SyncFails => Fault::SyncFails { target: self.target() },
             FaultKind::IoFails => self.io_error(),
             FaultKind::Names => Fault::NamesFail { target: self.target() },
             // Rare, because after a divergence few client answers can be checked.
-            FaultKind::Astray => {
+            FaultKind::MemoryCorruption => {
                 let strikes = self.rng.chance(150_000);
-                return strikes.then(|| Fault::Astray { target: self.target() });
+                return strikes.then(|| Fault::MemoryCorruption { target: self.target() });
             }
             FaultKind::Full => self.disk_full(),
             FaultKind::Stall => Fault::Stall { target: self.target(), lasting: self.lasting() },
@@ -287,7 +287,7 @@ impl Draw {
     fn crash_at_point(&mut self) -> Fault {
         let target = self.target();
         let point = self.cut_point();
-        Fault::Cut { target, point, disk: self.disk_loss(), down: self.down() }
+        Fault::CrashAtPoint { target, point, disk: self.disk_loss(), down: self.down() }
     }
 
     fn busy(&mut self) -> Fault {
@@ -308,7 +308,7 @@ impl Draw {
 
     fn bit_rot(&mut self) -> Fault {
         let bits = [1, 1, 4, 64][self.rng.index(4)];
-        Fault::Rot { target: self.target(), bits }
+        Fault::BitRot { target: self.target(), bits }
     }
 
     fn misdirect(&mut self) -> Fault {

@@ -94,14 +94,18 @@ fn simpler(fault: &Fault) -> Vec<Fault> {
         all.push(other);
     };
     with(&|fault| match fault {
-        Fault::Crash { disk, .. } | Fault::Cut { disk, .. } | Fault::CrashAll { disk, .. } => {
+        Fault::Crash { disk, .. }
+        | Fault::CrashAtPoint { disk, .. }
+        | Fault::CrashAll { disk, .. } => {
             *disk = DiskLoss::Nothing;
         }
         Fault::Partition { hold, .. } => *hold = false,
         _ => {}
     });
     with(&|fault| match fault {
-        Fault::Crash { disk, .. } | Fault::Cut { disk, .. } | Fault::CrashAll { disk, .. }
+        Fault::Crash { disk, .. }
+        | Fault::CrashAtPoint { disk, .. }
+        | Fault::CrashAll { disk, .. }
             if *disk != DiskLoss::Nothing =>
         {
             *disk = DiskLoss::All;
@@ -132,7 +136,7 @@ fn simpler_crashes(fault: &Fault) -> Vec<Fault> {
             }
             simpler
         }
-        Fault::Cut { target, disk, down, .. } => vec![crash(target, disk, down)],
+        Fault::CrashAtPoint { target, disk, down, .. } => vec![crash(target, disk, down)],
         _ => Vec::new(),
     }
 }
@@ -159,7 +163,7 @@ const fn time_of(fault: &mut Fault) -> Option<&mut u64> {
         | Fault::Full { lasting, .. }
         | Fault::Stall { lasting, .. } => Some(lasting),
         Fault::Crash { down, .. }
-        | Fault::Cut { down, .. }
+        | Fault::CrashAtPoint { down, .. }
         | Fault::CrashAll { down, .. }
         | Fault::Restart { down, .. }
         | Fault::Move { down, .. } => Some(down),

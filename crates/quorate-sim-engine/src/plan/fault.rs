@@ -116,7 +116,7 @@ pub enum Fault {
     },
     /// The process crashes at a chosen point of its next work.
     #[serde(rename = "P2")]
-    Cut {
+    CrashAtPoint {
         target: Target,
         point: CrashPoint,
         #[serde(default)]
@@ -167,7 +167,7 @@ pub enum Fault {
     },
     /// `bits` random bits on the disk flip.
     #[serde(rename = "D3")]
-    Rot { target: Target, bits: u32 },
+    BitRot { target: Target, bits: u32 },
     /// The next write lands at offset `to` of its file.
     #[serde(rename = "D4")]
     Misdirect { target: Target, to: u64 },
@@ -200,7 +200,7 @@ pub enum Fault {
     NamesFail { target: Target },
     /// The next command leaves a wrong state in memory, so that the replica diverges.
     #[serde(rename = "P9")]
-    Astray { target: Target },
+    MemoryCorruption { target: Target },
     /// The clock is `by` ahead.
     #[serde(rename = "C1")]
     Skew {
@@ -295,13 +295,13 @@ impl Fault {
             Self::Reset { .. } => FaultKind::Reset,
             Self::Move { .. } => FaultKind::Move,
             Self::Crash { .. } => FaultKind::Crash,
-            Self::Cut { .. } => FaultKind::Cut,
+            Self::CrashAtPoint { .. } => FaultKind::CrashAtPoint,
             Self::Pause { .. } => FaultKind::Pause,
             Self::Busy { .. } => FaultKind::Busy,
             Self::Starve { .. } => FaultKind::Starve,
             Self::Restart { .. } => FaultKind::Restart,
             Self::CrashAll { .. } => FaultKind::CrashAll,
-            Self::Rot { .. } => FaultKind::Rot,
+            Self::BitRot { .. } => FaultKind::BitRot,
             Self::Misdirect { .. } => FaultKind::Misdirect,
             Self::SyncLies { .. } => FaultKind::SyncLies,
             Self::SyncFails { .. } => FaultKind::SyncFails,
@@ -309,7 +309,7 @@ impl Fault {
             Self::Full { .. } => FaultKind::Full,
             Self::Stall { .. } => FaultKind::Stall,
             Self::NamesFail { .. } => FaultKind::Names,
-            Self::Astray { .. } => FaultKind::Astray,
+            Self::MemoryCorruption { .. } => FaultKind::MemoryCorruption,
             Self::Skew { .. } => FaultKind::Skew,
             Self::Drift { .. } => FaultKind::Drift,
             Self::Jump { .. } => FaultKind::Jump,
@@ -342,16 +342,16 @@ impl Fault {
             Self::Reset { .. }
             | Self::Move { .. }
             | Self::Crash { .. }
-            | Self::Cut { .. }
+            | Self::CrashAtPoint { .. }
             | Self::Restart { .. }
             | Self::CrashAll { .. }
-            | Self::Rot { .. }
+            | Self::BitRot { .. }
             | Self::Misdirect { .. }
             | Self::SyncLies { .. }
             | Self::SyncFails { .. }
             | Self::IoFails { .. }
             | Self::NamesFail { .. }
-            | Self::Astray { .. }
+            | Self::MemoryCorruption { .. }
             | Self::Skew { .. }
             | Self::Drift { .. }
             | Self::Jump { .. }
@@ -367,12 +367,12 @@ impl Fault {
             | Self::Reset { target, .. }
             | Self::Move { target, .. }
             | Self::Crash { target, .. }
-            | Self::Cut { target, .. }
+            | Self::CrashAtPoint { target, .. }
             | Self::Restart { target, .. }
             | Self::Pause { target, .. }
             | Self::Busy { target, .. }
             | Self::Starve { target, .. }
-            | Self::Rot { target, .. }
+            | Self::BitRot { target, .. }
             | Self::Misdirect { target, .. }
             | Self::SyncLies { target }
             | Self::SyncFails { target }
@@ -380,7 +380,7 @@ impl Fault {
             | Self::Full { target, .. }
             | Self::Stall { target, .. }
             | Self::NamesFail { target }
-            | Self::Astray { target }
+            | Self::MemoryCorruption { target }
             | Self::Skew { target, .. }
             | Self::Drift { target, .. }
             | Self::Jump { target, .. }
@@ -415,7 +415,9 @@ impl Fault {
     /// How long the fault and its direct effects last.
     pub(crate) const fn extent(&self, nodes: u8) -> u64 {
         match self {
-            Self::Crash { down, .. } | Self::Cut { down, .. } | Self::Move { down, .. } => *down,
+            Self::Crash { down, .. }
+            | Self::CrashAtPoint { down, .. }
+            | Self::Move { down, .. } => *down,
             Self::Restart { down, .. } => down.saturating_add(STOP_LASTING),
             Self::CrashAll { gap, down, .. } => {
                 gap.saturating_mul(nodes as u64).saturating_add(*down)
@@ -430,7 +432,9 @@ impl Fault {
     /// Whether the fault restores an older copy of a disk.
     pub(crate) const fn restores_disk(&self) -> bool {
         match self {
-            Self::Crash { disk, .. } | Self::Cut { disk, .. } | Self::CrashAll { disk, .. } => {
+            Self::Crash { disk, .. }
+            | Self::CrashAtPoint { disk, .. }
+            | Self::CrashAll { disk, .. } => {
                 matches!(disk, DiskLoss::Older)
             }
             _ => false,
@@ -442,13 +446,13 @@ impl Fault {
     #[must_use]
     pub const fn harms_disk(&self) -> bool {
         match self {
-            Self::Rot { .. }
+            Self::BitRot { .. }
             | Self::Misdirect { .. }
             | Self::SyncLies { .. }
-            | Self::Astray { .. } => true,
-            Self::Crash { disk, .. } | Self::Cut { disk, .. } | Self::CrashAll { disk, .. } => {
-                disk.harms()
-            }
+            | Self::MemoryCorruption { .. } => true,
+            Self::Crash { disk, .. }
+            | Self::CrashAtPoint { disk, .. }
+            | Self::CrashAll { disk, .. } => disk.harms(),
             _ => false,
         }
     }

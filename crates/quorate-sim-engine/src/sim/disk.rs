@@ -56,20 +56,20 @@ impl<W: World> Sim<'_, W> {
         self.record(|_| TraceKind::Disk { seat, did });
         if let Err(halt) = result {
             self.check(seat);
-            return match self.nodes[seat.index()].cut {
+            return match self.nodes[seat.index()].pending_crash {
                 // The crash that a fault planned for this change of the disk.
-                Some(cut) if matches!(cut.point, CrashPoint::DiskChanges { .. }) => {
-                    self.crash_at_point(seat, cut, "crash during disk work");
+                Some(crash) if matches!(crash.point, CrashPoint::DiskChanges { .. }) => {
+                    self.crash_at_point(seat, crash, "crash during disk work");
                 }
                 _ => self.halt(seat, &halt.0),
             };
         }
-        match (self.nodes[seat.index()].cut, stage) {
-            (Some(cut), DiskStage::Sync) if cut.point == CrashPoint::Write => {
-                return self.crash_at_point(seat, cut, "crash after a write");
+        match (self.nodes[seat.index()].pending_crash, stage) {
+            (Some(crash), DiskStage::Sync) if crash.point == CrashPoint::Write => {
+                return self.crash_at_point(seat, crash, "crash after a write");
             }
-            (Some(cut), DiskStage::Notify) if cut.point == CrashPoint::Sync => {
-                return self.crash_at_point(seat, cut, "crash after a sync");
+            (Some(crash), DiskStage::Notify) if crash.point == CrashPoint::Sync => {
+                return self.crash_at_point(seat, crash, "crash after a sync");
             }
             _ => {}
         }
@@ -85,10 +85,10 @@ impl<W: World> Sim<'_, W> {
         if node.disk_wanted {
             self.queue.add(self.time + 1_000, Event::Disk { seat, life });
         }
-        if let Some(cut) = &mut node.cut
-            && let CrashPoint::Persisted { effects } = cut.point
+        if let Some(crash) = &mut node.pending_crash
+            && let CrashPoint::Persisted { effects } = crash.point
         {
-            cut.point = CrashPoint::Effects { count: effects };
+            crash.point = CrashPoint::Effects { count: effects };
         }
         self.record(|_| TraceKind::Disk { seat, did: DiskWork::Told });
         self.step(seat, |program, now, out| program.input(now, Input::Persisted, out));

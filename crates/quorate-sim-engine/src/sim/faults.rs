@@ -3,7 +3,7 @@
 use quorate_storage::Fault as DiskFault;
 
 use super::Sim;
-use super::node::{Cut, Starved};
+use super::node::{PendingCrash, Starved};
 use crate::event_queue::Event;
 use crate::fault_kind::{FaultKind, FaultSet};
 use crate::plan::{CrashPoint, Direction, DiskLoss, Fault, PartitionShape, Target};
@@ -37,7 +37,7 @@ impl<W: World> Sim<'_, W> {
         if let Some(seat) = seat
             && fault.harms_disk()
             && !self.world.permits(seat, fault)
-            && !matches!(fault, Fault::Crash { .. } | Fault::Cut { .. })
+            && !matches!(fault, Fault::Crash { .. } | Fault::CrashAtPoint { .. })
         {
             return;
         }
@@ -174,7 +174,7 @@ impl<W: World> Sim<'_, W> {
             Fault::Restart { down, .. } => return self.request_stop(seat, *down),
             Fault::Move { down, .. } => return self.move_node(seat, fault, *down),
             // Counted when the crash point is reached.
-            Fault::Cut { point, down, .. } => {
+            Fault::CrashAtPoint { point, down, .. } => {
                 return self.arm_crash_point(seat, fault, *point, *down);
             }
             Fault::Pause { lasting, .. } => {
@@ -199,7 +199,7 @@ impl<W: World> Sim<'_, W> {
             }
             Fault::Freeze { .. } => node.clock.freeze(time),
             Fault::Reset { half, .. } => self.reset_streams(seat, *half),
-            Fault::Rot { bits, .. } => self.flip_bits(seat, *bits),
+            Fault::BitRot { bits, .. } => self.flip_bits(seat, *bits),
             // The following faults are counted when the disk triggers them. The disk counts as
             // harmed from now on. Otherwise the world might permit the same fault on too many other
             // disks.
@@ -212,7 +212,7 @@ impl<W: World> Sim<'_, W> {
                 return self.world.harmed(seat);
             }
             // The world carries it out.
-            Fault::Astray { .. } => self.world.harmed(seat),
+            Fault::MemoryCorruption { .. } => self.world.harmed(seat),
             Fault::SyncFails { .. } => return node.disk.inject(DiskFault::SyncFails),
             Fault::NamesFail { .. } => return node.disk.inject(DiskFault::NameSyncFails),
             Fault::IoFails { reading: false, .. } => {
@@ -295,7 +295,7 @@ impl<W: World> Sim<'_, W> {
         if let CrashPoint::DiskChanges { count } = point {
             node.disk.cut_power_after(u64::from(count));
         }
-        node.cut = Some(Cut { point, disk, down });
+        node.pending_crash = Some(PendingCrash { point, disk, down });
     }
 
     /// Breaks all streams to and from `seat`, or leaves them half-open.
@@ -326,7 +326,7 @@ impl<W: World> Sim<'_, W> {
     /// more.
     fn permitted_loss(&self, seat: Seat, fault: &Fault) -> DiskLoss {
         match fault {
-            Fault::Crash { disk, .. } | Fault::Cut { disk, .. }
+            Fault::Crash { disk, .. } | Fault::CrashAtPoint { disk, .. }
                 if !disk.harms() || self.world.permits(seat, fault) =>
             {
                 *disk
@@ -465,9 +465,9 @@ impl<W: World> Sim<'_, W> {
             node.fails_reading = false;
             node.clock.thaw(self.time);
             // The disk has already lost power, if it waits for such a crash point.
-            match node.cut.take() {
-                Some(cut) if matches!(cut.point, CrashPoint::DiskChanges { .. }) => {
-                    self.crash(seat, cut.disk, cut.down);
+            match node.pending_crash.take() {
+                Some(crash) if matches!(crash.point, CrashPoint::DiskChanges { .. }) => {
+                    self.crash(seat, crash.disk, crash.down);
                 }
                 _ => {}
             }

@@ -34,7 +34,7 @@ pub(super) struct Node<P> {
     pub(super) paused_until: u64,
     /// Events that arrived while the process was paused or starved.
     pub(super) backlog: VecDeque<Event>,
-    pub(super) cut: Option<Cut>,
+    pub(super) pending_crash: Option<PendingCrash>,
     /// The time that each step of a slow process takes.
     pub(super) cost: u64,
     /// The inputs that a starved process does not handle.
@@ -49,7 +49,7 @@ pub(super) struct Node<P> {
 
 /// A crash planned for a certain point of the process's work.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Cut {
+pub(super) struct PendingCrash {
     pub(super) point: CrashPoint,
     pub(super) disk: DiskLoss,
     pub(super) down: u64,
@@ -89,7 +89,7 @@ impl<P> Node<P> {
             due: None,
             paused_until: 0,
             backlog: VecDeque::new(),
-            cut: None,
+            pending_crash: None,
             cost: 0,
             starved_of: None,
             fails_reading: false,

@@ -4,7 +4,7 @@ use quorate_core::Instant;
 use quorate_storage::CrashMode;
 
 use super::Sim;
-use super::node::{Cut, DiskStage, Starved};
+use super::node::{DiskStage, PendingCrash, Starved};
 use crate::effects::{Effect, Effects};
 use crate::event_queue::Event;
 use crate::fault_kind::FaultKind;
@@ -180,21 +180,21 @@ impl<W: World> Sim<'_, W> {
 
     /// Whether a planned crash happens before the next effect.
     fn is_cut(&mut self, seat: Seat) -> bool {
-        let Some(cut) = &mut self.nodes[seat.index()].cut else { return false };
-        let CrashPoint::Effects { count } = &mut cut.point else { return false };
+        let Some(crash) = &mut self.nodes[seat.index()].pending_crash else { return false };
+        let CrashPoint::Effects { count } = &mut crash.point else { return false };
         if *count > 0 {
             *count -= 1;
             return false;
         }
-        let cut = *cut;
-        self.crash_at_point(seat, cut, "crash between effects");
+        let crash = *crash;
+        self.crash_at_point(seat, crash, "crash between effects");
         true
     }
 
-    pub(super) fn crash_at_point(&mut self, seat: Seat, cut: Cut, mark: &'static str) {
-        self.context.tally.struck(FaultKind::Cut);
+    pub(super) fn crash_at_point(&mut self, seat: Seat, crash: PendingCrash, mark: &'static str) {
+        self.context.tally.struck(FaultKind::CrashAtPoint);
         self.context.mark(mark);
-        self.crash(seat, cut.disk, cut.down);
+        self.crash(seat, crash.disk, crash.down);
     }
 
     /// Stops the process on `seat` and restarts it after `down`.
@@ -217,7 +217,7 @@ impl<W: World> Sim<'_, W> {
         node.disk_wanted = false;
         node.wake_at = u64::MAX;
         node.paused_until = 0;
-        node.cut = None;
+        node.pending_crash = None;
         let backlog = std::mem::take(&mut node.backlog);
         for event in backlog {
             if let Event::Deliver { slot } = event

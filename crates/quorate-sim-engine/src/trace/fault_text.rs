@@ -48,7 +48,7 @@ pub(crate) fn describe_fault(fault: &Fault, seat: Option<Seat>, all: SeatSet) ->
         Fault::Crash { disk, down, .. } => {
             format!("{node} crashes for {}, {}", time(*down), loses(*disk))
         }
-        Fault::Cut { point, disk, down, .. } => {
+        Fault::CrashAtPoint { point, disk, down, .. } => {
             format!("{node} crashes {}, for {}, {}", reached(*point), time(*down), loses(*disk))
         }
         Fault::Busy { cost, .. } => format!("{node} takes {} for each step", time(*cost)),
@@ -65,7 +65,7 @@ pub(crate) fn describe_fault(fault: &Fault, seat: Option<Seat>, all: SeatSet) ->
             let clock = if *counted { "runs on" } else { "stops, too" };
             format!("{node} is suspended for {}; its clock {clock}", time(*lasting))
         }
-        Fault::Rot { bits, .. } => format!("{bits} bits on the disk of {node} flip"),
+        Fault::BitRot { bits, .. } => format!("{bits} bits on the disk of {node} flip"),
         Fault::Misdirect { to, .. } => {
             format!("the next write of {node} lands at byte {to} of its file")
         }
@@ -76,7 +76,7 @@ pub(crate) fn describe_fault(fault: &Fault, seat: Option<Seat>, all: SeatSet) ->
             let what = if *reading { "read at the next start" } else { "write" };
             format!("the next {what} of {node} fails")
         }
-        Fault::Astray { .. } => {
+        Fault::MemoryCorruption { .. } => {
             format!("the next command makes the state of {node} diverge in memory")
         }
         Fault::NamesFail { .. } => format!("the next fsync of the directory of {node} fails"),

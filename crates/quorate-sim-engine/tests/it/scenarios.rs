@@ -126,8 +126,8 @@ fn a_process_can_crash_at_every_stage_of_disk_work() {
     ];
     for (point, mark) in points {
         for disk in [DiskLoss::Nothing, DiskLoss::All, DiskLoss::Some, DiskLoss::Torn] {
-            let cut = Fault::Cut { target: SOME, point, disk, down: 1_000 };
-            let plan: Plan<()> = plan((1..20).map(|n| (n * 50 * MILLISECOND, cut.clone())));
+            let crash = Fault::CrashAtPoint { target: SOME, point, disk, down: 1_000 };
+            let plan: Plan<()> = plan((1..20).map(|n| (n * 50 * MILLISECOND, crash.clone())));
             let (report, counters) = Sim::new(Counters::default(), &plan).run();
             assert_eq!(report.violation, None);
             assert_eq!(counters.boots, 3 + 19);

@@ -134,7 +134,7 @@ impl Shape {
                     *set = SeatSet::first(self.seats());
                 }
             }
-            Fault::Cut { target, point, disk, .. } => {
+            Fault::CrashAtPoint { target, point, disk, .. } => {
                 let seat = Target::Seat(Seat(rng.below(self.processes.into()) as u8));
                 // A client must get to record what it has sent.
                 if *target == Target::Follower {
@@ -161,7 +161,7 @@ impl Shape {
 /// A fault that names a seat would mostly hit a vacant one.
 const fn aim_at_a_running_process(fault: &mut Fault) {
     if let Fault::Crash { target, .. }
-    | Fault::Cut { target, .. }
+    | Fault::CrashAtPoint { target, .. }
     | Fault::Restart { target, .. }
     | Fault::Pause { target, .. }
     | Fault::Reset { target, .. }
@@ -180,7 +180,7 @@ const fn aim_at_a_running_process(fault: &mut Fault) {
 
 const KINDS: [FaultKind; 14] = [
     FaultKind::Crash,
-    FaultKind::Cut,
+    FaultKind::CrashAtPoint,
     FaultKind::CrashAll,
     FaultKind::Restart,
     FaultKind::Pause,

@@ -135,7 +135,7 @@ fn a_crash_between_a_payment_and_its_record_is_found() {
     .always("one salary a month", |bank| bank.payments.len() <= 2)
     .seeds(0..1_000);
     let found = hunt.found.expect("some seed crashes the process between the calls");
-    assert_eq!(faults(&found), [FaultKind::Cut]);
+    assert_eq!(faults(&found), [FaultKind::CrashAtPoint]);
 }
 
 #[test]

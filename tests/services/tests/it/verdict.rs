@@ -103,7 +103,7 @@ fn of_one(node: &'static [u8; 1]) -> Vec<(Vec<Fault>, Truth)> {
     let alone = [
         (crash(DiskLoss::All, lasting), named),
         (crash(DiskLoss::Torn, SECOND), Truth::Well),
-        (Fault::Cut { target, point, disk: DiskLoss::Some, down: lasting }, named),
+        (Fault::CrashAtPoint { target, point, disk: DiskLoss::Some, down: lasting }, named),
         (Fault::Restart { target, down: lasting }, named),
         (Fault::Pause { target, lasting }, named),
         (Fault::Suspend { target, counted: true, lasting }, named),
@@ -286,10 +286,10 @@ fn a_verdict_arrives_by_its_deadline_while_the_leader_does_not_answer() {
 fn the_table_has_each_kind_of_fault_that_a_service_can_meet() {
     use FaultKind as Kind;
     // Results of crashes; disorder, which TCP repairs; and damage, which shows only at the next start.
-    let unseen = [Kind::Unsynced, Kind::Torn, Kind::Reorder, Kind::Rot, Kind::Misdirect];
+    let unseen = [Kind::Unsynced, Kind::Torn, Kind::Reorder, Kind::BitRot, Kind::Misdirect];
     // Only `quorate-sim-cluster` carries these out.
     let of_operators = [Kind::Move, Kind::Members, Kind::Versions, Kind::Transfer];
-    let of_clients = [Kind::Burst, Kind::Clients, Kind::Astray];
+    let of_clients = [Kind::Burst, Kind::Clients, Kind::MemoryCorruption];
     let rows = [of_one(&[0]), of_several(3)].concat();
     let mut kinds: Vec<Kind> = rows.iter().map(|(faults, _)| faults[0].kind()).collect();
     kinds.extend(unseen.into_iter().chain(of_operators).chain(of_clients));

@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn a_majority_of_the_members_keeps_undamaged_disks() {
         let members = SeatSet::first(5);
-        let rot = Fault::Rot { target: quorate_sim_engine::Target::Leader, bits: 1 };
+        let rot = Fault::BitRot { target: quorate_sim_engine::Target::Leader, bits: 1 };
         let mut atlas = Atlas::default();
         for seat in [Seat(0), Seat(3)] {
             assert!(atlas.permits(seat, &rot, &[(members, atlas.undamaged(members))], true));

@@ -342,7 +342,7 @@ impl World for Cluster {
             self.change_members(*act, seat, cx);
         }
         let Some(seat) = seat else { return };
-        if let Fault::Astray { .. } = fault {
+        if let Fault::MemoryCorruption { .. } = fault {
             self.settings.diverging.set(self.settings.diverging.get().with(seat));
             self.checks.expect_divergence(seat);
             self.checks.atlas.harm(seat);
@@ -354,7 +354,7 @@ impl World for Cluster {
         // of the first one.
         let is_seed = self.settings.founders.is_none() && self.settings.seeds().contains(seat);
         let forgets = match fault {
-            Fault::Crash { disk, .. } | Fault::Cut { disk, .. } => match disk {
+            Fault::Crash { disk, .. } | Fault::CrashAtPoint { disk, .. } => match disk {
                 DiskLoss::Wiped => true,
                 DiskLoss::Older => self.not_bootstrapped.contains(seat),
                 DiskLoss::Nothing | DiskLoss::All | DiskLoss::Some | DiskLoss::Torn => false,

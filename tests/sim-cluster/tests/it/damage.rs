@@ -45,7 +45,7 @@ fn a_node_with_a_damaged_disk_is_restored_and_votes_again() {
         for (at, fault) in [
             // Automatic membership changes are active only after a manual change.
             (middle - 2 * SECOND, Fault::Members { act: MemberAct::Add, target }),
-            (middle, Fault::Rot { target, bits: 64 }),
+            (middle, Fault::BitRot { target, bits: 64 }),
             (middle + 1, Fault::Crash { target, disk: DiskLoss::Nothing, down: SECOND / 5 }),
         ] {
             plan.faults.push(PlannedFault { at, fault });
@@ -63,7 +63,7 @@ fn comparing_states_finds_a_diverged_replica() {
     let alter = |plan: &mut Plan<KvOperation>| {
         plan.variant &= !FLIPPED_VALUES;
         let at = plan.calm_at / 2;
-        let fault = Fault::Astray { target: target(plan) };
+        let fault = Fault::MemoryCorruption { target: target(plan) };
         plan.faults.push(PlannedFault { at, fault });
     };
     let marks = ["a diverged state was detected", "a diverged state was copied"];
@@ -77,7 +77,7 @@ fn comparing_states_finds_a_diverged_replica() {
 fn a_flipped_byte_is_found_before_it_is_copied() {
     let flip = |plan: &mut Plan<KvOperation>| {
         plan.variant |= FLIPPED_VALUES;
-        let fault = Fault::Astray { target: target(plan) };
+        let fault = Fault::MemoryCorruption { target: target(plan) };
         plan.faults.push(PlannedFault { at: 2 * SECOND, fault });
     };
     let [found, passed_on] =
