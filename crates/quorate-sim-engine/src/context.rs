@@ -6,8 +6,8 @@ use std::panic::AssertUnwindSafe;
 
 use quorate_core::{Rng, buggify_counts, enable_buggify};
 
+use crate::engine_command::Order;
 use crate::fault_kind::{FaultCounts, FaultKind, FaultSet};
-use crate::order::Order;
 use crate::seat::{Seat, SeatSet};
 use crate::trace::event::TraceKind;
 

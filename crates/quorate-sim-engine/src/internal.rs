@@ -3,7 +3,7 @@
 
 pub use crate::clock::LocalClock;
 pub use crate::context::{end_rare_branches, give_order};
-pub use crate::order::Order;
+pub use crate::engine_command::Order;
 pub use crate::plan::STOP_LASTING;
 pub use crate::trace::hash::digest;
 pub use crate::trace::recorder::shorten;

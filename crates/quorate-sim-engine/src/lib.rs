@@ -38,6 +38,7 @@
 mod clock;
 mod context;
 mod effects;
+mod engine_command;
 mod event_queue;
 pub mod exhaust;
 mod failure_report;
@@ -47,7 +48,6 @@ pub mod internal;
 pub mod machine;
 mod minimise;
 mod network;
-mod order;
 mod plan;
 mod report;
 mod seat;

@@ -2,11 +2,11 @@
 
 mod calm_phase;
 mod clients;
+mod commands;
 mod disk;
 mod faults;
 mod messages;
 mod node;
-mod orders;
 mod process;
 mod streams;
 mod tracing;

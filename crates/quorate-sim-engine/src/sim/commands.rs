@@ -1,8 +1,8 @@
 //! Carries out the orders of the world.
 
 use super::Sim;
+use crate::engine_command::Order;
 use crate::event_queue::Event;
-use crate::order::Order;
 use crate::plan::DiskLoss;
 use crate::seat::{Seat, SeatSet};
 use crate::world::World;
