@@ -6,7 +6,7 @@ use std::panic::AssertUnwindSafe;
 
 use quorate_core::{Rng, buggify_counts, enable_buggify};
 
-use crate::engine_command::Order;
+use crate::engine_command::EngineCommand;
 use crate::fault_kind::{FaultCounts, FaultKind, FaultSet};
 use crate::seat::{Seat, SeatSet};
 use crate::trace::event::TraceKind;
@@ -23,8 +23,8 @@ pub struct Context<R> {
     pub(crate) disturbed_until: u64,
     pub(crate) asks: Vec<ClientMessage<R>>,
     pub(crate) timers: Vec<(u64, u64)>,
-    /// The context only carries the disk in an order, so a panic cannot leave it broken.
-    pub(crate) orders: AssertUnwindSafe<VecDeque<Order>>,
+    /// The context only carries the disk in a command, so a panic cannot leave it broken.
+    pub(crate) commands: AssertUnwindSafe<VecDeque<EngineCommand>>,
     pub(crate) tally: Tally,
     /// Trace records of the world, if a trace is recorded.
     pub(crate) notes: Option<Vec<TraceKind>>,
@@ -117,7 +117,7 @@ impl<R> Context<R> {
             disturbed_until: 0,
             asks: Vec::new(),
             timers: Vec::new(),
-            orders: AssertUnwindSafe(VecDeque::new()),
+            commands: AssertUnwindSafe(VecDeque::new()),
             tally: Tally::default(),
             notes: None,
         }
@@ -213,9 +213,9 @@ impl<R> Context<R> {
     }
 }
 
-/// Has the engine carry out `order` after the current event.
-pub fn give_order<R>(context: &mut Context<R>, order: Order) {
-    context.orders.push_back(order);
+/// Has the engine carry out `command` after the current event.
+pub fn send_command<R>(context: &mut Context<R>, command: EngineCommand) {
+    context.commands.push_back(command);
 }
 
 /// Takes no more rare branches in this run.

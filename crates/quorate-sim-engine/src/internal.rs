@@ -2,8 +2,8 @@
 #![doc(hidden)]
 
 pub use crate::clock::LocalClock;
-pub use crate::context::{end_rare_branches, give_order};
-pub use crate::engine_command::Order;
+pub use crate::context::{end_rare_branches, send_command};
+pub use crate::engine_command::EngineCommand;
 pub use crate::plan::STOP_LASTING;
 pub use crate::trace::hash::digest;
 pub use crate::trace::recorder::shorten;

@@ -1,23 +1,23 @@
-//! Carries out the orders of the world.
+//! Carries out the commands of the world.
 
 use super::Sim;
-use crate::engine_command::Order;
+use crate::engine_command::EngineCommand;
 use crate::event_queue::Event;
 use crate::plan::DiskLoss;
 use crate::seat::{Seat, SeatSet};
 use crate::world::World;
 
 impl<W: World> Sim<'_, W> {
-    pub(super) fn carry_out_orders(&mut self) {
-        // An order may lead to further ones.
-        while let Some(order) = self.context.orders.pop_front() {
-            self.obey(order);
+    pub(super) fn run_commands(&mut self) {
+        // A command may lead to further ones.
+        while let Some(command) = self.context.commands.pop_front() {
+            self.run_command(command);
         }
     }
 
-    fn obey(&mut self, order: Order) {
-        match order {
-            Order::Start(seat) => {
+    fn run_command(&mut self, command: EngineCommand) {
+        match command {
+            EngineCommand::Start(seat) => {
                 self.crash(seat, DiskLoss::Nothing, u64::MAX);
                 let node = &mut self.nodes[seat.index()];
                 node.is_gone = false;
@@ -25,18 +25,18 @@ impl<W: World> Sim<'_, W> {
                 self.boot(seat, life);
                 self.connect_all();
             }
-            Order::Remove(seat, disk) => {
+            EngineCommand::Remove(seat, disk) => {
                 self.nodes[seat.index()].is_gone = true;
                 self.crash(seat, disk, u64::MAX);
             }
-            Order::Restart(seat, down) => self.exit(seat, down),
-            Order::Partition(seats) => {
+            EngineCommand::Restart(seat, down) => self.exit(seat, down),
+            EngineCommand::Partition(seats) => {
                 self.partitioned = seats;
                 self.apply_network_faults();
                 self.schedule_timeouts();
                 self.connect_all();
             }
-            Order::Mount(seat, disk) => {
+            EngineCommand::Mount(seat, disk) => {
                 let node = &mut self.nodes[seat.index()];
                 if node.program.is_some() {
                     let own = std::mem::replace(&mut node.disk, disk);

@@ -232,8 +232,8 @@ impl<'a, W: World> Sim<'a, W> {
             self.trace.mix(time);
             self.handle_event(event);
             self.carry_out_requests();
-            if !self.context.orders.is_empty() {
-                self.carry_out_orders();
+            if !self.context.commands.is_empty() {
+                self.run_commands();
                 self.carry_out_requests();
             }
             if self.violation.is_some() {

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::time::Duration;
 
-use quorate_sim_engine::internal::Order;
+use quorate_sim_engine::internal::EngineCommand;
 use quorate_sim_engine::{Fault, Latency, PartitionShape, Seat, SeatSet};
 
 /// An outside world that decides which processes run. Only the clients start by themselves.
@@ -79,8 +79,8 @@ fn exceeds_election_timeout(latency: Latency) -> bool {
 /// What a [`Director`] wants.
 #[derive(Debug)]
 pub enum Cue {
-    /// An order for the engine.
-    Order(Order),
+    /// A command for the engine.
+    Engine(EngineCommand),
     /// From now on, these addresses refuse connections while they have no process. The others stay silent.
     Refuse(SeatSet),
     /// A line for the timeline.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use quorate_core::Rng;
 use quorate_sim_engine::internal::{
-    STOP_LASTING, digest, end_rare_branches, give_order, random_majority,
+    STOP_LASTING, digest, end_rare_branches, random_majority, send_command,
 };
 use quorate_sim_engine::{
     Boot, BootRefused, Carrier, Context, Effects, Fault, Label, Latency, Plan, Seat, SeatSet,
@@ -179,7 +179,7 @@ impl<'a> ServiceWorld<'a> {
         let Some(director) = self.test.director else { return };
         for cue in director(&mut *self.outside).take_cues() {
             match cue {
-                Cue::Order(order) => give_order(cx, order),
+                Cue::Engine(command) => send_command(cx, command),
                 Cue::Refuse(seats) => self.surroundings.refusing.set(seats),
                 Cue::Note(text) => cx.note(|| TraceKind::Note { text }),
             }

@@ -1,6 +1,6 @@
 //! Follows what the processes do: for the coverage, the timeline, and the targets of faults.
 
-use quorate_sim_engine::internal::{Order, give_order, shorten};
+use quorate_sim_engine::internal::{EngineCommand, send_command, shorten};
 use quorate_sim_engine::{Context, Seat, TraceKind};
 
 use super::{BOOTSTRAPS, CLUSTER_CALLS, EXITS, OUTSIDE_CALLS, ServiceWorld};
@@ -83,7 +83,7 @@ impl ServiceWorld<'_> {
             });
         }
         if let Some(disk) = process.calls.take_mounted() {
-            give_order(cx, Order::Mount(seat, disk));
+            send_command(cx, EngineCommand::Mount(seat, disk));
         }
         let starts = self.starts.entry(seat).or_default();
         starts.step(cx.time());
@@ -97,7 +97,7 @@ impl ServiceWorld<'_> {
         if process.end() == Some(&End::Done)
             && let Some(down) = self.stopping.remove(&seat)
         {
-            give_order(cx, Order::Restart(seat, down));
+            send_command(cx, EngineCommand::Restart(seat, down));
         }
     }
 }

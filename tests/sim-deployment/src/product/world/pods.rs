@@ -9,7 +9,7 @@ use quorate::offline::Backup;
 use quorate::status::{ClusterId, NodeStatus, Verdict};
 use quorate::{Node, NodeId};
 use quorate_core::{BoxFuture, Rng};
-use quorate_sim::internal::Order;
+use quorate_sim::internal::EngineCommand;
 use quorate_sim::service::SimDisk;
 use quorate_sim::service::internal::Cue;
 use quorate_sim::{DiskLoss, Seat, SeatSet};
@@ -310,7 +310,7 @@ impl Pods {
         pod.was_killed = false;
         findings.note(format_args!("{} ({:?}) starts on {}", pod.name, pod.kind, pod.seat));
         self.silent = self.silent.minus(SeatSet::only(pod.seat));
-        self.cues.push(Cue::Order(Order::Start(pod.seat)));
+        self.cues.push(Cue::Engine(EngineCommand::Start(pod.seat)));
     }
 
     /// Gives a pod that is down another address.
@@ -362,7 +362,7 @@ impl Pods {
         pod.phase = phase;
         pod.container = None;
         let seat = pod.seat;
-        self.cues.push(Cue::Order(Order::Remove(seat, loss)));
+        self.cues.push(Cue::Engine(EngineCommand::Remove(seat, loss)));
         if phase == Phase::Gone {
             self.present.retain(|other| *other != id);
             self.free.push(seat);
@@ -387,7 +387,7 @@ impl Pods {
 
     fn order_partition(&mut self) {
         let seats = self.present().filter(|(_, pod)| pod.is_partitioned).map(|(_, pod)| pod.seat);
-        self.cues.push(Cue::Order(Order::Partition(seats.collect())));
+        self.cues.push(Cue::Engine(EngineCommand::Partition(seats.collect())));
     }
 
     /// The machines that have vanished come back, and refuse connections again.
