@@ -1,9 +1,8 @@
 //! Compiles the example programs of the manual as their readers would, in a workspace of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 use xtask::{root, say};
 

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::ClusterId;
-use quorate_dist_state::internal::{ShutdownSteps, new_pools};
+use quorate_dist_state::internal::{Backend, LinkProfile, Process, ShutdownSteps};
 use quorate_wire::{CLIENT_VERSIONS, ClientHello, ClientToken};
 use tokio::time::Instant;
 
-use crate::client::{Client, Remote};
+use crate::client::Client;
+use crate::connection::hang_detection::SWITCH_MAX;
 use crate::error::Unreachable;
+use crate::link::Remote;
 use crate::reconnect::Reconnector;
 
 /// Builds a [`Client`].
@@ -84,9 +86,16 @@ impl ClientBuilder {
         };
         let shutdown = ShutdownSteps::default();
         let reconnector = Reconnector::new(addresses, hello, self.tls_ca, shutdown.clone());
-        let pools = Arc::new(new_pools(shutdown, reconnector.clone(), None));
+        let profile = LinkProfile {
+            election_max: SWITCH_MAX,
+            ends_lock_waits: true,
+            ..LinkProfile::default()
+        };
+        let process = Process::new(shutdown, reconnector.clone(), profile);
         reconnector.connection(Instant::now() + self.wait).await?;
-        Ok(Client::over(Remote::new(reconnector, pools)))
+        let link = Remote::new(reconnector);
+        let shared = Arc::new(link.clone());
+        Ok(Client::new(Backend::new(shared.clone(), Some(shared), process).into_state(), link))
     }
 }
 

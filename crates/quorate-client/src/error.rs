@@ -2,65 +2,53 @@
 
 use std::io;
 
-use quorate_core::Unanswered;
-use quorate_kv::{Failure, NotDone, UnknownOutcome};
+use quorate_dist_state::{Error, ErrorKind};
+use quorate_kv::{Failure, UnknownOutcome};
 use quorate_wire::ClientRefusal;
 
-/// Why a write did not succeed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum WriteError {
-    /// The write had no effect and will have none.
-    #[error(transparent)]
+/// Why a call to the nodes did not succeed.
+#[derive(Debug)]
+pub(crate) enum CallError {
+    /// The call had no effect and will have none.
     Failed(Failure),
-    /// The write may have taken effect, or may still do so. With a session, retry it with the same
-    /// sequence number.
-    #[error(transparent)]
+    /// The call may have taken effect, or may still do so.
     Unknown(UnknownOutcome),
-    /// The write was never sent.
-    #[error(transparent)]
+    /// The call was never sent.
     Unreachable(Unreachable),
 }
 
-impl WriteError {
-    /// Why the outcome of the write is unknown. `None` if the write had no effect and will have
-    /// none.
-    #[must_use]
-    pub const fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
-        if let Self::Unknown(unknown_outcome) = self { Some(unknown_outcome) } else { None }
-    }
-}
+impl CallError {
+    /// The response does not match the call.
+    pub(crate) const UNEXPECTED: Self = Self::Unknown(UnknownOutcome::ForwardLost);
 
-impl From<NotDone> for WriteError {
-    fn from(error: NotDone) -> Self {
-        match error {
-            NotDone::Failed(failure) => Self::Failed(failure),
-            NotDone::Unknown(outcome) => Self::Unknown(outcome),
+    /// The error of a call that has no effect.
+    pub(crate) fn of_read(self) -> Error {
+        match self {
+            Self::Unknown(_) => Error::new(ErrorKind::Unavailable, "no node responded in time"),
+            error => error.into(),
         }
     }
 }
 
-/// Why a read did not succeed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum ReadError {
-    /// The node refused or could not complete the read.
-    #[error(transparent)]
-    Failed(Failure),
-    /// No node responded before the deadline.
-    #[error("no node responded in time")]
-    Late,
-    /// The read was never sent.
-    #[error(transparent)]
-    Unreachable(Unreachable),
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Self {
+        match error {
+            // As a failure, this would mean that this process stops, which ends its jobs. But another node can respond.
+            CallError::Failed(Failure::Stopping) => {
+                Self::new(ErrorKind::Unavailable, Failure::Stopping)
+            }
+            CallError::Failed(failure) => failure.into(),
+            CallError::Unknown(outcome) => outcome.into(),
+            CallError::Unreachable(error) => error.into(),
+        }
+    }
 }
 
-impl From<NotDone> for ReadError {
-    fn from(error: NotDone) -> Self {
-        match error {
-            NotDone::Failed(failure) => Self::Failed(failure),
-            NotDone::Unknown(_) => Self::Late,
-        }
+impl From<Unreachable> for Error {
+    fn from(error: Unreachable) -> Self {
+        let kind =
+            if error.why.is_lasting() { ErrorKind::Rejected } else { ErrorKind::Unavailable };
+        Self::new(kind, error)
     }
 }
 
@@ -130,29 +118,18 @@ impl From<io::Error> for DialError {
     }
 }
 
-impl From<WriteError> for Unanswered {
-    fn from(error: WriteError) -> Self {
-        match error {
-            // Another node can respond.
-            WriteError::Failed(Failure::Stopping) => Self::Unknown(error.to_string()),
-            WriteError::Failed(failure) => Self::from(&failure),
-            WriteError::Unknown(outcome) => Self::Unknown(outcome.to_string()),
-            WriteError::Unreachable(error) => unreachable(&error),
+#[cfg(test)]
+mod tests {
+    use quorate_core::Unanswered;
+
+    use super::*;
+
+    #[test]
+    fn a_remote_node_that_stops_is_an_outage_and_not_the_end_of_this_process() {
+        let stopping = || CallError::Failed(Failure::Stopping);
+        for error in [stopping().into(), stopping().of_read()] {
+            assert_eq!(error.kind(), ErrorKind::Unavailable);
+            assert!(matches!(error.into(), Unanswered::Unknown(_)));
         }
     }
-}
-
-impl From<ReadError> for Unanswered {
-    fn from(error: ReadError) -> Self {
-        match error {
-            ReadError::Failed(failure) => WriteError::Failed(failure).into(),
-            ReadError::Late => Self::Unknown(error.to_string()),
-            ReadError::Unreachable(error) => unreachable(&error),
-        }
-    }
-}
-
-fn unreachable(error: &Unreachable) -> Unanswered {
-    let text = error.to_string();
-    if error.why.is_lasting() { Unanswered::Refused(text) } else { Unanswered::Unknown(text) }
 }

@@ -33,15 +33,14 @@
 //!
 //! # A tour of the API
 //!
-//! - [`Client`] is the same `State` handle that an embedded node returns, so it has the same methods. They are
-//!   documented on [`quorate_dist_state::State`]. Use a [`ClientBuilder`] to set the cluster name, a token or
-//!   TLS.
+//! - [`Client`] dereferences to the same [`State`] that an embedded node returns, so it has all its methods. Use a
+//!   [`ClientBuilder`] to set the cluster name, a token or TLS.
 //! - [`Collection`] stores serde values under a key prefix, and retries its writes safely. A [`Mirror`] is a local
 //!   cache of a collection, and `changes` reports the raw changes under a prefix.
 //! - [`Lock`] is the guard of a distributed lock. It renews itself and carries a [`FencingToken`].
 //! - [`Session`] makes raw writes idempotent, so that they can be retried after a lost response.
 //! - [`Runner`] runs your servers and background tasks, and shuts them down gracefully.
-//! - Collections return [`Error`]. The raw calls return [`ReadError`] and [`WriteError`], which convert into it.
+//! - Every call fails with an [`Error`], whose kind says whether a write may have taken effect.
 //!
 //! `docs/guides/clients.md` has more examples.
 //!
@@ -80,6 +79,7 @@ mod client;
 mod connection;
 mod dial;
 mod error;
+mod link;
 mod locks;
 mod platform;
 mod polls;
@@ -88,18 +88,17 @@ mod retries;
 mod watch;
 
 pub use builder::ClientBuilder;
-pub use client::{Client, Collection, Remote, Runner, Session, Tx};
-pub use error::{DialError, ReadError, Unreachable, WriteError};
-pub use locks::Lock;
-pub use watch::Watch;
+pub use client::Client;
+pub use error::{DialError, Unreachable};
 
 pub use quorate_core::{ConsistencyLevel, LogId, NodeId, WriteState, WriteStatus};
 pub use quorate_dist_state::{
-    BoxError, Changes, Entry, Error, ErrorKind, Event, Events, Mirror, RunnerError, Shutdown,
+    BoxError, Changes, Collection, Committed, Entry, Error, ErrorKind, Event, Events, IntoBytes,
+    Lock, Mirror, Runner, RunnerError, Session, Shutdown, State, Transaction, Tx,
 };
 pub use quorate_kv::{
-    Command, Committed, Expected, Failure, FencingToken, Found, IntoKey, Item, KeyChange, Listing,
-    LockError, Op, Page, Query, ReadLevel, Rejection, Reply, Revision, Seen, SessionId, Staleness,
-    Swapped, Tag, Transaction, UnknownOutcome, Watched, WriteResponse, Written,
+    Command, Expected, Failure, FencingToken, Found, Item, KeyChange, Listing, LockError, Op, Page,
+    Query, ReadLevel, Rejection, Reply, Revision, Seen, SessionId, Staleness, Swapped, Tag,
+    UnknownOutcome, Watched, WriteResponse, Written,
 };
 pub use quorate_wire::ClientRefusal;

@@ -11,8 +11,8 @@ use quorate_kv::{Answer, ClientCall, Found, WAITS_MAX, WaitCall};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 
-use crate::client::{Remote, unexpected};
-use crate::error::WriteError;
+use crate::error::CallError;
+use crate::link::Remote;
 use crate::retries::Retry;
 
 /// The requests that one client may have open.
@@ -44,7 +44,7 @@ impl PollSlots {
 
 impl Remote {
     /// Waits up to `wait` for a change: at the node if a slot is free, and otherwise here.
-    pub(crate) async fn poll(&self, call: WaitCall, wait: Duration) -> Result<Found, WriteError> {
+    pub(crate) async fn poll(&self, call: WaitCall, wait: Duration) -> Result<Found, CallError> {
         if let Some(_slot) = self.poll_slots.for_waiting(wait) {
             return self.long_poll(call, wait).await;
         }
@@ -58,11 +58,7 @@ impl Remote {
     }
 
     /// Lets the node wait for a change, and expects its response within `wait`.
-    pub(crate) async fn long_poll(
-        &self,
-        call: WaitCall,
-        wait: Duration,
-    ) -> Result<Found, WriteError> {
+    async fn long_poll(&self, call: WaitCall, wait: Duration) -> Result<Found, CallError> {
         // A watch that misses the response keeps its old position, which soon falls out of the node's buffer.
         let is_watch = matches!(call, WaitCall::Watch { .. });
         let hold = if is_watch { wait.saturating_sub(RESPOND_WITHIN) } else { wait };
@@ -70,7 +66,7 @@ impl Remote {
     }
 
     /// Asks for the changes that the node has now.
-    pub(crate) async fn short_poll(&self, call: WaitCall) -> Result<Found, WriteError> {
+    pub(crate) async fn short_poll(&self, call: WaitCall) -> Result<Found, CallError> {
         // In a task, because a caller that is no longer polled, such as a watch with a busy consumer, would keep its slot.
         let remote = self.clone();
         let mut task = JoinSet::new();
@@ -79,7 +75,7 @@ impl Remote {
             let _slot = remote.poll_slots.short.acquire().await;
             remote.send_poll(call, RESPOND_WITHIN, Duration::ZERO).await
         });
-        task.join_next().await.and_then(Result::ok).unwrap_or_else(|| Err(unexpected()))
+        task.join_next().await.and_then(Result::ok).unwrap_or_else(|| Err(CallError::UNEXPECTED))
     }
 
     async fn send_poll(
@@ -87,13 +83,13 @@ impl Remote {
         call: WaitCall,
         wait: Duration,
         hold: Duration,
-    ) -> Result<Found, WriteError> {
+    ) -> Result<Found, CallError> {
         // A watch follows the reads to another node at once, because those tell whether it is current.
         let is_watch = matches!(call, WaitCall::Watch { .. });
         let retry = if is_watch { Retry::Always } else { Retry::Numbered };
         match self.ask_holding(ClientCall::Wait(call), wait, hold, retry).await? {
             Answer::Found { found, .. } => Ok(found),
-            _ => Err(unexpected()),
+            _ => Err(CallError::UNEXPECTED),
         }
     }
 }

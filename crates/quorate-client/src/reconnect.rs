@@ -9,7 +9,7 @@ use quorate_core::internal::Backoff;
 use quorate_core::{ClusterId, NodeId, Rng, StoreFuture, Unanswered, entropy};
 use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps};
 use quorate_wire::{ClientHello, ClientRefusal};
-use tokio::runtime::Handle;
+
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -33,8 +33,6 @@ pub(crate) struct Reconnector {
     /// The refusal of the cluster that has replaced this client's own. Once it is set, every call fails.
     replaced: OnceLock<Unreachable>,
     shutdown: ShutdownSteps,
-    /// The runtime in which the client has connected. Its tasks serve all callers, whose own runtimes may end sooner.
-    pub(crate) runtime: Handle,
 }
 
 #[derive(Debug)]
@@ -131,7 +129,6 @@ impl Reconnector {
             failures: AtomicU32::new(0),
             replaced: OnceLock::new(),
             shutdown,
-            runtime: Handle::current(),
         })
     }
 

@@ -1,14 +1,13 @@
 //! The retry rules of a client: which calls are repeated after which failure, and at which node.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_kv::{Answer, ClientCall, Failure, LockReply, ReadLevel, Reply, UnknownOutcome};
+use quorate_kv::{Answer, ClientCall, Failure, LockReply, Reply, UnknownOutcome};
 use tokio::time::{Instant, sleep_until};
 
-use crate::client::Remote;
 use crate::connection::{CallResult, ConnectionState};
-use crate::error::WriteError;
+use crate::error::CallError;
+use crate::link::Remote;
 use crate::reconnect::pause;
 
 impl Remote {
@@ -18,7 +17,7 @@ impl Remote {
         call: ClientCall,
         wait: Duration,
         retry: Retry,
-    ) -> impl Future<Output = Result<Answer, WriteError>> + Send {
+    ) -> impl Future<Output = Result<Answer, CallError>> + Send {
         self.ask_holding(call, wait, wait, retry)
     }
 
@@ -29,10 +28,9 @@ impl Remote {
         wait: Duration,
         hold: Duration,
         retry: Retry,
-    ) -> Result<Answer, WriteError> {
+    ) -> Result<Answer, CallError> {
         let deadline = Instant::now() + wait.min(WAIT_MAX);
-        // Results that may be rolled back do not count as seen.
-        let may_be_rolled_back = matches!(call, ClientCall::Read { level: ReadLevel::Dirty, .. });
+
         let abandon_at = match retry {
             Retry::Never => None,
             Retry::Numbered => Some(ConnectionState::NotServing),
@@ -45,7 +43,7 @@ impl Remote {
             let connection = match self.reconnector.connection(deadline).await {
                 Ok(connection) => connection,
                 Err(error) => {
-                    return Err(final_error(unknown_outcome, WriteError::Unreachable(error)));
+                    return Err(final_error(unknown_outcome, CallError::Unreachable(error)));
                 }
             };
             let failure = match connection.ask(&call, deadline, hold, abandon_at).await {
@@ -59,7 +57,7 @@ impl Remote {
                             | UnknownOutcome::Stopping
                     );
                     if retry != Retry::Numbered || !is_transient {
-                        return Err(WriteError::Unknown(why));
+                        return Err(CallError::Unknown(why));
                     }
                     let stops = why == UnknownOutcome::Stopping;
                     unknown_outcome = Some(why);
@@ -71,11 +69,9 @@ impl Remote {
                     if let Some(why) = unknown_outcome
                         && refuses_lock(&answer)
                     {
-                        return Err(WriteError::Unknown(why));
+                        return Err(CallError::Unknown(why));
                     }
-                    if !may_be_rolled_back && let Some(revision) = answer.revision() {
-                        self.seen.fetch_max(revision.0, Ordering::Relaxed);
-                    }
+
                     return Ok(answer);
                 }
                 CallResult::Unsent => {
@@ -86,14 +82,14 @@ impl Remote {
                     self.reconnector.leave(&connection);
                     match retry {
                         Retry::Never => {
-                            return Err(WriteError::Unknown(UnknownOutcome::ForwardLost));
+                            return Err(CallError::Unknown(UnknownOutcome::ForwardLost));
                         }
                         Retry::Numbered => unknown_outcome = Some(UnknownOutcome::ForwardLost),
                         Retry::Always => {}
                     }
                     continue;
                 }
-                CallResult::Late => return Err(WriteError::Unknown(UnknownOutcome::Deadline)),
+                CallResult::Late => return Err(CallError::Unknown(UnknownOutcome::Deadline)),
             };
             // Nothing happened, or the sequence number prevents a second effect: repeat the call.
             match next_step(&failure) {
@@ -104,11 +100,11 @@ impl Remote {
                     sleep_until(later.min(deadline)).await;
                 }
                 NextStep::End => {
-                    return Err(final_error(unknown_outcome, WriteError::Failed(failure)));
+                    return Err(final_error(unknown_outcome, CallError::Failed(failure)));
                 }
             }
             if Instant::now() >= deadline {
-                return Err(final_error(unknown_outcome, WriteError::Failed(failure)));
+                return Err(final_error(unknown_outcome, CallError::Failed(failure)));
             }
         }
     }
@@ -149,8 +145,8 @@ const fn refuses_lock(answer: &Answer) -> bool {
 }
 
 /// The error of a failed call. It is `Unknown` if an earlier attempt may have run.
-fn final_error(unknown_outcome: Option<UnknownOutcome>, error: WriteError) -> WriteError {
-    unknown_outcome.map_or(error, WriteError::Unknown)
+fn final_error(unknown_outcome: Option<UnknownOutcome>, error: CallError) -> CallError {
+    unknown_outcome.map_or(error, CallError::Unknown)
 }
 
 /// The longest time that a node works on one call.

@@ -1,8 +1,7 @@
 //! Watches of a remote client.
 
 use std::collections::VecDeque;
-use std::fmt;
-use std::sync::{Mutex, PoisonError};
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,88 +9,58 @@ use quorate_core::BoxFuture;
 use quorate_dist_state::{ChangeSource, Error};
 use quorate_kv::{Failure, Found, Revision, Seen, WaitCall, Watched};
 
-use crate::client::Remote;
-use crate::error::{ReadError, WriteError};
+use crate::error::CallError;
+use crate::link::Remote;
 
 /// The changes of all keys with one prefix. It continues when the client moves to another node.
-/// [`Link::watch`](quorate_dist_state::Link::watch) returns it.
-pub struct Watch {
+pub(crate) struct Watch {
     link: Remote,
     prefix: Bytes,
-    /// The position after the last change that `next` returned.
+    /// The position after the last change that was returned. If that is in the middle of a transaction that also changed
+    /// keys outside the prefix, a watch that continues from there may repeat changes of that transaction.
     seen: Seen,
     received: VecDeque<Watched>,
     /// The position after the last change in `received`.
     received_up_to: Seen,
-    /// The request in flight, which outlives a cancelled `next`. The mutex only keeps the type `Sync`.
-    pending: Mutex<Option<BoxFuture<'static, Result<Found, WriteError>>>>,
-}
-
-impl fmt::Debug for Watch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { prefix, seen, .. } = self;
-        f.debug_struct("Watch").field("prefix", prefix).field("seen", seen).finish_non_exhaustive()
-    }
+    /// The request in flight, which outlives a cancelled call.
+    pending: Option<BoxFuture<'static, Result<Found, CallError>>>,
 }
 
 impl ChangeSource for Watch {
     async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
-        Some(self.wait(Asking::AsSlotsAllow).await.map_err(Error::from))
+        Some(self.next().await)
     }
 
     async fn next_change_until(
         &mut self,
         revision: Revision,
     ) -> Option<Result<Option<Watched>, Error>> {
-        Some(self.next_until(revision).await.map_err(Error::from))
+        Some(self.next_until(revision).await)
     }
 
     fn position(&self) -> Seen {
-        self.seen()
+        self.seen
     }
 }
 
 impl Watch {
     pub(crate) fn new(link: Remote, prefix: Bytes, seen: Seen) -> Self {
         let received = VecDeque::new();
-        let pending = Mutex::new(None);
-        Self { link, prefix, seen, received, received_up_to: seen, pending }
+
+        Self { link, prefix, seen, received, received_up_to: seen, pending: None }
     }
 
-    /// The position after the last change that [`next`](Self::next) returned, to continue the watch later.
-    ///
-    /// A watch that continues from there skips nothing. If the position is in the middle of a transaction that also
-    /// changed keys outside the prefix, it may repeat changes of that transaction.
-    #[must_use]
-    pub const fn seen(&self) -> Seen {
-        self.seen
-    }
-
-    /// The next change, or a [`Watched::Gap`] if the client was too slow. The client continues at another
-    /// node if it loses its node.
-    ///
-    /// # Errors
-    ///
-    /// [`ReadError`], if no node could be reached for the client's deadline. Call again to continue.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: no change is lost.
-    pub async fn next(&mut self) -> Result<Watched, ReadError> {
-        self.wait(Asking::LongPoll).await
-    }
-
-    async fn wait(&mut self, asking: Asking) -> Result<Watched, ReadError> {
+    async fn next(&mut self) -> Result<Watched, Error> {
         loop {
             if let Some(change) = self.take_received() {
                 return Ok(change);
             }
-            self.receive(asking).await?;
+            self.receive(Asking::AsSlotsAllow).await?;
         }
     }
 
     /// The next change, or `None` if there is none up to `revision`.
-    async fn next_until(&mut self, revision: Revision) -> Result<Option<Watched>, ReadError> {
+    async fn next_until(&mut self, revision: Revision) -> Result<Option<Watched>, Error> {
         let mut has_asked = false;
         loop {
             let change = self.take_received();
@@ -117,8 +86,8 @@ impl Watch {
     }
 
     /// Gets the next response of the node, which may have no changes.
-    async fn receive(&mut self, asking: Asking) -> Result<(), ReadError> {
-        let is_resumed = self.pending.get_mut().is_ok_and(|pending| pending.is_some());
+    async fn receive(&mut self, asking: Asking) -> Result<(), Error> {
+        let is_resumed = self.pending.is_some();
         match self.response(asking).await {
             Ok(Found::Watched { changes, seen }) => {
                 self.received = changes.into();
@@ -126,31 +95,28 @@ impl Watch {
                 Ok(())
             }
             // The deadline can pass while the response is in flight.
-            Err(WriteError::Unknown(_)) => Ok(()),
+            Err(CallError::Unknown(_)) => Ok(()),
             // The deadline of the request may have passed while nobody waited for it.
             Err(_) if is_resumed => Ok(()),
-            Err(WriteError::Unreachable(error)) => Err(ReadError::Unreachable(error)),
-            Err(WriteError::Failed(failure)) => Err(ReadError::Failed(failure)),
-            Ok(_) => Err(ReadError::Failed(Failure::ForwardLost)),
+            Err(error) => Err(error.into()),
+            Ok(_) => Err(Failure::ForwardLost.into()),
         }
     }
 
     /// Waits for the response to the request in flight, and sends one if there is none.
-    async fn response(&mut self, asking: Asking) -> Result<Found, WriteError> {
-        let pending = self.pending.get_mut().unwrap_or_else(PoisonError::into_inner);
-        let request = pending.get_or_insert_with(|| {
+    async fn response(&mut self, asking: Asking) -> Result<Found, CallError> {
+        let request = self.pending.get_or_insert_with(|| {
             let link = self.link.clone();
             let call = WaitCall::Watch { prefix: self.prefix.clone(), seen: self.seen };
             Box::pin(async move {
                 match asking {
-                    Asking::LongPoll => link.long_poll(call, ASK_EVERY).await,
                     Asking::ShortPoll => link.short_poll(call).await,
                     Asking::AsSlotsAllow => link.poll(call, ASK_EVERY).await,
                 }
             })
         });
         let response = request.await;
-        *pending = None;
+        self.pending = None;
         response
     }
 }
@@ -158,7 +124,6 @@ impl Watch {
 /// How a watch asks its node for changes.
 #[derive(Clone, Copy)]
 enum Asking {
-    LongPoll,
     ShortPoll,
     AsSlotsAllow,
 }

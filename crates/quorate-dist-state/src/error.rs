@@ -1,33 +1,48 @@
 //! [`Error`]: one error type for all calls and all links.
 
+use std::error::Error as _;
 use std::fmt;
 use std::sync::Arc;
 
 use quorate_core::Unanswered;
 use quorate_kv::internal::summary_of;
-use quorate_kv::{ErrorKind, LockError, NotDone};
+use quorate_kv::{ErrorKind, Failure, LockError, NotDone, Reply, UnknownOutcome};
 use quorate_lock::JobError;
+
+/// Any error, such as that of a task.
+pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a call did not succeed. A write may have taken effect only if the kind is [`ErrorKind::Unknown`].
 ///
-/// The errors of the raw calls convert into it, so `?` works on all of them. With the feature `axum` it is an HTTP
-/// response.
+/// Most programs need only the [`kind`](Self::kind). [`failure`](Self::failure),
+/// [`unknown_outcome`](Self::unknown_outcome) and [`lock_error`](Self::lock_error) have the details. With the feature
+/// `axum`, an error is also an HTTP response.
 #[derive(Debug, Clone)]
 pub struct Error {
     kind: ErrorKind,
     /// What happened. One kind can stand for several things, such as a busy lock and a busy key.
     summary: &'static str,
     key: Option<Arc<str>>,
-    source: Option<Arc<dyn std::error::Error + Send + Sync>>,
+    cause: Option<Arc<Cause>>,
+}
+
+#[derive(Debug)]
+enum Cause {
+    Failure(Failure),
+    Unknown(UnknownOutcome),
+    Lock(LockError),
+    Unanswered(Unanswered),
+    Other(BoxError),
 }
 
 impl Error {
     /// An error of this `kind` that `source` has caused.
-    pub fn new(
-        kind: ErrorKind,
-        source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
-    ) -> Self {
-        Self { source: Some(source.into().into()), ..kind.into() }
+    pub fn new(kind: ErrorKind, source: impl Into<BoxError>) -> Self {
+        Self::caused(kind, Cause::Other(source.into()))
+    }
+
+    fn caused(kind: ErrorKind, cause: Cause) -> Self {
+        Self { cause: Some(Arc::new(cause)), ..kind.into() }
     }
 
     /// The kind of the error.
@@ -42,6 +57,38 @@ impl Error {
         self.key.as_deref()
     }
 
+    /// Why the store did not perform the call, if it said so. The call then had no effect.
+    #[must_use]
+    pub fn failure(&self) -> Option<&Failure> {
+        match self.cause.as_deref()? {
+            Cause::Failure(failure) | Cause::Lock(LockError::Failed(failure)) => Some(failure),
+            _ => None,
+        }
+    }
+
+    /// Why the outcome is unknown; `Some` exactly if the kind is [`Unknown`](ErrorKind::Unknown). It has the position
+    /// of the write in the log if that is known, and is [`Deadline`](UnknownOutcome::Deadline) if there is no better
+    /// reason.
+    #[must_use]
+    pub fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
+        if self.kind != ErrorKind::Unknown {
+            return None;
+        }
+        match self.cause.as_deref() {
+            Some(Cause::Unknown(outcome)) => Some(outcome),
+            _ => Some(&UnknownOutcome::Deadline),
+        }
+    }
+
+    /// Why a lock was not acquired, such as the owner that holds it.
+    #[must_use]
+    pub fn lock_error(&self) -> Option<&LockError> {
+        match self.cause.as_deref()? {
+            Cause::Lock(error) => Some(error),
+            _ => None,
+        }
+    }
+
     pub(crate) fn at(self, key: &[u8]) -> Self {
         Self { key: Some(String::from_utf8_lossy(key).into()), ..self }
     }
@@ -53,6 +100,23 @@ pub fn error_at(error: Error, key: &[u8]) -> Error {
     error.at(key)
 }
 
+/// The same error for a call that never has an effect, such as a read, so that its outcome is never unknown.
+#[must_use]
+pub fn without_effect(error: Error) -> Error {
+    match error.kind {
+        ErrorKind::Unknown => {
+            Error { key: error.key, cause: error.cause, ..ErrorKind::Unavailable.into() }
+        }
+        _ => error,
+    }
+}
+
+/// The error for a reply that belongs to another command, which is a bug.
+pub fn unexpected(reply: &Reply) -> Error {
+    tracing::error!(?reply, "a command was answered with another command's reply: this is a bug");
+    UnknownOutcome::ForwardLost.into()
+}
+
 /// Includes the cause, because most programs log only this text.
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,27 +124,45 @@ impl fmt::Display for Error {
             write!(f, "{key:?}: ")?;
         }
         f.write_str(self.summary)?;
-        self.source.as_ref().map_or(Ok(()), |source| write!(f, ": {source}"))
+        self.source().map_or(Ok(()), |source| write!(f, ": {source}"))
     }
 }
 
 impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        self.source.as_deref().map(|source| source as _)
+        Some(match self.cause.as_deref()? {
+            Cause::Failure(failure) => failure,
+            Cause::Unknown(outcome) => outcome,
+            Cause::Lock(error) => error,
+            Cause::Unanswered(error) => error,
+            Cause::Other(error) => &**error,
+        })
     }
 }
 
 impl From<ErrorKind> for Error {
     fn from(kind: ErrorKind) -> Self {
-        Self { kind, summary: summary_of(kind), key: None, source: None }
+        Self { kind, summary: summary_of(kind), key: None, cause: None }
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        Self::caused(ErrorKind::from(&failure), Cause::Failure(failure))
+    }
+}
+
+impl From<UnknownOutcome> for Error {
+    fn from(outcome: UnknownOutcome) -> Self {
+        Self::caused(ErrorKind::Unknown, Cause::Unknown(outcome))
     }
 }
 
 impl From<NotDone> for Error {
     fn from(error: NotDone) -> Self {
         match error {
-            NotDone::Failed(failure) => Self::new(ErrorKind::from(&failure), failure),
-            NotDone::Unknown(outcome) => Self::new(ErrorKind::Unknown, outcome),
+            NotDone::Failed(failure) => failure.into(),
+            NotDone::Unknown(outcome) => outcome.into(),
         }
     }
 }
@@ -93,7 +175,7 @@ impl From<LockError> for Error {
             ErrorKind::Unknown => "the request for the lock was not confirmed",
             _ => summary_of(kind),
         };
-        Self { summary, ..Self::new(kind, error) }
+        Self { summary, ..Self::caused(kind, Cause::Lock(error)) }
     }
 }
 
@@ -111,20 +193,27 @@ impl From<JobError> for Error {
 
 impl From<Unanswered> for Error {
     fn from(error: Unanswered) -> Self {
-        if matches!(error, Unanswered::Unknown(_)) {
+        let (kind, summary) = match error {
             // The call need not have been a write.
-            Self { summary: "the call was not confirmed", ..Self::new(ErrorKind::Unknown, error) }
-        } else {
-            Self::new(without_effect(&error), error)
-        }
+            Unanswered::Unknown(_) => (ErrorKind::Unknown, "the call was not confirmed"),
+            Unanswered::Refused(_) => (ErrorKind::Rejected, summary_of(ErrorKind::Rejected)),
+            _ => (ErrorKind::Unavailable, summary_of(ErrorKind::Unavailable)),
+        };
+        Self { summary, ..Self::caused(kind, Cause::Unanswered(error)) }
     }
 }
 
-/// The kind of an error that is known to have had no effect.
-pub(crate) const fn without_effect(error: &Unanswered) -> ErrorKind {
-    match error {
-        Unanswered::Refused(_) => ErrorKind::Rejected,
-        _ => ErrorKind::Unavailable,
+impl From<Error> for Unanswered {
+    fn from(error: Error) -> Self {
+        if let Some(failure) = error.failure() {
+            return failure.into();
+        }
+        let text = error.source().unwrap_or(&error).to_string();
+        match (error.cause.as_deref(), error.kind) {
+            (Some(Cause::Unanswered(unanswered)), _) => unanswered.clone(),
+            (_, ErrorKind::Rejected | ErrorKind::LockLost) => Self::Refused(text),
+            _ => Self::Unknown(text),
+        }
     }
 }
 
@@ -153,7 +242,7 @@ mod tests {
     use axum_core::response::IntoResponse as _;
 
     use super::*;
-    use quorate_kv::{Failure, Rejection, UnknownOutcome};
+    use quorate_kv::Rejection;
 
     #[test]
     fn each_error_has_its_http_status_and_only_an_outage_asks_for_a_retry() {
@@ -169,8 +258,8 @@ mod tests {
             (ErrorKind::Decode.into(), 500),
             (rejected(Rejection::NoKey), 500),
             (rejected(Rejection::Full { limit: 1 }), 503),
-            (NotDone::Failed(Failure::NoLeader).into(), 503),
-            (NotDone::Unknown(UnknownOutcome::Deadline).into(), 504),
+            (Failure::NoLeader.into(), 503),
+            (UnknownOutcome::Deadline.into(), 504),
         ] {
             let response = error.into_response();
             assert_eq!(response.status(), status);

@@ -1,11 +1,7 @@
 //! quorate's shared state: a linearizable key-value store with transactions, watches, sessions and locks.
 //!
-//! The `running` module (feature `tokio`) is the async API that applications call. Applications normally get it through
-//! `quorate` or `quorate-client`. Depend on this crate directly to write code that works with both, to test it on a
-//! `MemoryStore`, or to implement a `Link`.
-//!
-//! The crate's root re-exports [`quorate_kv`], which has the deterministic [`Store`] that every replica runs, its
-//! commands and its invariants.
+//! This is the async API that applications call, normally through `quorate` or `quorate-client`. Depend on it directly to
+//! write code that works with both, to test that on a [`MemoryStore`], or to implement a [`Link`].
 //!
 //! # Example
 //!
@@ -14,13 +10,13 @@
 //! ```toml
 //! # REPOSITORY is the URL of quorate's git repository.
 //! [dependencies]
-//! quorate-dist-state = { git = "REPOSITORY", features = ["tokio"] }
+//! quorate-dist-state = { git = "REPOSITORY" }
 //! ```
 //!
 //! ```
-//! use quorate_dist_state::{Error, Link, State};
+//! use quorate_dist_state::{Error, State};
 //!
-//! pub async fn count_visit(state: &State<impl Link>, page: &str) -> Result<u64, Error> {
+//! pub async fn count_visit(state: &State, page: &str) -> Result<u64, Error> {
 //!     let visits = state.collection::<u64>("visits/");
 //!     visits.update_or_default(page, |count| *count += 1).await
 //! }
@@ -30,17 +26,16 @@
 //!
 //! # A tour of the API
 //!
-//! - `State<L>` is the handle for reads, writes, transactions, watches, locks and jobs.
-//! - `Link` is the trait through which a `State` reaches the cluster. `quorate::State` works over any link,
-//!   whereas `quorate_client::Client` always uses the network. A function that takes a `State<impl Link>` accepts both.
-//!   `check_link` tests a link of your own.
-//! - `State::collection` returns a `Collection`, which stores serde values as JSON under a key prefix. It has atomic
-//!   updates, safe retries and typed watches, and a `Mirror` caches it locally.
-//! - `Error` is the error type of collections. Its `ErrorKind` tells you whether a write may have taken effect.
+//! - [`State`] is the handle for reads, writes, transactions, watches, locks and jobs.
+//! - A [`Collection`] stores serde values as JSON under a key prefix. It has atomic updates, safe retries and typed
+//!   watches, and a [`Mirror`] caches it locally.
+//! - Every call fails with an [`Error`], whose [`ErrorKind`] tells you whether a write may have taken effect.
+//! - A [`Link`] carries the commands of a `State` to its store, and a [`LinkWrapper`] observes or changes them.
 //!
 //! # Out of scope
 //!
-//! This crate opens no connection and no file. A `Link` does that: a node, a remote client or PostgreSQL.
+//! This crate opens no connection and no file. A `Link` does that: a node, a remote client or PostgreSQL. The
+//! deterministic store that every replica runs, with its commands and its invariants, is in [`quorate_kv`].
 
 // rustdoc lists the methods of `State` in the order of these modules, so the recommended ones come first.
 mod collections;
@@ -53,12 +48,14 @@ mod options;
 
 mod keys;
 
+mod backend;
 mod conformance;
 mod error;
 pub mod internal;
 mod link;
 mod memory;
 mod pools;
+mod process;
 mod state;
 
 pub use collections::Collection;
@@ -66,16 +63,17 @@ pub use collections::events::{Event, Events};
 pub use collections::mirror::Mirror;
 pub use collections::transact::tx::Tx;
 pub use conformance::check_link;
-pub use error::Error;
+pub use error::{BoxError, Error};
+pub use keys::into_bytes::IntoBytes;
 pub use keys::sessions::Session;
 pub use keys::sessions::ephemeral_keys::Entry;
+pub use keys::transaction::{Committed, Transaction};
 pub use link::changes::{ChangeSource, Changes};
-pub use link::{CopyState, Dial, Link, TakeLock, TakenLock, WriteFailure};
-pub use locks::call_number::new_call;
-pub use locks::take_lock::{LockQueue, QueuePlace, TurnStatus, poll_turn, take_lock};
-pub use memory::{MemoryLink, MemoryStore, MemoryWatch};
-pub use pools::Pools;
+pub use link::wrapper::LinkWrapper;
+pub use link::{Link, TakeLock, TakenLock};
+pub use locks::Lock;
+pub use memory::MemoryStore;
 pub use quorate_kv::ErrorKind;
 pub use runner::lifecycle::Lifecycle;
-pub use runner::{BoxError, Runner, RunnerError, Shutdown};
-pub use state::{State, unexpected};
+pub use runner::{Runner, RunnerError, Shutdown};
+pub use state::State;

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use quorate_core::ConsistencyLevel;
 
-use crate::link::Link;
 use crate::state::State;
 
 /// # Options of a handle
-impl<L: Link> State<L> {
+impl State {
     /// The timeout of the calls.
     #[must_use]
     pub const fn timeout(&self) -> Duration {
@@ -28,12 +27,11 @@ impl<L: Link> State<L> {
     /// [`Eventual`](ConsistencyLevel::Eventual) applies to [`set`](Self::set) only. Writes that
     /// return a result, and writes in a session, then use `Quorum`.
     ///
-    /// A write that does not reach its level in time ends as `Unknown` with
-    /// [`Indeterminate`](quorate_kv::UnknownOutcome::Indeterminate). You can keep waiting for the level with `await_level`.
+    /// A write that does not reach its level in time ends as unknown. Its [outcome](crate::Error::unknown_outcome) then has
+    /// its position in the log, with which `await_level` of a node or client keeps waiting.
     #[must_use]
-    pub const fn at_level(mut self, level: ConsistencyLevel) -> Self {
-        self.level = Some(level);
-        self
+    pub fn at_level(&self, level: ConsistencyLevel) -> Self {
+        Self { level: Some(level), ..self.clone() }
     }
 
     /// The same handle, but [`set`](Self::set), [`delete`](Self::delete), [`compare_and_swap`](Self::compare_and_swap)

@@ -1,7 +1,6 @@
 //! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
 #![doc(hidden)]
 
-pub use crate::caller::numbered_calls::{extend_call, release_call};
 pub use crate::digest::Digest;
 pub use crate::protocol::client_messages::waits_max;
 pub use crate::protocol::command::{set_op, swap_op};

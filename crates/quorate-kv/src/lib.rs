@@ -114,20 +114,14 @@
 //! - Lee et al. 2015 (RIFL): discarding acknowledged responses.
 //! - The etcd 3 data model: revision, create and mod revision, and version.
 
-mod caller;
 mod digest;
 pub mod internal;
 mod protocol;
 mod reserved_keys;
 mod store;
 
-pub use caller::into_key::{BorrowedKey, IntoKey, OwnedKey};
-pub use caller::sequence_numbers::SequenceNumbers;
-pub use caller::transaction::{Committed, Transaction};
-pub use caller::{Commands, lock_calls};
 pub use protocol::answer::{Answer, Found, LockInfo, NotDone, TicketState};
-pub use protocol::client_messages::WAITS_MAX;
-pub use protocol::client_messages::{ClientCall, ClientRequest, NodeMessage, WaitCall};
+pub use protocol::client_messages::{ClientCall, ClientRequest, NodeMessage, WAITS_MAX, WaitCall};
 pub use protocol::command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use protocol::error_kind::ErrorKind;
 pub use protocol::failure::{Failure, OtherStateMachine, UnknownOutcome};

@@ -90,19 +90,21 @@ mod scan_pace;
 mod sql_values;
 mod state;
 
-use quorate_dist_state as running;
+use quorate_dist_state::BoxError;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, Socket};
 
 use self::connection::Database;
+use self::state::Postgres;
 pub use connection::SETUP;
 pub use fence::{CLAIM, Claim, FENCE, Fence, FenceError, arguments, claim_arguments};
 pub use locks::PostgresLocks;
 pub use quorate_core::Unanswered;
-pub use quorate_dist_state::{Error, ErrorKind, Event, Events, Mirror};
-pub use quorate_kv::{Failure, LockError, NotDone, Watched};
+pub use quorate_dist_state::{
+    Collection, Error, ErrorKind, Event, Events, Lock, Mirror, State, Tx,
+};
+pub use quorate_kv::{Failure, LockError, Watched};
 pub use quorate_lock::Job;
-pub use state::Postgres;
 
 /// The types of [jobs](Job): their runs, and the commands and status for operators.
 pub mod jobs {
@@ -112,18 +114,6 @@ pub mod jobs {
     #[cfg(feature = "cron")]
     pub use quorate_lock::{Missed, Run, Scheduled};
 }
-
-/// A held lock in a database, which is extended until it is released or dropped.
-pub type Lock = quorate_lock::Lock<State>;
-
-/// The shared state in a database: see [`connect`].
-pub type State = running::State<Postgres>;
-
-/// Values of one type under a common prefix: see [`State::collection`](running::State::collection).
-pub type Collection<T> = running::Collection<T, Postgres>;
-
-/// The reads and writes of a transaction: see [`transact`](running::State::transact).
-pub type Tx = running::Tx<Postgres>;
 
 /// Connects to the shared state in a database, and creates or migrates its [tables](SETUP).
 ///
@@ -162,7 +152,7 @@ pub async fn connect_with_password<F>(
     password: impl Fn() -> F + Send + Sync + 'static,
 ) -> Result<State, Unanswered>
 where
-    F: Future<Output = Result<String, running::BoxError>> + Send + 'static,
+    F: Future<Output = Result<String, BoxError>> + Send + 'static,
 {
     Postgres::connect(Database::with_password(url, password)).await
 }

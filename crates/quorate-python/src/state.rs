@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use quorate::ErrorKind;
 use quorate::errors::LockError;
 use quorate_core::LockService as _;
-use quorate_dist_state::Link as _;
+
 use quorate_dist_state::internal::{in_scope_of, swap_with_ttl};
 use quorate_kv::{Found, Query, ReadLevel};
 use quorate_lock::internal::Scope;
@@ -220,7 +220,7 @@ impl State {
         let connection = self.connection()?;
         let state = self.state()?;
         Ok(Call::new(async move {
-            if !state.link().sees_changes() {
+            if connection.is_witness() {
                 return Err(Raise("Failed", "a witness has no keys to watch".to_owned()));
             }
             let (_, now) = state.read_at(Query::Revision, ReadLevel::Linearizable).await?;
@@ -252,7 +252,7 @@ impl State {
                     let _ = borrower.clone().lend(lock, None, timeout).await;
                     returned.notify_one();
                 };
-                lock.run(lend).await.ok_or(LockError::Lost)
+                lock.run(lend).await.ok_or_else(|| quorate::Error::from(LockError::Lost))
             };
             // Otherwise an outage would delay the end of the block for as long as it could wait for the lock.
             let release_overdue = async {
@@ -263,7 +263,7 @@ impl State {
                 biased;
                 () = caller.stalled(max_stall.map(seconds)) => Err(Raise("LockLost", give_up(&what))),
                 held = held => held.map(|()| Value::NONE).map_err(|error| {
-                    let is_deadlock = matches!(error, LockError::Deadlock { .. });
+                    let is_deadlock = matches!(error.lock_error(), Some(LockError::Deadlock { .. }));
                     let Raise(class, text) = error.into();
                     let class = if is_deadlock { "Deadlock" } else { class };
                     Raise(class, format!("could not acquire {what}: {text}"))

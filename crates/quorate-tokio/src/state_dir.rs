@@ -1,8 +1,7 @@
 //! Stores small values in a data directory, one file per value, replaced atomically.
 
-use std::fmt;
-use std::io;
 use std::path::Path;
+use std::{fmt, io};
 
 use quorate_core::{ClusterId, Disk};
 use quorate_storage::{DataDirError, FileDisk};

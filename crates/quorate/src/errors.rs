@@ -9,6 +9,6 @@ pub use quorate_storage::{DataDirError, OpenError};
 pub use quorate_tokio::KeyringError as RingError;
 
 pub use crate::runtime::{
-    ApplyError, BackupError, InitError, KeyringError, NotReady, ReadError, RecoverError,
-    StartError, StopReason, TransferError, WriteError,
+    ApplyError, BackupError, InitError, KeyringError, NotReady, RecoverError, StartError,
+    StopReason, TransferError,
 };

@@ -26,4 +26,4 @@ pub use crate::runtime::handles::node::{
 };
 pub use crate::runtime::handles::shutdown::{claim_drain_grace, hold_port, stop_without_drain};
 pub use crate::runtime::link::connect::connect_within;
-pub use crate::runtime::{LoadProgress, Watch, is_primary_failing};
+pub use crate::runtime::{LoadProgress, is_primary_failing};

@@ -184,13 +184,13 @@ pub mod status;
 pub use quorate_config::{Config, ConfigBuilder};
 pub use quorate_core::{FencingToken, NodeId};
 #[cfg(feature = "tokio")]
-pub use quorate_dist_state::{BoxError, Error, ErrorKind, Event, Events, Mirror, Shutdown};
-pub use quorate_kv::Transaction;
+pub use quorate_dist_state::{
+    BoxError, Collection, Error, ErrorKind, Event, Events, Lock, Mirror, Runner, Shutdown, State,
+    Transaction, Tx,
+};
+
 #[cfg(feature = "tokio")]
 pub use quorate_lock::Job;
 pub use quorate_raft::StateMachine;
 #[cfg(feature = "tokio")]
-pub use runtime::{
-    Cluster, Collection, Failover, Lock, Node, NodeBuilder, Runner, State, StateMachineHandle, Tx,
-    connect,
-};
+pub use runtime::{Cluster, Failover, Node, NodeBuilder, StateMachineHandle, connect};

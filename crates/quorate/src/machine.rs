@@ -6,9 +6,9 @@ pub use quorate_core::{
     NamedMaster, Unanswered,
 };
 pub use quorate_kv::{
-    Answer, ClientCall, ClientRequest, Command, Commands, Found, KeyWrite, LockOp, LockReply,
-    NodeMessage, Op, OtherStateMachine, Query, Rejection, Reply, Request, Seen, SequenceNumbers,
-    SessionId, StateMachineOp, Tag, TicketState, WaitCall, lock_calls,
+    Answer, ClientCall, ClientRequest, Command, Found, KeyWrite, LockOp, LockReply, NodeMessage,
+    Op, OtherStateMachine, Query, Rejection, Reply, Request, Seen, SessionId, StateMachineOp, Tag,
+    TicketState, WaitCall,
 };
 pub use quorate_machine::{
     AutopilotConfig, BackgroundWork, Effect, EventDescription, GossipStatus, MemberChanges,

@@ -6,13 +6,12 @@ pub use quorate_core::{
     LockService, MasterNomination, MasterSource, NamedMaster, PeerSource, StoreFuture,
 };
 pub use quorate_dist_state::{
-    ChangeSource, Lifecycle, Link, LockQueue, MemoryLink, MemoryStore, Pools, QueuePlace, State,
-    TakeLock, TakenLock, TurnStatus, WriteFailure, check_link, poll_turn, take_lock,
+    ChangeSource, Lifecycle, Link, LinkWrapper, MemoryStore, TakeLock, TakenLock, check_link,
 };
 #[cfg(feature = "health")]
 pub use quorate_health::{Checker, check_checker};
 pub use quorate_kv::{
-    Command, Found, LockOp, LockReply, NotDone, Query, ReadLevel, TicketState, WriteResponse,
+    Command, Found, LockOp, LockReply, Query, ReadLevel, TicketState, WriteResponse,
 };
 pub use quorate_lock::{
     LockMaster, MemoryLocks, Registry, check_lock_service, check_lock_service_pair,
@@ -20,4 +19,4 @@ pub use quorate_lock::{
 };
 pub use quorate_storage::check_disk;
 
-pub use crate::runtime::{DiskLease, Local, adopt};
+pub use crate::runtime::DiskLease;

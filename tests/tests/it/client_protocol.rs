@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_client::{Client, Expected, Op, Reply, WriteError};
+use quorate_client::{Client, Expected, Op, Reply};
 use quorate_tests::{Cluster, PATIENCE, SetOnDrop, wait_until};
 
 use crate::common::{exit_of, sigterm, three_nodes};
@@ -56,10 +56,12 @@ impl Ledger {
         self.ok.lock().expect("no panic").len()
     }
 
-    fn enter<T>(&self, key: String, outcome: Result<T, WriteError>) {
+    fn enter<T>(&self, key: String, outcome: Result<T, quorate::Error>) {
         match outcome {
             Ok(_) => drop(self.ok.lock().expect("no panic").insert(key)),
-            Err(WriteError::Unknown(_)) => drop(self.unknown.fetch_add(1, Ordering::Relaxed)),
+            Err(error) if error.unknown_outcome().is_some() => {
+                self.unknown.fetch_add(1, Ordering::Relaxed);
+            }
             Err(_) => drop(self.failed.lock().expect("no panic").insert(key)),
         }
     }

@@ -9,7 +9,7 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use quorate::parts::{Query, ReadLevel};
 use quorate_bench_report::{align_right, memory_mib, peak_memory_mib, say, table, thousands};
-use quorate_client::{Client, Failure, Rejection, WriteError};
+use quorate_client::{Client, Failure, Rejection, };
 use quorate_tests::ClusterOptions;
 use tokio::time::sleep;
 
@@ -157,7 +157,7 @@ impl Writer<'_> {
             let round = keys..keys + self.kind.callers;
             match try_join_all(round.map(|number| self.set(number))).await {
                 Ok(_) => keys += self.kind.callers,
-                Err(WriteError::Failed(Failure::Rejected(Rejection::Full { .. }))) => {
+                Err(error) if matches!(error.failure(), Some(Failure::Rejected(Rejection::Full { .. }))) => {
                     return Ok(keys);
                 }
                 Err(error) => bail!(error),
@@ -176,7 +176,7 @@ impl Writer<'_> {
     }
 
     /// Consecutive numbers give keys that are far apart, as random IDs do.
-    async fn set(&self, number: u64) -> Result<(), WriteError> {
+    async fn set(&self, number: u64) -> Result<(), quorate::Error> {
         let key = format!("key/{:016x}", number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let value = vec![b'v'; self.kind.value_bytes];
         match self.kind.ttl {

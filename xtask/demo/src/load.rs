@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_client::{Client, ReadError, WriteError};
+use quorate_client::Client;
 use quorate_lin::{Access, Answer, Budget, History, Register, Verdict, check};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -103,7 +103,7 @@ impl Load {
 }
 
 /// The keys below [`ONCE`] that exist.
-async fn written_once(reader: &Client) -> Result<BTreeSet<String>, ReadError> {
+async fn written_once(reader: &Client) -> Result<BTreeSet<String>, quorate::Error> {
     let mut found = BTreeSet::new();
     let mut last = None;
     loop {
@@ -190,7 +190,7 @@ impl Shared {
 }
 
 fn write<T>(
-    result: Result<T, WriteError>,
+    result: Result<T, quorate::Error>,
     answer: impl FnOnce(T) -> Answer<String>,
 ) -> RequestOutcome {
     match result {
@@ -200,7 +200,7 @@ fn write<T>(
     }
 }
 
-fn read(result: Result<Option<quorate::state::Item>, ReadError>) -> RequestOutcome {
+fn read(result: Result<Option<quorate::state::Item>, quorate::Error>) -> RequestOutcome {
     let text = |item: quorate::state::Item| String::from_utf8_lossy(&item.value).into_owned();
     result.map_or(RequestOutcome::Failed, |item| RequestOutcome::Ok(Answer::Value(item.map(text))))
 }

@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate::errors::{
-    Failure, KeyringError, LockError, ReadError, RingError, UnknownOutcome, WriteError,
-};
+use quorate::errors::{Failure, KeyringError, LockError, RingError, UnknownOutcome};
 use quorate::machine::ChangeRefused;
 use quorate::state::ConsistencyLevel;
 use quorate::status::LogId;
-use quorate::{NodeId, merged};
+use quorate::{Error, ErrorKind, NodeId, merged};
 use quorate_kv::Rejection;
 use serde::Serialize;
 
@@ -220,21 +218,21 @@ impl Problem {
 
     /// A write of multi-master data that was not acknowledged.
     pub(crate) fn of_merged(app: &dyn Responder, error: &merged::WriteError) -> Self {
-        use merged::WriteError as Error;
+        use merged::WriteError;
         let detail = error.to_string();
         match error {
-            Error::Unavailable { .. } | Error::Empty | Error::Removed => {
+            WriteError::Unavailable { .. } | WriteError::Empty | WriteError::Removed => {
                 let what = (503, "no_quorum", "too few nodes are reachable for this level");
                 Self::failed(app, what, detail).retry_after(500)
             }
-            Error::Busy { .. } => {
+            WriteError::Busy { .. } => {
                 Self::failed(app, (429, "overloaded", "overloaded"), detail).retry_after(100)
             }
-            Error::Full { .. } => {
+            WriteError::Full { .. } => {
                 Self::failed(app, (507, "state_full", "the multi-master data is full"), detail)
             }
-            Error::TooLarge { .. } => Self::too_large(app, detail),
-            Error::Name { .. } | Error::Overflow => Self::bad_request(app, detail),
+            WriteError::TooLarge { .. } => Self::too_large(app, detail),
+            WriteError::Name { .. } | WriteError::Overflow => Self::bad_request(app, detail),
             _ => Self::new(
                 app,
                 (504, "deadline", "no response in time"),
@@ -378,6 +376,7 @@ impl Problem {
             Failure::TtlBlocked { .. } => {
                 Self::failed(app, (503, "ttl_blocked", "a member is down"), detail)
             }
+            Failure::Disabled => Self::disabled(app),
             Failure::Behind => Self::failed(app, (504, "deadline", "the node is behind"), detail),
             Failure::LevelNotOffered { .. } | Failure::OlderRelease => {
                 Self::failed(app, (501, "feature_disabled", "not implemented"), detail)
@@ -392,15 +391,30 @@ impl Problem {
         Self::failed(app, (409, "lock_held", "the lock is held"), detail).retry_after(500)
     }
 
+    /// A call to the shared state that did not succeed.
+    pub(crate) fn of_error(app: &dyn Responder, error: &Error) -> Self {
+        if let Some(failure) = error.failure() {
+            return Self::of_failure(app, failure);
+        }
+        if let Some(error) = error.lock_error() {
+            return Self::of_lock(app, error);
+        }
+        match error.unknown_outcome() {
+            Some(outcome) => Self::of_unknown_outcome(app, outcome),
+            None if error.kind() == ErrorKind::Unavailable => {
+                Self::failed(app, (504, "deadline", "no time left"), error.to_string())
+            }
+            None => Self::internal(app, error.to_string()),
+        }
+    }
+
     /// A lock that was not acquired.
-    pub(crate) fn of_lock(app: &dyn Responder, error: &LockError) -> Self {
+    fn of_lock(app: &dyn Responder, error: &LockError) -> Self {
         let detail = error.to_string();
         match error {
-            LockError::Failed(failure) => Self::of_failure(app, failure),
             LockError::Deadlock { .. } => {
                 Self::failed(app, (409, "deadlock", "waiting would deadlock"), detail)
             }
-            LockError::Disabled => Self::disabled(app),
             LockError::Reserved => Self::bad_request(app, detail),
             _ => Self::new(
                 app,
@@ -408,25 +422,6 @@ impl Problem {
                 RequestOutcome::Unknown,
                 detail,
             ),
-        }
-    }
-
-    /// A read that failed.
-    pub(crate) fn from_read_error(app: &dyn Responder, error: &ReadError) -> Self {
-        match error {
-            ReadError::Failed(failure) => Self::of_failure(app, failure),
-            ReadError::Disabled => Self::disabled(app),
-            error => Self::internal(app, error.to_string()),
-        }
-    }
-
-    /// A write that did not succeed.
-    pub(crate) fn of_write_error(app: &dyn Responder, error: &WriteError) -> Self {
-        match error {
-            WriteError::Failed(failure) => Self::of_failure(app, failure),
-            WriteError::Unknown(outcome) => Self::of_unknown_outcome(app, outcome),
-            WriteError::Disabled => Self::disabled(app),
-            error => Self::internal(app, error.to_string()),
         }
     }
 

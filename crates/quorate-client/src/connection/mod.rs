@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_core::{ClusterId, NodeId};
-use quorate_dist_state::QueuePlace;
+use quorate_dist_state::internal::QueuePlace;
 use quorate_kv::internal::waits_max;
 use quorate_kv::{Answer, ClientCall, ClientRequest, Failure, NodeMessage};
 use quorate_tls::Stream;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate::machine::{Answer, ClientRequest, NodeMessage};
 use quorate::parts::Found;
 use quorate::state::{Revision, Written};
-use quorate_client::{Client, Failure, WriteError};
+use quorate_client::{Client, Failure};
 use quorate_wire::ClientRefusal;
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
@@ -19,7 +19,7 @@ use crate::scripted::{CLUSTER, Node, set};
 use crate::within_limit;
 
 /// Sends more bytes than the sockets hold, and more calls than may be pending.
-fn flood(client: &Client) -> Vec<JoinHandle<Result<Written, WriteError>>> {
+fn flood(client: &Client) -> Vec<JoinHandle<Result<Written, quorate::Error>>> {
     let call = |n: u32| {
         let client = client.clone();
         tokio::spawn(async move { client.set(n.to_string(), vec![0; 64 << 10]).await })
@@ -36,11 +36,10 @@ fn a3_calls_end_by_their_deadline_if_the_node_reads_nothing() {
         let calls = flood(&client);
         for call in calls {
             let ended = within_limit(call).await.expect("no panic");
-            let known = matches!(
-                ended,
-                Err(WriteError::Unknown(_) | WriteError::Failed(Failure::Overloaded))
-            );
-            assert!(known, "{ended:?}");
+            let error = ended.unwrap_err();
+            let is_expected =
+                error.unknown_outcome().is_some() || error.failure() == Some(&Failure::Overloaded);
+            assert!(is_expected, "{error}");
         }
     });
 }
@@ -61,7 +60,7 @@ fn a8_the_client_leaves_a_node_that_hangs_behind_a_full_socket() {
         for call in calls {
             match within_limit(call).await.expect("no panic") {
                 Ok(_) => answered_elsewhere += 1,
-                Err(error) => assert!(matches!(error, WriteError::Unknown(_)), "{error:?}"),
+                Err(error) => assert!(error.unknown_outcome().is_some(), "{error:?}"),
             }
         }
         // Unsent calls go to the other node: far more than the kernel buffers.
@@ -85,7 +84,7 @@ fn a8_a_read_leaves_a_node_without_a_leader() {
         let (number, _) = working.next_call().await.expect("the same read");
         let found = Answer::Found { found: Found::Item(None), revision: Revision(0) };
         working.answer(number, found).await;
-        assert_eq!(within_limit(reading).await.expect("no panic"), Ok(None));
+        assert_eq!(within_limit(reading).await.expect("no panic").unwrap(), None);
     });
 }
 
@@ -179,7 +178,7 @@ fn the_default_lease_of_a_primary_outlasts_the_switch_from_a_hanging_node() {
     without_stalls(async {
         let node = Node::listen().await;
         let (client, _hanging) = connected_pair(&node).await;
-        let election_max = quorate_core::LockService::election_max(&client);
+        let election_max = quorate_core::LockService::election_max(&*client);
         let policy = quorate::config::FailoverPolicy::default().for_elections(election_max);
         // A renewal is sent half an interval after the last one.
         let left = policy.acting_time() - policy.health_check_interval / 2;

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use quorate::errors::{Failure, Rejection};
 use quorate::machine::{Answer, ClientCall, ClientRequest, NodeMessage, WaitCall};
-use quorate::parts::Link as _;
 use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
 use quorate::state::{ConsistencyLevel, Expected, Op, Reply, Revision};
-use quorate_client::{ReadError, WriteError};
 use quorate_core::{ClusterTime, LogId};
+use quorate_dist_state::internal::{Backend, QueuePlace};
 
 use crate::real_nodes::{client, node};
 use crate::scripted::connect_raw;
@@ -119,13 +118,15 @@ async fn a_client_writes_no_key_of_quorate_itself() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
     let record = "\0quorate/job/count/last";
-    assert!(LockService::compare_and_swap(&client, record, 0, b"1".to_vec()).await.expect("a job"));
+    assert!(
+        LockService::compare_and_swap(&*client, record, 0, b"1".to_vec()).await.expect("a job")
+    );
     let refused = client.delete(record).await;
-    let reserved = WriteError::Failed(Failure::Rejected(Rejection::Reserved));
-    assert_eq!(refused, Err(reserved));
+    let reserved = Some(&Failure::Rejected(Rejection::Reserved));
+    assert_eq!(refused.unwrap_err().failure(), reserved);
     assert!(client.transaction().delete(record).commit().await.is_err());
     assert!(client.range("", None, 9).await.expect("an answer").items.is_empty());
-    assert!(LockService::get(&client, record).await.expect("an answer").is_some());
+    assert!(LockService::get(&*client, record).await.expect("an answer").is_some());
     node.shutdown().await;
 }
 
@@ -147,11 +148,19 @@ async fn the_error_and_the_health_summary_name_the_limit_of_watches() {
     let client = client(&node).await;
     let mut watches = tokio::task::JoinSet::new();
     for _ in 0..=768 {
-        let mut watch = client.link().watch("quiet".into(), Revision(0).into());
-        watches.spawn(async move { watch.next().await });
+        let queue = Backend::of(&client).lock_queue().expect("a client has one").clone();
+        let place = QueuePlace {
+            name: "quiet".into(),
+            ticket: quorate_client::FencingToken(u64::MAX),
+            call: 0,
+        };
+        watches.spawn(async move { queue.turn(&place, Duration::from_secs(600)).await });
     }
-    let refused = within_limit(watches.join_next()).await.expect("a watch").expect("no panic");
-    assert_eq!(refused, Err(ReadError::Failed(Failure::TooManyWaits { limit: 768 })));
+    let refused = within_limit(watches.join_next()).await.expect("a wait").expect("no panic");
+    assert_eq!(
+        refused,
+        Err(quorate_client::LockError::Failed(Failure::TooManyWaits { limit: 768 }))
+    );
     let advice = node.cluster().advice();
     assert!(advice.iter().any(|advice| advice.contains("768 watches")), "{advice:?}");
     drop(watches);
@@ -161,9 +170,8 @@ async fn the_error_and_the_health_summary_name_the_limit_of_watches() {
 #[tokio::test]
 async fn a_write_that_exceeds_a_frame_is_refused_with_its_size() {
     let (node, _data_dir) = node(|config| config).await;
-    let refused = client(&node).await.set("k", vec![0_u8; 5_000_000]).await;
-    let Err(WriteError::Failed(Failure::Rejected(Rejection::TooLarge { size, .. }))) = refused
-    else {
+    let refused = client(&node).await.set("k", vec![0_u8; 5_000_000]).await.unwrap_err();
+    let Some(&Failure::Rejected(Rejection::TooLarge { size, .. })) = refused.failure() else {
         panic!("{refused:?}");
     };
     assert!((5_000_000..5_000_100).contains(&size), "{size}");

@@ -4,12 +4,10 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use quorate::machine::{ClientCall, ClientRequest, NodeMessage};
-use quorate::parts::Link as _;
 use quorate::parts::{LockOp, LockReply};
 use quorate::state::{Op, Reply};
 use quorate_client::{
-    Client, Failure, FencingToken, Found, LockError, Query, ReadLevel, Rejection, Revision,
-    Watched, WriteError,
+    Client, Failure, FencingToken, Found, LockError, Query, ReadLevel, Rejection, Revision, Watched,
 };
 
 use crate::clocks::without_stalls;
@@ -36,7 +34,7 @@ async fn a_client_is_a_lock_service() {
     let (node, _data_dir) = node(|config| config).await;
     let one = client(&node).await;
     let other = client(&node).await;
-    assert_eq!(quorate_lock::check_lock_service_pair(&one, &other, "suite").await, Ok(()));
+    assert_eq!(quorate_lock::check_lock_service_pair(&*one, &*other, "suite").await, Ok(()));
 }
 
 #[tokio::test]
@@ -45,8 +43,13 @@ async fn a_waiting_client_gets_the_lock_when_its_holder_releases_it() {
     let client = client(&node).await;
     let lock = client.lock("x", TTL).await.expect("it is free");
     let refused = client.within(Duration::ZERO).lock("x", TTL).await;
-    assert!(matches!(refused, Err(LockError::Held { .. })), "{refused:?}");
-    assert_eq!(client.acquire_lock("x", TTL, Duration::ZERO).await, Ok(None));
+    assert!(
+        refused
+            .as_ref()
+            .is_err_and(|error| matches!(error.lock_error(), Some(LockError::Held { .. }))),
+        "{refused:?}"
+    );
+    assert_eq!(client.acquire_lock("x", TTL, Duration::ZERO).await.unwrap(), None);
     let waiting = client.clone();
     let first = lock.token();
     let waiting = tokio::spawn(async move { waiting.lock("x", TTL).await });
@@ -152,8 +155,8 @@ async fn a_cancelled_call_leaves_its_lock_to_the_next_call_of_its_owner() {
     holder.release().await.expect("released");
     assert!(next.await.expect("no panic").expect("an answer").is_some());
     assert_eq!(
-        client.acquire_lock("x", TTL, Duration::from_millis(600)).await,
-        Ok(None),
+        client.acquire_lock("x", TTL, Duration::from_millis(600)).await.unwrap(),
+        None,
         "it is held"
     );
 }
@@ -216,7 +219,8 @@ async fn the_longest_timeout_is_no_error() {
     let remote = client.lock("x", TTL).await.expect("it is free");
     let local = node.state().within(Duration::MAX);
     let (local, released) = tokio::join!(local.lock("x", TTL), remote.release());
-    assert_eq!((local.map(drop), released), (Ok(()), Ok(())));
+    drop(local.expect("its turn comes"));
+    released.expect("released");
 }
 
 /// A loop that also serves other events cancels `next` at each of them.
@@ -225,7 +229,7 @@ fn a_watch_that_is_cancelled_again_and_again_sends_one_request() {
     without_stalls(async {
         let node = Node::listen().await;
         let (client, mut connection) = connected_pair(&node).await;
-        let mut watch = client.link().watch("k".into(), Revision(1).into());
+        let mut watch = client.changes("k", Revision(1));
         for _ in 0..100 {
             assert!(tokio::time::timeout(Duration::ZERO, watch.next()).await.is_err());
         }
@@ -260,11 +264,11 @@ async fn writes_of_a_client_that_lost_its_lock_are_refused() {
             .succeeded
     );
     node.state().release_lock("x", lock.token()).await.expect("released");
-    let lost = Err(WriteError::Failed(Failure::Rejected(Rejection::LockLost)));
-    assert_eq!(state.set("k", "lost").await.map(drop), lost);
-    assert_eq!(state.transaction().set("k", "lost").commit().await.map(drop), lost);
+    let lost = Some(&Failure::Rejected(Rejection::LockLost));
+    assert_eq!(state.set("k", "lost").await.unwrap_err().failure(), lost);
+    assert_eq!(state.transaction().set("k", "lost").commit().await.unwrap_err().failure(), lost);
     let done = client.exclusively("x", |lock| async move { lock.state().delete("k").await }).await;
-    assert_eq!(done, Ok(Ok(true)));
+    assert!(done.unwrap().unwrap());
 }
 
 #[tokio::test]
@@ -288,17 +292,18 @@ async fn a_watch_continues_after_the_last_change_that_it_returned_not_after_its_
 async fn a_client_watches_keys() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
-    let mut watch = client.link().watch("config/".into(), client.seen().into());
+    let mut watch = client.changes("config/", client.seen());
     for (key, value) in [("config/a", "1"), ("other", "1"), ("config/b", "2")] {
         client.set(key, value).await.expect("a write");
     }
     for expected in ["config/a", "config/b"] {
-        let change = within_limit(watch.next()).await.expect("a change");
+        let change = within_limit(watch.next()).await.expect("it is open").expect("a change");
         let Watched::Changed(change) = change else { panic!("{change:?}") };
         assert_eq!(change.key, expected);
     }
     let waiting = tokio::spawn(async move { watch.next().await });
     client.delete("config/a").await.expect("a write");
-    let change = within_limit(waiting).await.expect("no panic").expect("a change");
+    let change =
+        within_limit(waiting).await.expect("no panic").expect("it is open").expect("a change");
     assert!(matches!(change, Watched::Changed(change) if change.value.is_none()));
 }

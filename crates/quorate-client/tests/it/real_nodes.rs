@@ -3,13 +3,10 @@
 use std::future::{pending, ready};
 use std::time::Duration;
 
-use quorate::parts::Link as _;
 use quorate::{Config, ConfigBuilder, Node};
 use quorate_client::{
-    Client, ConsistencyLevel, Expected, Failure, Found, Op, Query, ReadError, ReadLevel, Reply,
-    WriteState,
+    Client, ConsistencyLevel, Expected, Failure, Found, Op, Query, ReadLevel, Reply, WriteState,
 };
-use quorate_dist_state::ChangeSource as _;
 use tempfile::TempDir;
 use tokio::time::timeout;
 
@@ -65,7 +62,7 @@ async fn a_client_supports_all_calls_of_a_local_handle() {
     assert!(client.delete("l").await.expect("written"));
     assert!(!client.delete("l").await.expect("written"));
 
-    let strong = client.clone().at_level(ConsistencyLevel::Strong).set("k", "4").await;
+    let strong = client.at_level(ConsistencyLevel::Strong).set("k", "4").await;
     let strong = strong.expect("written");
     assert_eq!(strong.reached, ConsistencyLevel::Strong);
     let status = client.write_status(strong.log_id).await.expect("asked");
@@ -92,12 +89,20 @@ async fn oversized_keys_and_values_are_rejected() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
     let found = client.get(vec![b'k'; 5 << 10]).await;
-    assert!(matches!(found, Err(ReadError::Failed(Failure::Rejected(_)))), "{found:?}");
+    assert!(
+        found.as_ref().is_err_and(|error| matches!(error.failure(), Some(Failure::Rejected(_)))),
+        "{found:?}"
+    );
     let found = client.range("", Some(vec![b'k'; 5 << 10].into()), 1).await;
-    assert!(matches!(found, Err(ReadError::Failed(Failure::Rejected(_)))), "{found:?}");
+    assert!(
+        found.as_ref().is_err_and(|error| matches!(error.failure(), Some(Failure::Rejected(_)))),
+        "{found:?}"
+    );
     // A value that fits no frame is not sent, and the connection stays open.
     let written = client.set("k", vec![0; 5 << 20]).await;
-    assert!(matches!(written, Err(quorate_client::WriteError::Failed(Failure::Rejected(_)))));
+    assert!(
+        written.as_ref().is_err_and(|error| matches!(error.failure(), Some(Failure::Rejected(_))))
+    );
     client.set("k", "v").await.expect("written");
     assert_eq!(node.transport_stats().clients, 1);
     node.shutdown().await;
@@ -139,38 +144,35 @@ async fn a_client_whose_cluster_was_replaced_ends_its_runner_and_its_mirrors() {
 
 #[tokio::test]
 async fn a_task_of_the_client_outlives_the_runtime_of_its_caller() {
-    use quorate_dist_state::Link as _;
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
-    let (ran, has_run) = tokio::sync::oneshot::channel();
-    let link = client.link().clone();
+    let numbers = client.collection::<u32>("n/");
+    numbers.set("a", &1).await.expect("a write");
     let caller = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
         let _entered = runtime.enter();
-        link.spawn(async { ran.send(()).expect("the test waits") });
+        numbers.mirror()
     });
-    caller.join().expect("no panic");
-    assert_eq!(within_limit(has_run).await, Ok(()));
+    let mirror = caller.join().expect("no panic");
+    assert_eq!(within_limit(mirror.get("a")).await.expect("its task runs"), Some(1));
 }
 
 #[tokio::test]
 async fn watches_that_are_no_longer_polled_do_not_hold_up_another() {
     let (node, _data_dir) = node(|config| config).await;
     let client = client(&node).await;
-    let watch = || client.link().watch("k".into(), client.seen().into());
+    let watch = || client.changes("k", client.seen());
     let mut active = watch();
-    let mut parked = Vec::new();
-    for _ in 0..100 {
-        parked.push(watch());
-    }
-    let revision = client.set("k", "1").await.unwrap().mod_revision.unwrap();
+    // So many that the last ones use up the slots for short polls too.
+    let mut parked = Vec::from_iter(std::iter::repeat_with(watch).take(700));
+    client.set("k", "1").await.unwrap();
     for watch in &mut parked {
         tokio::select! {
             biased;
-            _ = watch.next_change_until(revision) => {}
+            _ = tokio::task::unconstrained(watch.next()) => {}
             () = ready(()) => {}
         }
     }
-    let change = within_limit(active.next_change_until(revision)).await;
-    assert!(matches!(change, Some(Ok(Some(_)))), "{change:?}");
+    let change = within_limit(active.next()).await;
+    assert!(matches!(change, Some(Ok(_))), "{change:?}");
 }

@@ -1,12 +1,13 @@
 //! Retries of calls, and the final error after several attempts.
 
+use std::error::Error as _;
 use std::time::Duration;
 
 use quorate::errors::{Failure, UnknownOutcome};
 use quorate::machine::{Answer, ClientCall, ClientRequest, NodeMessage};
 use quorate::parts::{Found, Query, ReadLevel};
 use quorate::state::{Reply, Revision};
-use quorate_client::{Client, Command, Op, ReadError, SessionId, WriteError};
+use quorate_client::{Client, Command, Op, SessionId};
 use quorate_kv::Tag;
 
 use crate::clocks::without_stalls;
@@ -37,7 +38,7 @@ fn a1_a_write_stays_unknown_if_an_earlier_try_may_have_run() {
         assert_eq!(again, call);
         second.answer(number, Answer::Failed(Failure::Overloaded)).await;
         let ended = within_limit(writing).await.expect("no panic");
-        assert_eq!(ended, Err(WriteError::Unknown(UnknownOutcome::ForwardLost)));
+        assert_eq!(ended.unwrap_err().unknown_outcome(), Some(&UnknownOutcome::ForwardLost));
     });
 }
 
@@ -51,8 +52,8 @@ fn a1_a_retried_number_stays_unknown_after_an_unknown_outcome() {
         let opened = Reply::Session { session: SessionId(3), ttl_ms: 9_000 };
         connection.answer(number, written(opened)).await;
         let session = within_limit(opening).await.expect("no panic").expect("a session");
-        let unknown = Err(WriteError::Unknown(UnknownOutcome::Deadline));
-        let settled = Err(WriteError::Failed(Failure::Overloaded));
+        let unknown = (None, Some(&UnknownOutcome::Deadline));
+        let settled = (Some(&Failure::Overloaded), None);
         for (seq, answer, told) in [
             (1, Answer::Unknown(UnknownOutcome::Deadline), &unknown),
             (1, Answer::Failed(Failure::Overloaded), &unknown),
@@ -64,7 +65,8 @@ fn a1_a_retried_number_stays_unknown_after_an_unknown_outcome() {
             };
             let run = session.run(seq, 0, Op::Delete { key: "k".into() });
             let (ran, ()) = within_limit(async { tokio::join!(run, answering) }).await;
-            assert_eq!(ran, *told);
+            let error = ran.unwrap_err();
+            assert_eq!((error.failure(), error.unknown_outcome()), *told);
         }
     });
 }
@@ -117,7 +119,7 @@ fn a8_a_numbered_write_leaves_a_node_without_a_leader() {
         working.answer(number, Answer::Failed(Failure::Overloaded)).await;
         let ended = within_limit(writing).await.expect("no panic");
         // The first node may still run the write.
-        assert_eq!(ended, Err(WriteError::Unknown(UnknownOutcome::ForwardLost)));
+        assert_eq!(ended.unwrap_err().unknown_outcome(), Some(&UnknownOutcome::ForwardLost));
     });
 }
 
@@ -131,7 +133,7 @@ fn a2_a_write_without_a_number_is_sent_once() {
         first.next_call().await.expect("a write");
         drop(first);
         let ended = within_limit(writing).await.expect("no panic");
-        assert_eq!(ended, Err(WriteError::Unknown(UnknownOutcome::ForwardLost)));
+        assert_eq!(ended.unwrap_err().unknown_outcome(), Some(&UnknownOutcome::ForwardLost));
         // The next call on the connection is not a repeated write.
         let reading = tokio::spawn(async move { client.get("k").await });
         let mut second = node.welcome(CLUSTER).await;
@@ -139,7 +141,7 @@ fn a2_a_write_without_a_number_is_sent_once() {
         assert!(matches!(call, ClientCall::Read { .. }), "{call:?}");
         let found = Answer::Found { found: Found::Item(None), revision: Revision(0) };
         second.answer(number, found).await;
-        assert_eq!(within_limit(reading).await.expect("no panic"), Ok(None));
+        assert_eq!(within_limit(reading).await.expect("no panic").unwrap(), None);
     });
 }
 
@@ -240,6 +242,11 @@ fn a4_a_client_stays_with_its_first_cluster() {
         let mut other = node.welcome(quorate_core::ClusterId(8)).await;
         assert_eq!(other.next_call().await, None, "the client sends no call to another cluster");
         let ended = within_limit(reading).await.expect("no panic");
-        assert!(matches!(ended, Err(ReadError::Unreachable(_))), "{ended:?}");
+        assert!(
+            ended.as_ref().is_err_and(|error| error
+                .source()
+                .is_some_and(|source| source.is::<quorate_client::Unreachable>())),
+            "{ended:?}"
+        );
     });
 }

@@ -14,7 +14,6 @@ use tokio::task::coop::consume_budget;
 use super::Collection;
 use super::follower::{Follower, Update};
 use crate::error::Error;
-use crate::link::Link;
 
 /// What has happened in a collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,7 +34,7 @@ pub enum Event<T> {
 #[must_use = "a stream does nothing until it is polled"]
 pub struct Events<T>(BoxStream<'static, Result<Event<T>, Error>>);
 
-impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
     /// The contents of the collection, and then each change in order. A witness sees no changes, so there it yields
     /// the contents again every second.
     pub fn watch(&self) -> Events<T> {

@@ -13,7 +13,6 @@ use super::encoding::decode;
 use crate::error::Error;
 use crate::keys::feed::{Feed, FeedItem};
 use crate::keys::listing::{Pages, Part, Scan, ScanError};
-use crate::link::Link;
 use crate::link::changes::{POLL, RETRY};
 
 /// The values of a collection by their keys, with an error for each one that cannot be decoded.
@@ -30,8 +29,8 @@ pub(super) enum Update<T> {
 /// Makes a value from a full key and its stored bytes.
 type Decoder<T> = fn(&[u8], &[u8]) -> Result<T, Error>;
 
-pub(super) struct Follower<T, L> {
-    collection: Collection<T, L>,
+pub(super) struct Follower<T> {
+    collection: Collection<T>,
     decoder: Decoder<T>,
     /// `None` while a listing is due.
     feed: Option<Feed>,
@@ -40,12 +39,12 @@ pub(super) struct Follower<T, L> {
     pause: Duration,
 }
 
-impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<T, L> {
-    pub(super) fn new(collection: Collection<T, L>) -> Self {
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Follower<T> {
+    pub(super) fn new(collection: Collection<T>) -> Self {
         Self::with_decoder(collection, decode)
     }
 
-    pub(super) fn with_decoder(collection: Collection<T, L>, decoder: Decoder<T>) -> Self {
+    pub(super) fn with_decoder(collection: Collection<T>, decoder: Decoder<T>) -> Self {
         Self { collection, decoder, feed: None, pages: Pages::default(), pause: Duration::ZERO }
     }
 
@@ -90,7 +89,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Follower<
     async fn list(&mut self) -> Result<Values<T>, Error> {
         let state = &self.collection.state;
         let prefix = self.collection.full("");
-        let (first, revision) = state.page(&prefix, None).await.map_err(L::read_error)?;
+        let (first, revision) = state.page(&prefix, None).await?;
         let changes = state.changes_beyond_drain(prefix.clone(), revision.into());
         let mut scan = Scan::new(state, &prefix, &first, revision, changes);
         let mut values = Values::new();
@@ -124,9 +123,9 @@ pub(super) fn apply<T>(values: &mut Values<T>, key: String, value: Option<Result
     };
 }
 
-fn scan_error<L: Link>(error: ScanError<L>) -> Error {
+fn scan_error(error: ScanError) -> Error {
     match error {
-        ScanError::Read(error) => L::read_error(error),
+        ScanError::Read(error) => error,
         ScanError::Behind => {
             let why = "the watch has fallen behind the changes while it listed the collection";
             Error::new(ErrorKind::Unavailable, why)

@@ -17,7 +17,6 @@ use super::Collection;
 use super::encoding::check_is_text;
 use super::follower::{Follower, Update, Values, apply};
 use crate::error::Error;
-use crate::link::Link;
 use crate::runner::lifecycle::Lifecycle;
 use crate::runner::shutdown_steps::{ShutdownSteps, WATCH_END_PAUSE};
 use crate::state::State;
@@ -47,37 +46,33 @@ struct Cache<T> {
     has_ended: bool,
 }
 
-impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static, L: Link> Collection<T, L> {
+impl<T: Serialize + DeserializeOwned + Clone + Send + Sync + 'static> Collection<T> {
     /// Starts a local cache of this collection.
     #[must_use]
     pub fn mirror(&self) -> Mirror<T> {
         self.mirror_from(Follower::new(self.clone()))
     }
 
-    fn mirror_from(&self, follower: Follower<T, L>) -> Mirror<T> {
+    fn mirror_from(&self, follower: Follower<T>) -> Mirror<T> {
         let (sender, cache) = watch::channel(Cache { values: None, error: None, has_ended: false });
         let writer = CacheWriter { sender, why_ended: None };
-        self.state.link.spawn(follow(follower, self.state.lifecycle(), writer));
+        self.state.spawn(follow(follower, self.state.lifecycle(), writer));
         let shutdown_steps = self.state.shutdown_steps().clone();
         Mirror { cache, wait: self.state.wait, shutdown_steps, pause_began: None }
     }
 }
 
 /// A mirror of the keys that begin with `prefix`, whose values need not be JSON.
-pub fn mirror_bytes<L: Link>(state: &State<L>, prefix: &str) -> Mirror<Bytes> {
+pub fn mirror_bytes(state: &State, prefix: &str) -> Mirror<Bytes> {
     let collection = state.collection(prefix);
     collection.mirror_from(Follower::with_decoder(collection.clone(), |key, value| {
         check_is_text(key).map(|()| Bytes::copy_from_slice(value))
     }))
 }
 
-async fn follow<T, L>(
-    mut follower: Follower<T, L>,
-    lifecycle: Lifecycle,
-    mut writer: CacheWriter<T>,
-) where
+async fn follow<T>(mut follower: Follower<T>, lifecycle: Lifecycle, mut writer: CacheWriter<T>)
+where
     T: Serialize + DeserializeOwned + Send + Sync + 'static,
-    L: Link,
 {
     loop {
         let next = tokio::select! {

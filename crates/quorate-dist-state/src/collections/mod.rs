@@ -23,18 +23,17 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::locks::Lock;
 use bytes::Bytes;
 use quorate_kv::internal::{set_op, swap_op};
 use quorate_kv::{ErrorKind, Expected, Reply};
-use quorate_lock::Lock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use self::encoding::{append_json, decode, encode};
 use self::transact::misuse::reject_direct_call;
-use crate::error::Error;
-use crate::link::Link;
-use crate::state::{State, unexpected};
+use crate::error::{Error, unexpected};
+use crate::state::State;
 
 /// A map from text keys to values of type `T`, in the shared state. It is cheap to clone.
 ///
@@ -51,27 +50,27 @@ use crate::state::{State, unexpected};
 /// Reads are cancel safe. If the future of a write is dropped, the write takes effect at most once.
 ///
 /// ```no_run
-/// # use quorate_dist_state::{Error, Link, State};
-/// # async fn run(state: State<impl Link>) -> Result<(), Error> {
+/// # use quorate_dist_state::{Error, State};
+/// # async fn run(state: State) -> Result<(), Error> {
 /// let stock = state.collection::<u32>("stock/");
 /// stock.set("apples", &50).await?;
 /// let left = stock.update("apples", |left| *left -= 1).await?;
 /// # Ok(())
 /// # }
 /// ```
-pub struct Collection<T, L> {
-    state: State<L>,
+pub struct Collection<T> {
+    state: State,
     prefix: Arc<str>,
     ttl: Option<Duration>,
     of: PhantomData<fn() -> T>,
 }
 
 /// # Typed data
-impl<L: Link> State<L> {
+impl State {
     /// The values of type `T` whose keys begin with `prefix`. End the prefix with a separator, as in `product/`, so
     /// that it is not the beginning of another one. The collection inherits the timeout, level and fence of this handle.
     #[must_use]
-    pub fn collection<T>(&self, prefix: &str) -> Collection<T, L>
+    pub fn collection<T>(&self, prefix: &str) -> Collection<T>
     where
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
@@ -79,14 +78,14 @@ impl<L: Link> State<L> {
     }
 }
 
-impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
     /// The same collection, but its writes fail with [`LockLost`](ErrorKind::LockLost) once `lock` is no longer held. It
     /// keeps its other settings, including any earlier fence. `lock` must be a lock of the same shared state.
     ///
     /// The work of a lock, a job or the primary is fenced without this. Use it with a bare guard or in a spawned task, and
     /// [`lock.state()`](Lock::state) for a transaction there.
     #[must_use]
-    pub fn under(&self, lock: &Lock<State<L>>) -> Self {
+    pub fn under(&self, lock: &Lock) -> Self {
         Self {
             state: self.state.with_fence_of(&lock.state()),
             prefix: self.prefix.clone(),
@@ -108,7 +107,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     pub async fn get(&self, key: &str) -> Result<Option<T>, Error> {
         reject_direct_call()?;
         let key = self.full(key);
-        let item = self.state.get(&key).await.map_err(|error| L::read_error(error).at(&key))?;
+        let item = self.state.get(key.clone()).await.map_err(|error| error.at(&key))?;
         item.map(|item| decode(&key, &item.value)).transpose()
     }
 
@@ -119,7 +118,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// As [`get`](Self::get). One undecodable value fails the call.
     pub async fn list(&self) -> Result<BTreeMap<String, T>, Error> {
         reject_direct_call()?;
-        let listing = self.state.list(self.full("")).await.map_err(L::read_error)?;
+        let listing = self.state.list(self.full("")).await?;
         listing
             .items
             .iter()
@@ -142,7 +141,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         reject_direct_call()?;
         let (key, value) = self.entry(key, value)?;
         let written = self.state.run(set_op(key.clone(), value, self.ttl)).await;
-        written.map(drop).map_err(|error| L::write_error(error).at(&key))
+        written.map(drop).map_err(|error| error.at(&key))
     }
 
     /// Sets `key` to `value` if it does not exist.
@@ -158,7 +157,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             Ok(Reply::Swapped { swapped: true, .. }) => Ok(()),
             Ok(Reply::Swapped { .. }) => Err(Error::from(ErrorKind::AlreadyExists).at(&key)),
             Ok(other) => Err(unexpected(&other)),
-            Err(error) => Err(L::write_error(error).at(&key)),
+            Err(error) => Err(error.at(&key)),
         }
     }
 
@@ -166,7 +165,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     pub async fn delete(&self, key: &str) -> Result<bool, Error> {
         reject_direct_call()?;
         let key = self.full(key);
-        self.state.delete(&key).await.map_err(|error| L::write_error(error).at(&key))
+        self.state.delete(key.clone()).await.map_err(|error| error.at(&key))
     }
 
     fn full(&self, key: &str) -> Bytes {
@@ -190,13 +189,13 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     }
 }
 
-impl<T, L: Clone> Clone for Collection<T, L> {
+impl<T> Clone for Collection<T> {
     fn clone(&self) -> Self {
         Self { state: self.state.clone(), prefix: self.prefix.clone(), ..*self }
     }
 }
 
-impl<T, L> fmt::Debug for Collection<T, L> {
+impl<T> fmt::Debug for Collection<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Collection").field(&self.prefix).finish()
     }

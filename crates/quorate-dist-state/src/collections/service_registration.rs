@@ -19,10 +19,9 @@ use crate::keys::registered_keys::Registered;
 use crate::keys::sessions::Session;
 use crate::keys::sessions::retries::has_session_ended;
 use crate::link::changes::{POLL, RETRY};
-use crate::link::{Link, WriteFailure as _};
 use crate::state::State;
 
-impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
     /// Keeps `key` at `value` while this process is alive and healthy, so that others can discover it with a
     /// [mirror](Self::mirror). Give the future to a [`Runner`](crate::Runner), or spawn it.
     ///
@@ -48,7 +47,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
         &self,
         key: &str,
         value: &T,
-    ) -> impl Future<Output = Result<(), Error>> + Send + use<T, L> {
+    ) -> impl Future<Output = Result<(), Error>> + Send + use<T> {
         let state = self.state.in_scope();
         let key = self.full(key);
         let value = encode(&key, value);
@@ -56,7 +55,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
             let (mut registration, _registered) = Registration::new(&state, key, value?);
             let (mut caller, result) = oneshot::channel();
             // The task outlives this future, so that it can still withdraw.
-            state.link.spawn(async move {
+            state.spawn(async move {
                 let ended = registration.run_until(caller.closed()).await;
                 // An error means that the caller has gone.
                 let _ = caller.send(ended);
@@ -69,22 +68,22 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
 }
 
 /// Keeps a key as [`Collection::register`] describes.
-pub struct Registration<L> {
-    state: State<L>,
+pub struct Registration {
+    state: State,
     key: Bytes,
     value: Bytes,
-    session: Option<Session<L>>,
+    session: Option<Session>,
     /// After its first write, a registration only restores a missing key, so that it does not replace a successor.
     has_written: watch::Sender<bool>,
 }
 
-impl<L: Link> Registration<L> {
+impl Registration {
     /// Writes nothing yet. A shutdown waits a moment for this to be dropped, so that it can withdraw the key.
     ///
     /// The second result protects the key from the other writes of this process. Drop it before the withdrawal, which
     /// the program need not wait for.
-    pub fn new(state: &State<L>, key: Bytes, value: Bytes) -> (Self, Registered) {
-        let registered = state.pools().registered_keys().add(key.clone());
+    pub fn new(state: &State, key: Bytes, value: Bytes) -> (Self, Registered) {
+        let registered = state.process().registered_keys().add(key.clone());
         let state = state.with_retries().within(CALL_TIMEOUT).delaying_stop(true);
         let has_written = watch::Sender::new(false);
         (Self { state, key, value, session: None, has_written }, registered)
@@ -154,9 +153,7 @@ impl<L: Link> Registration<L> {
         }
         let session = match &mut self.session {
             Some(session) => &*session,
-            none => {
-                none.insert(self.state.session(check_interval(TTL)).await.map_err(L::write_error)?)
-            }
+            none => none.insert(self.state.session(check_interval(TTL)).await?),
         };
         // The session is renewed from now on. If it expires anyway, the key is deleted.
         match session.keep(&self.key, self.value.clone()).await {
@@ -164,12 +161,12 @@ impl<L: Link> Registration<L> {
                 self.has_written.send_replace(true);
             }
             Err(error)
-                if has_session_ended::<L>(&error)
+                if has_session_ended(&error)
                     || error.failure() == Some(&Failure::Rejected(Rejection::SessionExpired)) =>
             {
                 self.session = None;
             }
-            Err(error) => return Err(L::write_error(error)),
+            Err(error) => return Err(error),
         }
         Ok(())
     }
@@ -179,7 +176,7 @@ impl<L: Link> Registration<L> {
         loop {
             let query = Query::Get { key: self.key.clone() };
             let read = self.state.read_at(query, ReadLevel::Linearizable).await;
-            let (Found::Item(Some(_)), revision) = read.map_err(L::read_error)? else {
+            let (Found::Item(Some(_)), revision) = read? else {
                 return Ok(());
             };
             let mut changes = self.state.changes(&self.key, revision);
@@ -209,7 +206,7 @@ impl<L: Link> Registration<L> {
     }
 }
 
-impl<L> fmt::Debug for Registration<L> {
+impl fmt::Debug for Registration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Registration").field(&self.key).finish()
     }

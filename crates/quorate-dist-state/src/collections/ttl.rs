@@ -12,9 +12,8 @@ use super::Collection;
 use super::transact::misuse::reject_direct_call;
 use super::transact::tx::Tx;
 use crate::error::Error;
-use crate::link::Link;
 
-impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
     /// The same collection, but the keys that it sets or creates expire after `ttl`, also in a transaction.
     ///
     /// | call | with a TTL | without |
@@ -35,8 +34,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     ///
     /// ```no_run
     /// # use std::time::Duration;
-    /// # use quorate_dist_state::{Error, Link, State};
-    /// # async fn run(state: State<impl Link>) -> Result<(), Error> {
+    /// # use quorate_dist_state::{Error, State};
+    /// # async fn run(state: State) -> Result<(), Error> {
     /// let codes = state.collection::<u32>("code/").with_ttl(Duration::from_secs(600));
     /// codes.set("7", &493_817).await?;
     /// let left = codes.ttl("7").await?;
@@ -58,7 +57,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     pub async fn ttl(&self, key: &str) -> Result<Option<Duration>, Error> {
         reject_direct_call()?;
         let key = self.full(key);
-        self.state.ttl(&key).await.map_err(|error| L::read_error(error).at(&key))
+        self.state.ttl(&key).await.map_err(|error| error.at(&key))
     }
 
     /// Restarts the TTL of `key`. It leaves a permanent key alone, even if that has only just become permanent.
@@ -87,12 +86,12 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collectio
     /// Reads the deadline after the key, so that the commit fails if the key has become permanent since.
     async fn restart_ttl(
         &self,
-        tx: Tx<L>,
+        tx: Tx,
         key: &Bytes,
         ttl: Duration,
         began: Instant,
     ) -> Result<(), Error> {
-        let read_error = |error| L::read_error(error).at(key);
+        let read_error = |error: Error| error.at(key);
         let created = tx.create_revision(self, key).await?;
         let elapsed = BootClock.now().since(began);
         match self.state.ttl(key).await.map_err(read_error)? {

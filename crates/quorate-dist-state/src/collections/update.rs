@@ -18,9 +18,8 @@ use super::update_queue::SWAPS_MAX;
 use super::update_steps::{Changed, Update};
 use crate::error::Error;
 use crate::keys::writes::key_field;
-use crate::link::Link;
 
-impl<T: Serialize + DeserializeOwned + Send + Sync + 'static, L: Link> Collection<T, L> {
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
     /// Changes the value of `key` atomically, and returns the new value.
     ///
     /// `change` may run several times, even on a value that is never committed. So it should have no side effects, and

@@ -18,16 +18,15 @@ use super::contention::claims::claimed_keys;
 use super::contention::deadlines::Deadlines;
 use super::contention::turns::{self, Access};
 use super::update_queue::{Input, Outcome, QueuedUpdate, RoundGuard};
-use crate::error::Error;
+use crate::error::{Error, unexpected};
 use crate::keys::sessions::pool::Loan;
 use crate::keys::sessions::retries::has_session_ended;
-use crate::link::{Link, WriteFailure as _};
-use crate::state::{State, unexpected};
+use crate::state::State;
 
 /// As [`try_update`](crate::Collection::try_update), for a change that runs outside of this task. It refuses by returning
 /// `None`. `Ok` means that its last result was committed, or that its last refusal was about a committed value.
-pub async fn update_bytes<L: Link, F: Future<Output = Option<Bytes>>>(
-    state: State<L>,
+pub async fn update_bytes<F: Future<Output = Option<Bytes>>>(
+    state: State,
     key: Bytes,
     ttl: Option<Duration>,
     mut change: impl FnMut(Option<Bytes>) -> F,
@@ -58,8 +57,8 @@ const SHORT_ROUND: usize = 32;
 pub(super) type Changed<T, E> = Result<(T, Bytes), E>;
 
 /// The steps of one update, which share its deadline.
-pub(super) struct Update<'a, L> {
-    state: &'a State<L>,
+pub(super) struct Update<'a> {
+    state: &'a State,
     key: &'a Bytes,
     ttl: Option<Duration>,
     queued: QueuedUpdate<'a>,
@@ -90,9 +89,9 @@ enum Swap {
     TooLarge(Error),
 }
 
-impl<'a, L: Link> Update<'a, L> {
+impl<'a> Update<'a> {
     pub(super) fn new(
-        state: &'a State<L>,
+        state: &'a State,
         key: &'a Bytes,
         ttl: Option<Duration>,
         swaps_max: usize,
@@ -210,7 +209,7 @@ impl<'a, L: Link> Update<'a, L> {
         // Callers get their sessions in order too. Otherwise all might be lent to successors that wait for this one.
         let session =
             start_holding(turn, state.borrow_open_session(state.pools().key_sessions())).await;
-        let session = session.map_err(L::write_error)?;
+        let session = session?;
         // The order only saves a retry, so a predecessor that is stuck must not keep this session from other writes.
         let patience = self.deadlines.until_last_commit().min(self.state.wait / 10);
         let _ = timeout(patience, input.sent()).await;
@@ -239,21 +238,21 @@ impl<'a, L: Link> Update<'a, L> {
         if let Some(Failure::Rejected(Rejection::Full { .. } | Rejection::TooLarge { .. })) =
             error.failure()
         {
-            return Ok(Swap::TooLarge(L::write_error(error)));
+            return Ok(Swap::TooLarge(error));
         }
         // Without its session the write can no longer take effect, and an unchanged revision proves that it has not.
         // A missing key proves nothing: it may have been written and deleted.
-        if has_session_ended::<L>(&error)
+        if has_session_ended(&error)
             && let Ok(Some(item)) = self.read().await
             && item.mod_revision == input.base()
         {
             return Ok(Swap::Conflict);
         }
-        Err(L::write_error(error))
+        Err(error)
     }
 
     async fn read(&self) -> Result<Option<Item>, Error> {
-        self.until_deadline().get(self.key).await.map_err(L::read_error)
+        self.until_deadline().get(self.key).await
     }
 
     /// Waits for something that depends on other writers of the key.
@@ -279,7 +278,7 @@ impl<'a, L: Link> Update<'a, L> {
         Err(ErrorKind::Contended.into())
     }
 
-    fn until_deadline(&self) -> State<L> {
+    fn until_deadline(&self) -> State {
         self.state.within(self.deadlines.until_end())
     }
 }

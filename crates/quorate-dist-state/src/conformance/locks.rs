@@ -1,4 +1,4 @@
-//! The rules for [`Link::take_lock`].
+//! The rules for [`Link::take_lock`](crate::Link::take_lock).
 
 use std::time::Duration;
 
@@ -7,7 +7,6 @@ use quorate_kv::{Found, Query, ReadLevel, TicketState};
 use tokio::time::timeout;
 
 use super::{PATIENCE, SOON, ends_by_deadline, expect, ok, value};
-use crate::link::{Link, TakeLock};
 use crate::locks::call_number::new_call;
 use crate::state::State;
 
@@ -17,11 +16,7 @@ const SHORT_TTL: Duration = Duration::from_secs(2);
 /// How long a caller waits for a lock before it is dropped.
 const DROPPED_AFTER: Duration = Duration::from_millis(300);
 
-pub(super) async fn check<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    prefix: &str,
-) -> Result<(), String> {
+pub(super) async fn check(one: &State, other: &State, prefix: &str) -> Result<(), String> {
     handover(one, other, &format!("{prefix}handover")).await?;
     scope(one, other, &format!("{prefix}scope")).await?;
     abandoned_waits(one, other, &format!("{prefix}abandoned")).await?;
@@ -30,7 +25,7 @@ pub(super) async fn check<L: Link>(
     calls_of_one_owner(one, other, &format!("{prefix}shared")).await
 }
 
-async fn handover<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
+async fn handover(one: &State, other: &State, name: &String) -> Result<(), String> {
     let first = ok(one.lock(name, PATIENCE).await)?;
     let token = first.token();
     let fenced = first.state();
@@ -48,7 +43,7 @@ async fn handover<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> R
 }
 
 /// The lock ends without its holder noticing, as in a pause.
-async fn scope<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
+async fn scope(one: &State, other: &State, name: &String) -> Result<(), String> {
     let lock = ok(one.lock(name, PATIENCE).await)?;
     let token = lock.token();
     let work = lock.run(|_| async {
@@ -62,13 +57,9 @@ async fn scope<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Resu
 }
 
 /// Callers that time out or are dropped must not get the lock later.
-async fn abandoned_waits<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    name: &String,
-) -> Result<(), String> {
+async fn abandoned_waits(one: &State, other: &State, name: &String) -> Result<(), String> {
     let held = ok(one.lock(name, PATIENCE).await)?;
-    let lock = |state: State<L>| async move { state.lock(name, PATIENCE).await };
+    let lock = |state: State| async move { state.lock(name, PATIENCE).await };
     ends_by_deadline(other, name, "a wait for a lock", lock).await?;
     let dropped = timeout(DROPPED_AFTER, lock(other.within(PATIENCE))).await;
     expect(dropped.is_err(), "a caller must wait for a held lock until its deadline")?;
@@ -77,7 +68,7 @@ async fn abandoned_waits<L: Link>(
     ok(lock(one.within(SOON)).await.map_err(rule)?.release().await)
 }
 
-async fn owners<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Result<(), String> {
+async fn owners(one: &State, other: &State, name: &String) -> Result<(), String> {
     let rule = "a lock must belong to the owner of its call";
     let owner = one.owner("the suite");
     let ticket = ok(owner.acquire_lock(name, PATIENCE, SOON).await)?.ok_or(rule)?;
@@ -92,11 +83,7 @@ async fn owners<L: Link>(one: &State<L>, other: &State<L>, name: &String) -> Res
     expect(is_reported, "a query for a ticket must say whether it holds its lock")
 }
 
-async fn calls_of_one_owner<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    name: &String,
-) -> Result<(), String> {
+async fn calls_of_one_owner(one: &State, other: &State, name: &String) -> Result<(), String> {
     let owner = one.owner("the suite");
     let first = ok(owner.lock(name, PATIENCE).await)?;
     let second = owner.lock(name, PATIENCE).await;
@@ -109,16 +96,14 @@ async fn calls_of_one_owner<L: Link>(
 }
 
 /// Nothing renews these locks. The long one is taken first, so a link with one TTL for all locks loses it first.
-async fn expiry<L: Link>(one: &State<L>, other: &State<L>, prefix: &str) -> Result<(), String> {
+async fn expiry(one: &State, other: &State, prefix: &str) -> Result<(), String> {
     let rule = "a lock must last for the TTL of its call";
     let long = format!("{prefix}long");
     let short = format!("{prefix}short");
     let token = ok(one.acquire_lock(&long, PATIENCE, SOON).await)?.ok_or(rule)?;
     let holder = ok(other.holder(&long).await)?;
 
-    let call =
-        TakeLock { name: short.clone(), owner: None, ttl: SHORT_TTL, wait: SOON, call: new_call() };
-    let taken = ok(one.link().take_lock(call).await)?;
+    let taken = ok(one.take_lock(short.clone(), SHORT_TTL, SOON, new_call()).await)?;
     let next = other.within(SOON).lock(&short, PATIENCE).await;
     let next = next.map_err(|error| format!("a lock must expire after its TTL: {error}"))?;
     let has_lasted = BootClock.now() >= taken.since + certain(taken.ttl.max(SHORT_TTL));

@@ -1,6 +1,5 @@
-//! The suite that every [`Link`] must pass.
+//! The suite that every [`Link`](crate::Link) must pass.
 
-mod declarations;
 mod levels;
 mod locks;
 mod model;
@@ -15,29 +14,22 @@ use bytes::Bytes;
 use quorate_kv::{Query, ReadLevel, Revision};
 use tokio::time::{Instant, timeout};
 
-use crate::link::Link;
 use crate::state::State;
 
-/// Checks an implementation of [`Link`] in about twenty seconds, through two independent handles to the same state. It
+/// Checks an implementation of [`Link`](crate::Link) in about twenty seconds, through two independent handles to the same state. It
 /// uses keys and locks that begin with `prefix`, which must be unused. It includes
 /// [the suite for lock services](quorate_lock::check_lock_service_pair), which runs a real job.
 ///
 /// A link may refuse keys with a TTL.
 ///
-/// The suite injects no faults, so it can't tell what a link does when a response is lost, and it sees an ignored
-/// deadline only if the store needs more than 2 ms to respond. Test those cases in the simulator.
+/// The suite injects no faults, so it can't tell what a link does when a response is lost. Test that in the simulator.
 ///
 /// # Errors
 ///
 /// The first rule that the link breaks, or a call that failed or did not return.
-pub async fn check_link<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    prefix: &str,
-) -> Result<(), String> {
+pub async fn check_link(one: &State, other: &State, prefix: &str) -> Result<(), String> {
     let name = |name: &str| format!("{prefix}/{name}");
     let suite = async {
-        declarations::check(one).await?;
         keys(one, other, &name("key")).await?;
         read_revisions(one, other, &name("revision")).await?;
         levels::check(one, other, &name("level")).await?;
@@ -68,17 +60,17 @@ fn expect(is_met: bool, rule: &str) -> Result<(), String> {
     if is_met { Ok(()) } else { Err(rule.to_owned()) }
 }
 
-async fn value<L: Link>(state: &State<L>, key: &String) -> Result<Option<Bytes>, String> {
+async fn value(state: &State, key: &String) -> Result<Option<Bytes>, String> {
     Ok(ok(state.get(key).await)?.map(|item| item.value))
 }
 
 /// Gives `call` a handle with a short timeout, and checks that it returns soon after that. The limit grows with the
 /// link's latency, and only one of three calls has to meet it, because the test's machine may stall.
-async fn ends_by_deadline<L: Link, F: Future>(
-    state: &State<L>,
+async fn ends_by_deadline<F: Future>(
+    state: &State,
     key: &String,
     what: &str,
-    call: impl Fn(State<L>) -> F,
+    call: impl Fn(State) -> F,
 ) -> Result<(), String> {
     for _ in 0..3 {
         let began = Instant::now();
@@ -91,7 +83,7 @@ async fn ends_by_deadline<L: Link, F: Future>(
     Err(format!("{what} must end by its deadline"))
 }
 
-async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result<(), String> {
+async fn keys(one: &State, other: &State, key: &String) -> Result<(), String> {
     let mut last = Revision::ZERO;
     let mut created = None;
     let earlier_clone = one.clone();
@@ -118,11 +110,7 @@ async fn keys<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result
 }
 
 /// A watch that continues from a read would repeat changes if its revision were lower, and skip some if it were higher.
-async fn read_revisions<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    key: &String,
-) -> Result<(), String> {
+async fn read_revisions(one: &State, other: &State, key: &String) -> Result<(), String> {
     let bytes = Bytes::from(key.clone());
     let get = Query::Get { key: bytes.clone() };
     let range = Query::Range { prefix: bytes, after: None, limit: 1 };
@@ -136,7 +124,7 @@ async fn read_revisions<L: Link>(
     Ok(())
 }
 
-async fn race<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result<(), String> {
+async fn race(one: &State, other: &State, key: &String) -> Result<(), String> {
     let (a, b) = tokio::join!(
         one.compare_and_swap(key, None, Some("a".into())),
         other.compare_and_swap(key, None, Some("b".into()))
@@ -148,11 +136,7 @@ async fn race<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result
     expect(value(one, key).await? == Some(winner.into()), "the winner of a race must set the value")
 }
 
-async fn transactions<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    prefix: &String,
-) -> Result<(), String> {
+async fn transactions(one: &State, other: &State, prefix: &String) -> Result<(), String> {
     let [a, b, c] = ["a", "b", "c"].map(|name| format!("{prefix}{name}"));
     for (value, is_first) in [("first", true), ("second", false)] {
         let both = one.transaction().expect_absent(&a).set(&a, value).set(&b, value);
@@ -168,7 +152,7 @@ async fn transactions<L: Link>(
     )
 }
 
-async fn ranges<L: Link>(one: &State<L>, other: &State<L>, prefix: &String) -> Result<(), String> {
+async fn ranges(one: &State, other: &State, prefix: &String) -> Result<(), String> {
     // Bytewise order differs from that of most collations, and `%` and `_` are wildcards in SQL.
     let keys = ["%", "B", "_", "a", "ü"].map(|name| Bytes::from(format!("{prefix}{name}")));
     for key in keys.iter().rev() {
@@ -187,12 +171,8 @@ async fn ranges<L: Link>(one: &State<L>, other: &State<L>, prefix: &String) -> R
 }
 
 /// Both links increment one counter with `update`, and another one with plain writes under a lock.
-async fn counters<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    prefix: &String,
-) -> Result<(), String> {
-    let increment = async |state: &State<L>| {
+async fn counters(one: &State, other: &State, prefix: &String) -> Result<(), String> {
+    let increment = async |state: &State| {
         let counters = state.within(PATIENCE).collection::<usize>(prefix);
         for _ in 0..ROUNDS {
             ok(counters.update_or_default("updated", |count| *count += 1).await)?;

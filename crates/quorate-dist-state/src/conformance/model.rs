@@ -8,11 +8,10 @@ use quorate_kv::{
 
 use super::watches::Watches;
 use super::{expect, ok};
-use crate::link::{Link, WriteFailure as _};
 use crate::state::State;
 
-pub(super) async fn compare<L: Link>(
-    states: [&State<L>; 2],
+pub(super) async fn compare(
+    states: [&State; 2],
     prefix: &String,
     watches: Watches,
 ) -> Result<(), String> {
@@ -58,8 +57,8 @@ pub(super) async fn compare<L: Link>(
 }
 
 /// Reads `changes` a few at a time, from alternating links.
-async fn resume_watches<L: Link>(
-    states: [&State<L>; 2],
+async fn resume_watches(
+    states: [&State; 2],
     prefix: &String,
     since: Revision,
     changes: &[KeyChange],

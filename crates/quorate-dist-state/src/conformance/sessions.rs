@@ -7,19 +7,14 @@ use quorate_kv::Op;
 use tokio::time::{sleep, timeout};
 
 use super::{PATIENCE, SOON, expect, ok, value};
-use crate::link::{Link, WriteFailure as _};
 use crate::state::State;
 
-pub(super) async fn check<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    key: &String,
-) -> Result<(), String> {
+pub(super) async fn check(one: &State, other: &State, key: &String) -> Result<(), String> {
     retries(one, other, key).await?;
     session_keys(one, other, &format!("{key}/kept")).await
 }
 
-async fn retries<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Result<(), String> {
+async fn retries(one: &State, other: &State, key: &String) -> Result<(), String> {
     let session = ok(one.session(PATIENCE).await)?;
     let set = || Op::Set { key: key.to_owned().into(), value: "once".into() };
     let seq = session.next_seq();
@@ -37,11 +32,7 @@ async fn retries<L: Link>(one: &State<L>, other: &State<L>, key: &String) -> Res
     expect(is_unknown, "a write in a closed session must end as unknown")
 }
 
-async fn session_keys<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    key: &String,
-) -> Result<(), String> {
+async fn session_keys(one: &State, other: &State, key: &String) -> Result<(), String> {
     let session = ok(one.session(PATIENCE).await)?;
     expect(ok(session.keep_alive().await)? == PATIENCE, "a session must get the TTL of its call")?;
     let _entry = ok(session.keep(key, "kept").await)?;
@@ -53,14 +44,14 @@ async fn session_keys<L: Link>(
 }
 
 /// Writes `key` in a short session that nothing renews.
-pub(super) async fn abandon_key<L: Link>(state: &State<L>, key: &str) -> Result<(), String> {
+pub(super) async fn abandon_key(state: &State, key: &str) -> Result<(), String> {
     let session = ok(state.session(Duration::from_secs(2)).await)?.id();
     // If this machine stalls, the session may have expired already.
     let _ = state.run(Op::Keep { session, key: key.to_owned().into(), value: Bytes::new() }).await;
     Ok(())
 }
 
-pub(super) async fn key_expires<L: Link>(state: &State<L>, key: &String) -> Result<(), String> {
+pub(super) async fn key_expires(state: &State, key: &String) -> Result<(), String> {
     let expired = async {
         while value(state, key).await?.is_some() {
             sleep(Duration::from_millis(500)).await;

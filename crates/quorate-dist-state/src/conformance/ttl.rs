@@ -7,16 +7,15 @@ use tokio::time::{sleep, timeout};
 
 use super::watches::Watches;
 use super::{SOON, expect, ok, value};
-use crate::link::{Link, WriteFailure as _};
 use crate::state::State;
 
 /// Longer than the suite, however slow the link is.
 const LONG: Duration = Duration::from_secs(3_600);
 const SHORT: Duration = Duration::from_millis(20);
 
-pub(super) async fn check<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
+pub(super) async fn check(
+    one: &State,
+    other: &State,
     prefix: &str,
     watches: Watches,
 ) -> Result<(), String> {
@@ -48,11 +47,7 @@ pub(super) async fn check<L: Link>(
     }
 }
 
-async fn expires_unread<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    key: &String,
-) -> Result<(), String> {
+async fn expires_unread(one: &State, other: &State, key: &String) -> Result<(), String> {
     let written = ok(one.set_with_ttl(key, "6", SHORT).await)?;
     let mut changes = other.changes(key, written.mod_revision.unwrap_or_default());
     let next = timeout(SOON, changes.next()).await;

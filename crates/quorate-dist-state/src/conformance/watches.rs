@@ -1,23 +1,22 @@
-//! The rules for [`Link::changes`], and a real mirror on top of it.
+//! The rules for [`Link::changes`](crate::Link::changes), and a real mirror on top of it.
 
 use bytes::Bytes;
 use quorate_kv::{ErrorKind, Revision, Watched};
 use tokio::time::timeout;
 
 use super::{SOON, expect, ok};
-use crate::link::Link;
 use crate::state::State;
 
-/// Whether a link provides [`Link::changes`], which is optional.
+/// Whether a link provides [`Link::changes`](crate::Link::changes), which is optional.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Watches {
     Supported,
     Unsupported,
 }
 
-pub(super) async fn changes<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
+pub(super) async fn changes(
+    one: &State,
+    other: &State,
     prefix: &String,
 ) -> Result<Watches, String> {
     let key = format!("{prefix}key");
@@ -40,17 +39,13 @@ pub(super) async fn changes<L: Link>(
             matches!(next, Watched::Changed(change) if change.key == key && change.value == value);
         expect(is_next, "a watch must report each change under its prefix once, in order")?;
     }
-    expect(
-        other.link().sees_changes(),
-        "`sees_changes` must be true for a link that streams changes",
-    )?;
     reports_gap(other, prefix).await?;
     Ok(Watches::Supported)
 }
 
 /// A position beyond the newest revision is from before a restore. That is the one gap which the suite can cause
 /// without making other readers of the state fall behind.
-async fn reports_gap<L: Link>(state: &State<L>, prefix: &String) -> Result<(), String> {
+async fn reports_gap(state: &State, prefix: &String) -> Result<(), String> {
     let future = Revision(state.seen().0 + u64::from(u32::MAX));
     let next = timeout(SOON, state.changes(prefix, future).next()).await;
     let is_reported = matches!(next, Ok(Some(Ok(Watched::Gap { .. }))));
@@ -58,11 +53,7 @@ async fn reports_gap<L: Link>(state: &State<L>, prefix: &String) -> Result<(), S
 }
 
 /// A mirror follows the writes of another link, with or without a watch.
-pub(super) async fn mirror<L: Link>(
-    one: &State<L>,
-    other: &State<L>,
-    prefix: &str,
-) -> Result<(), String> {
+pub(super) async fn mirror(one: &State, other: &State, prefix: &str) -> Result<(), String> {
     let numbers = one.collection::<u32>(prefix);
     let mut mirror = other.within(SOON).collection::<u32>(prefix).mirror();
     for number in [Some(1), Some(2), None] {

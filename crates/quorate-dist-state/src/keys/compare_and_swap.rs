@@ -4,29 +4,30 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_kv::internal::swap_op;
-use quorate_kv::{Expected, IntoKey, Op, Reply, Swapped};
+use quorate_kv::{Expected, Op, Reply, Swapped};
 
-use crate::link::Link;
-use crate::state::{State, unexpected};
+use super::into_bytes::IntoBytes;
+use crate::error::{Error, unexpected};
+use crate::state::State;
 
-impl<L: Link> State<L> {
+impl State {
     /// Sets `key` to `new` if it holds `expected`. In both, `None` means that the key does not
     /// exist. A key with a TTL keeps its deadline.
     ///
     /// # Errors
     ///
     /// As [`set`](Self::set). A different value is not an error: see [`Swapped`].
-    pub async fn compare_and_swap<M>(
+    pub async fn compare_and_swap(
         &self,
-        key: impl IntoKey<M> + Send,
+        key: impl IntoBytes + Send,
         expected: Option<Bytes>,
         new: Option<Bytes>,
-    ) -> Result<Swapped, L::WriteError> {
+    ) -> Result<Swapped, Error> {
         let expected = expected.map_or(Expected::Absent, Expected::Value);
-        self.run_swap(Op::CompareAndSwap { key: key.into_key(), expected, new }).await
+        self.run_swap(Op::CompareAndSwap { key: key.into_bytes(), expected, new }).await
     }
 
-    async fn run_swap(&self, swap: Op) -> Result<Swapped, L::WriteError> {
+    async fn run_swap(&self, swap: Op) -> Result<Swapped, Error> {
         match self.run(swap).await? {
             Reply::Swapped { swapped, current, .. } => Ok(Swapped { swapped, current }),
             other => Err(unexpected(&other)),
@@ -35,13 +36,13 @@ impl<L: Link> State<L> {
 }
 
 /// As [`State::compare_and_swap`], but the key gets `ttl` if the swap creates it.
-pub async fn swap_with_ttl<L: Link>(
-    state: &State<L>,
+pub async fn swap_with_ttl(
+    state: &State,
     key: Bytes,
     expected: Option<Bytes>,
     new: Bytes,
     ttl: Duration,
-) -> Result<Swapped, L::WriteError> {
+) -> Result<Swapped, Error> {
     let expected = expected.map_or(Expected::Absent, Expected::Value);
     state.run_swap(swap_op(key, expected, new, Some(ttl))).await
 }

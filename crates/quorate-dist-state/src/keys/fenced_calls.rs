@@ -13,11 +13,11 @@ use tracing::Span;
 
 use super::sessions::pool::Loan;
 use super::writes::writes_user_data;
-use crate::link::{Link, WriteFailure as _};
+use crate::error::Error;
 use crate::locks::fencing::{Fence, FencingLock};
 use crate::state::State;
 
-impl<L: Link> State<L> {
+impl State {
     /// Writes under `fence`. A session recognises a resend by its conditions, so all resends have the same ones. If the
     /// store refuses them after one of the locks was released cleanly, a new write goes without that lock.
     pub(crate) async fn write_fenced(
@@ -26,7 +26,7 @@ impl<L: Link> State<L> {
         command: Command,
         mut loan: Option<Loan>,
         span: &Span,
-    ) -> Result<WriteResponse, L::WriteError> {
+    ) -> Result<WriteResponse, Error> {
         let deadline = BootClock.now() + self.wait;
         let mut state = self.with_fence(fence);
         loop {
@@ -46,13 +46,13 @@ impl<L: Link> State<L> {
         &self,
         mut command: Command,
         mut wait: Duration,
-    ) -> Result<WriteResponse, L::WriteError> {
+    ) -> Result<WriteResponse, Error> {
         let locks = self.all_locks().len();
         if locks > TXN_MAX && writes_user_data(&command.op) {
             let why = format!(
                 "{locks} locks fence this write, and the limit is {TXN_MAX}: acquire each lock in the task that needs it"
             );
-            return Err(NotDone::Failed(Failure::Unsupported(why)).into());
+            return Err(Failure::Unsupported(why).into());
         }
         let outlives_lock =
             matches!(command.op, Op::Lock(_) | Op::KeepAlive { .. } | Op::CloseSession { .. });
@@ -64,8 +64,8 @@ impl<L: Link> State<L> {
         }
         let mut response = tokio::select! {
             biased;
-            response = self.link.write(command, self.level, wait) => response?,
-            _ = self.fence_lost(), if !outlives_lock => return Err(NotDone::Unknown(UnknownOutcome::Deadline).into()),
+            response = self.write_link(command, wait) => response?,
+            _ = self.fence_lost(), if !outlives_lock => return Err(UnknownOutcome::Deadline.into()),
         };
         if is_wrapped && let Reply::Txn { replies, .. } = &mut response.reply {
             response.reply = replies.swap_remove(0);
@@ -79,13 +79,13 @@ impl<L: Link> State<L> {
         fence: Fence,
         query: Query,
         level: ReadLevel,
-    ) -> Result<(Found, Revision), L::ReadError> {
+    ) -> Result<(Found, Revision), Error> {
         let state = self.with_fence(Some(fence));
         let mut wait = self.wait;
         state.tickets(&mut wait).await?;
         tokio::select! {
             biased;
-            found = self.link.read(query, level, wait) => found,
+            found = self.read_link(query, level, wait) => found,
             lost = state.fence_lost() => Err(lost.into()),
         }
     }
@@ -101,7 +101,7 @@ impl<L: Link> State<L> {
             let deadline = BootClock.now() + *wait;
             tokio::select! {
                 biased;
-                proxy = external.proxy_ticket(&self.link, name, *ticket, *wait) => tickets.push((name, proxy?)),
+                proxy = external.proxy_ticket(self, name, *ticket, *wait) => tickets.push((name, proxy?)),
                 lost = self.fence_lost() => return Err(lost),
             }
             *wait = deadline.since(BootClock.now());
@@ -142,7 +142,7 @@ impl<L: Link> State<L> {
 
 /// Prepares a read that bypasses the link: returns once the earlier holders of the current locks can no longer write.
 /// The result is the time that `state` has left for the read.
-pub async fn fence_off_predecessors<L: Link>(state: &State<L>) -> Result<Duration, NotDone> {
+pub async fn fence_off_predecessors(state: &State) -> Result<Duration, NotDone> {
     let mut wait = state.wait;
     if let Some(fence) = state.current_fence() {
         Box::pin(state.with_fence(Some(fence)).tickets(&mut wait)).await?;

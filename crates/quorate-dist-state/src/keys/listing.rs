@@ -7,15 +7,16 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _};
-use quorate_kv::{ErrorKind, Failure, IntoKey, Item, KeyChange, Listing, NotDone, Page, Revision};
+use quorate_kv::{ErrorKind, Failure, Item, KeyChange, Listing, Page, Revision};
 
 use super::feed::{Feed, FeedItem};
-use crate::link::Link;
+use super::into_bytes::IntoBytes;
+use crate::error::Error;
 use crate::link::changes::Changes;
 use crate::state::State;
 
 /// # Listing raw keys
-impl<L: Link> State<L> {
+impl State {
     /// All keys that start with `prefix`, in order, as they were at one moment during the call. To follow them,
     /// [watch](Self::changes) from the revision of the listing.
     ///
@@ -25,8 +26,8 @@ impl<L: Link> State<L> {
     /// # Errors
     ///
     /// As [`get`](Self::get); [`ListingBehind`](Failure::ListingBehind) if it cannot follow the concurrent changes.
-    pub async fn list<M>(&self, prefix: impl IntoKey<M> + Send) -> Result<Listing, L::ReadError> {
-        let prefix = prefix.into_key();
+    pub async fn list(&self, prefix: impl IntoBytes + Send) -> Result<Listing, Error> {
+        let prefix = prefix.into_bytes();
         let state = self.in_scope();
         let mut retry_until = None;
         loop {
@@ -41,7 +42,7 @@ impl<L: Link> State<L> {
             }
             let now = BootClock.now();
             if now >= *retry_until.get_or_insert(now + self.wait) {
-                return Err(NotDone::Failed(Failure::ListingBehind).into());
+                return Err(Failure::ListingBehind.into());
             }
         }
     }
@@ -51,8 +52,8 @@ impl<L: Link> State<L> {
         prefix: &Bytes,
         first: Page,
         revision: Revision,
-    ) -> Result<Listing, ScanError<L>> {
-        let changes = self.link.changes(prefix.clone(), revision.into());
+    ) -> Result<Listing, ScanError> {
+        let changes = self.link().changes(prefix.clone(), revision.into());
         let mut scan = Scan::new(self, prefix, &first, revision, changes);
         let mut items = BTreeMap::from_iter(first.items);
         while let Some(part) = scan.next().await? {
@@ -75,8 +76,8 @@ fn apply(items: &mut BTreeMap<Bytes, Item>, KeyChange { revision, key, value }: 
 }
 
 /// The rest of a listing after its first page.
-pub(crate) struct Scan<'a, L> {
-    state: &'a State<L>,
+pub(crate) struct Scan<'a> {
+    state: &'a State,
     prefix: &'a Bytes,
     /// `None` if the link cannot watch.
     feed: Option<Feed>,
@@ -109,16 +110,16 @@ pub(crate) struct Part {
     pub(crate) changes: Vec<KeyChange>,
 }
 
-pub(crate) enum ScanError<L: Link> {
-    Read(L::ReadError),
+pub(crate) enum ScanError {
+    Read(Error),
     /// Changes are missing, so the listing has to start over.
     Behind,
 }
 
-impl<'a, L: Link> Scan<'a, L> {
+impl<'a> Scan<'a> {
     /// `changes` begins at the `revision` of the `first` page.
     pub(crate) fn new(
-        state: &'a State<L>,
+        state: &'a State,
         prefix: &'a Bytes,
         first: &Page,
         revision: Revision,
@@ -135,7 +136,7 @@ impl<'a, L: Link> Scan<'a, L> {
         }
     }
 
-    pub(crate) async fn next(&mut self) -> Result<Option<Part>, ScanError<L>> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Part>, ScanError> {
         let mut part = match std::mem::replace(&mut self.step, Step::Done) {
             Step::PageAfter(key) => self.next_page(key).await?,
             Step::LastChanges => Part { items: Vec::new(), changes: self.catch_up().await? },
@@ -153,7 +154,7 @@ impl<'a, L: Link> Scan<'a, L> {
     }
 
     /// The feed is read along with each page, so that it doesn't fall behind however long the listing takes.
-    async fn next_page(&mut self, after: Bytes) -> Result<Part, ScanError<L>> {
+    async fn next_page(&mut self, after: Bytes) -> Result<Part, ScanError> {
         let page = self.state.page(self.prefix, Some(after.clone()));
         let (changes, page) = tokio::join!(biased; self.catch_up(), page);
         let (page, revision) = page.map_err(ScanError::Read)?;
@@ -164,7 +165,7 @@ impl<'a, L: Link> Scan<'a, L> {
     }
 
     /// The changes up to at least the newest page, in whole transactions.
-    async fn catch_up(&mut self) -> Result<Vec<KeyChange>, ScanError<L>> {
+    async fn catch_up(&mut self) -> Result<Vec<KeyChange>, ScanError> {
         let state = self.state;
         tokio::select! {
             biased;
@@ -173,7 +174,7 @@ impl<'a, L: Link> Scan<'a, L> {
         }
     }
 
-    async fn read_feed(&mut self) -> Result<Vec<KeyChange>, ScanError<L>> {
+    async fn read_feed(&mut self) -> Result<Vec<KeyChange>, ScanError> {
         let mut changes = Vec::new();
         while self.current_at < self.read_at
             && let Some(feed) = &mut self.feed

@@ -6,10 +6,12 @@ pub(crate) mod writes;
 
 pub(crate) mod compare_and_swap;
 pub(crate) mod listing;
-mod transactions;
+pub(crate) mod transaction;
+mod watch;
 
 pub(crate) mod feed;
 pub(crate) mod fenced_calls;
+pub(crate) mod into_bytes;
 pub(crate) mod outage_checks;
 pub(crate) mod registered_keys;
 pub(crate) mod sessions;

@@ -4,6 +4,7 @@
 //! every few seconds, and all of them share its result. A node that has a leader but doesn't catch up can take 12 s to
 //! be reported.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
@@ -12,7 +13,7 @@ use quorate_kv::{Query, ReadLevel};
 use quorate_lock::internal::check_interval;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::error::Error;
+use crate::error::{Error, without_effect};
 use crate::link::Link;
 use crate::state::{State, WAIT};
 
@@ -22,7 +23,7 @@ type Waiter = oneshot::Sender<Result<(), Error>>;
 #[derive(Debug, Default)]
 pub(crate) struct NextCheck(Mutex<Option<mpsc::UnboundedSender<Waiter>>>);
 
-impl<L: Link> State<L> {
+impl State {
     /// The results of the checks from now on.
     pub(crate) fn outage_checks(&self) -> BoxStream<'static, Result<(), Error>> {
         let checks = stream::unfold(self.delaying_stop(false), |state| async move {
@@ -45,12 +46,12 @@ impl<L: Link> State<L> {
         let (queue, others) = mpsc::unbounded_channel();
         *next = Some(queue);
         drop(next);
-        self.link.spawn(check(self.link.clone(), waiter, others));
+        self.spawn(check(Arc::clone(self.link()), waiter, others));
         result
     }
 }
 
-async fn check<L: Link>(link: L, first: Waiter, mut others: mpsc::UnboundedReceiver<Waiter>) {
+async fn check(link: Arc<dyn Link>, first: Waiter, mut others: mpsc::UnboundedReceiver<Waiter>) {
     tokio::time::sleep(check_interval(CHECK_EVERY)).await;
     others.close();
     let mut waiters = vec![first];
@@ -60,7 +61,7 @@ async fn check<L: Link>(link: L, first: Waiter, mut others: mpsc::UnboundedRecei
     if waiters.iter().all(Waiter::is_closed) {
         return;
     }
-    let result = read_newest(&link).await.map_err(L::read_error);
+    let result = read_newest(&*link).await.map_err(without_effect);
     for waiter in waiters {
         // An error means that the watch was dropped.
         let _ = waiter.send(result.clone());
@@ -68,7 +69,7 @@ async fn check<L: Link>(link: L, first: Waiter, mut others: mpsc::UnboundedRecei
 }
 
 /// The leader may serve a linearizable read, whereas watches depend on the queried node, which must catch up as well.
-async fn read_newest<L: Link>(link: &L) -> Result<(), L::ReadError> {
+async fn read_newest(link: &dyn Link) -> Result<(), Error> {
     let (_, seen) = link.read(Query::Revision, ReadLevel::Linearizable, WAIT).await?;
     link.read(Query::Revision, ReadLevel::Session { seen }, WAIT).await?;
     Ok(())

@@ -3,32 +3,32 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use quorate_kv::internal::{ttl_in, ttl_query};
-use quorate_kv::{
-    Failure, Found, IntoKey, Item, NotDone, Page, Query, ReadLevel, Revision, Staleness,
-};
+use quorate_kv::{Failure, Found, Item, Page, Query, ReadLevel, Revision, Staleness};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
+use super::into_bytes::IntoBytes;
 use super::writes::{key_field, record_value};
-use crate::link::Link;
+use crate::error::{Error, without_effect};
 use crate::locks::fencing::Fence;
 use crate::state::State;
 
 /// # Reading raw keys
 ///
 /// These calls and the following ones work on bytes. Prefer a [`collection`](Self::collection).
-impl<L: Link> State<L> {
+impl State {
     /// The item of `key`. Includes every write acknowledged before the call.
     ///
     /// # Errors
     ///
     /// A failed read changes nothing.
-    pub async fn get<M>(&self, key: impl IntoKey<M> + Send) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into_key(), ReadLevel::Linearizable).await
+    pub async fn get(&self, key: impl IntoBytes + Send) -> Result<Option<Item>, Error> {
+        self.item(key.into_bytes(), ReadLevel::Linearizable).await
     }
 
-    async fn item(&self, key: Bytes, level: ReadLevel) -> Result<Option<Item>, L::ReadError> {
+    async fn item(&self, key: Bytes, level: ReadLevel) -> Result<Option<Item>, Error> {
         match self.read(Query::Get { key }, level).await? {
             Found::Item(item) => Ok(item),
             _ => Err(wrong_answer()),
@@ -39,7 +39,7 @@ impl<L: Link> State<L> {
     pub(crate) async fn get_with_revision(
         &self,
         key: Bytes,
-    ) -> Result<(Option<Item>, Revision), L::ReadError> {
+    ) -> Result<(Option<Item>, Revision), Error> {
         match self.read_at(Query::Get { key }, ReadLevel::Linearizable).await? {
             (Found::Item(item), revision) => Ok((item, revision)),
             _ => Err(wrong_answer()),
@@ -47,11 +47,8 @@ impl<L: Link> State<L> {
     }
 
     /// The time until `key` expires; `None` if it has no TTL or doesn't exist. The read is linearizable.
-    pub async fn ttl<M>(
-        &self,
-        key: impl IntoKey<M> + Send,
-    ) -> Result<Option<Duration>, L::ReadError> {
-        match self.read(ttl_query(&key.into_key()), ReadLevel::Linearizable).await? {
+    pub async fn ttl(&self, key: impl IntoBytes + Send) -> Result<Option<Duration>, Error> {
+        match self.read(ttl_query(&key.into_bytes()), ReadLevel::Linearizable).await? {
             Found::Item(item) => {
                 item.map(|item| ttl_in(&item).ok_or_else(wrong_answer)).transpose()
             }
@@ -60,13 +57,13 @@ impl<L: Link> State<L> {
     }
 
     /// Up to `limit` keys that start with `prefix` and follow `after`, in order.
-    pub async fn range<M>(
+    pub async fn range(
         &self,
-        prefix: impl IntoKey<M> + Send,
+        prefix: impl IntoBytes + Send,
         after: Option<Bytes>,
         limit: u32,
-    ) -> Result<Page, L::ReadError> {
-        let query = Query::Range { prefix: prefix.into_key(), after, limit };
+    ) -> Result<Page, Error> {
+        let query = Query::Range { prefix: prefix.into_bytes(), after, limit };
         match self.read(query, ReadLevel::Linearizable).await? {
             Found::Page { items, more } => Ok(Page { items, more }),
             _ => Err(wrong_answer()),
@@ -78,7 +75,7 @@ impl<L: Link> State<L> {
         &self,
         prefix: &Bytes,
         after: Option<Bytes>,
-    ) -> Result<(Page, Revision), L::ReadError> {
+    ) -> Result<(Page, Revision), Error> {
         let query = Query::Range { prefix: prefix.clone(), after, limit: u32::MAX };
         match self.read_at(query, ReadLevel::Linearizable).await? {
             (Found::Page { items, more }, revision) => Ok((Page { items, more }, revision)),
@@ -87,7 +84,7 @@ impl<L: Link> State<L> {
     }
 
     /// Sends a raw query at any level. The other reads are built on it, and are easier to use.
-    pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, L::ReadError> {
+    pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, Error> {
         self.read_at(query, level).await.map(|(found, _)| found)
     }
 
@@ -96,7 +93,7 @@ impl<L: Link> State<L> {
         &self,
         query: Query,
         level: ReadLevel,
-    ) -> Result<(Found, Revision), L::ReadError> {
+    ) -> Result<(Found, Revision), Error> {
         self.read_under(self.current_fence(), query, level).await
     }
 
@@ -105,7 +102,7 @@ impl<L: Link> State<L> {
         fence: Option<Fence>,
         query: Query,
         level: ReadLevel,
-    ) -> Result<(Found, Revision), L::ReadError> {
+    ) -> Result<(Found, Revision), Error> {
         let key = || match &query {
             Query::Get { key } | Query::Range { prefix: key, .. } => Some(key_field(key)),
             _ => None,
@@ -123,7 +120,7 @@ impl<L: Link> State<L> {
             Some(fence) => {
                 Box::pin(self.read_fenced(fence, query, level)).instrument(span.clone()).await
             }
-            None => self.link.read(query, level, self.wait).instrument(span.clone()).await,
+            None => self.read_link(query, level, self.wait).instrument(span.clone()).await,
         };
         span.record("outcome", if found.is_ok() { "ok" } else { "failed" });
         span.record("revision", found.as_ref().ok().map(|(_, revision)| revision.0));
@@ -132,39 +129,50 @@ impl<L: Link> State<L> {
         }
         found
     }
+
+    /// Every read of a caller reaches the link here.
+    pub(super) fn read_link(
+        &self,
+        query: Query,
+        level: ReadLevel,
+        wait: Duration,
+    ) -> impl Future<Output = Result<(Found, Revision), Error>> + Send {
+        self.link().read(query, level, wait).map(move |found| {
+            let (found, revision) = found.map_err(without_effect)?;
+            // A dirty read may see writes that are rolled back.
+            if level != ReadLevel::Dirty {
+                self.process().note_seen(revision);
+            }
+            Ok((found, revision))
+        })
+    }
 }
 
 /// # Weaker reads
 ///
 /// These reads give up some of the guarantees of [`get`](Self::get) for a lower latency.
-impl<L: Link> State<L> {
+impl State {
     /// Like [`get`](Self::get), but without a round trip to a majority while the leader holds a
     /// lease. Relies on clocks that drift apart by no more than `election.drift`.
-    pub async fn get_by_lease<M>(
-        &self,
-        key: impl IntoKey<M> + Send,
-    ) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into_key(), ReadLevel::Lease).await
+    pub async fn get_by_lease(&self, key: impl IntoBytes + Send) -> Result<Option<Item>, Error> {
+        self.item(key.into_bytes(), ReadLevel::Lease).await
     }
 
     /// The item of `key` from the state of the queried node, no older than `staleness` permits: a maximum age, and
     /// optionally a number of newest writes that may be missing. Costs a round trip to the leader if the node does not
     /// know that its state is fresh enough.
-    pub async fn get_bounded<M>(
+    pub async fn get_bounded(
         &self,
-        key: impl IntoKey<M> + Send,
+        key: impl IntoBytes + Send,
         staleness: impl Into<Staleness> + Send,
-    ) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into_key(), staleness.into().into()).await
+    ) -> Result<Option<Item>, Error> {
+        self.item(key.into_bytes(), staleness.into().into()).await
     }
 
     /// The item that `key` will have if all entries of the leader are committed. It may be rolled
     /// back. Use it to see your own writes at [`Eventual`](quorate_core::ConsistencyLevel::Eventual).
-    pub async fn get_dirty<M>(
-        &self,
-        key: impl IntoKey<M> + Send,
-    ) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into_key(), ReadLevel::Dirty).await
+    pub async fn get_dirty(&self, key: impl IntoBytes + Send) -> Result<Option<Item>, Error> {
+        self.item(key.into_bytes(), ReadLevel::Dirty).await
     }
 
     /// The item of `key` from the state of the queried node, as soon as that includes the revision `seen`. Pass the
@@ -174,16 +182,16 @@ impl<L: Link> State<L> {
     /// # Errors
     ///
     /// As [`get`](Self::get); [`Behind`](Failure::Behind) if the node does not catch up in time.
-    pub async fn get_since<M>(
+    pub async fn get_since(
         &self,
-        key: impl IntoKey<M> + Send,
+        key: impl IntoBytes + Send,
         seen: Revision,
-    ) -> Result<Option<Item>, L::ReadError> {
-        self.item(key.into_key(), ReadLevel::Session { seen }).await
+    ) -> Result<Option<Item>, Error> {
+        self.item(key.into_bytes(), ReadLevel::Session { seen }).await
     }
 }
 
 /// The error for a read that got the response to another request, which is a bug.
-fn wrong_answer<E: From<NotDone>>() -> E {
-    NotDone::Failed(Failure::ForwardLost).into()
+fn wrong_answer() -> Error {
+    Failure::ForwardLost.into()
 }

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_kv::{Op, Rejection};
 
-use crate::link::Link;
 use crate::state::State;
 
 #[derive(Debug, Default)]
@@ -63,6 +62,6 @@ impl Drop for Registered {
 
 /// The handle for a server that makes the calls of other processes. Every node then treats those alike.
 #[must_use]
-pub fn as_relay<L: Link>(state: State<L>) -> State<L> {
+pub fn as_relay(state: State) -> State {
     State { is_relay: true, ..state }
 }

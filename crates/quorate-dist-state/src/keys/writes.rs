@@ -1,22 +1,22 @@
-//! Setting and deleting keys, and the path that every write takes to the [`Link`].
+//! Setting and deleting keys, and the path that every write takes to the [`Link`](crate::Link).
 
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::TryFutureExt as _;
 use quorate_core::internal::is_simulated;
 use quorate_kv::internal::set_op;
-use quorate_kv::{
-    Command, Failure, IntoKey, NotDone, Op, Rejection, Reply, WriteResponse, Written,
-};
+use quorate_kv::{Command, Failure, Op, Rejection, Reply, WriteResponse, Written};
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span};
 
+use super::into_bytes::IntoBytes;
 use super::sessions::pool::Loan;
-use crate::link::{Link, WriteFailure};
-use crate::state::{State, unexpected};
+use crate::error::{Error, unexpected};
+use crate::state::State;
 
 /// # Writing raw keys
-impl<L: Link> State<L> {
+impl State {
     /// Sets `key` to `value`, and removes any TTL that it had.
     ///
     /// # Errors
@@ -27,12 +27,12 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// If the future is dropped, the write may or may not take effect.
-    pub async fn set<M>(
+    pub async fn set(
         &self,
-        key: impl IntoKey<M> + Send,
-        value: impl Into<Bytes> + Send,
-    ) -> Result<Written, L::WriteError> {
-        let op = Op::Set { key: key.into_key(), value: value.into() };
+        key: impl IntoBytes + Send,
+        value: impl IntoBytes + Send,
+    ) -> Result<Written, Error> {
+        let op = Op::Set { key: key.into_bytes(), value: value.into_bytes() };
         let response = self.write(Command { tag: None, op }).await?;
         response.into_written().map_err(|reply| unexpected(&reply))
     }
@@ -41,43 +41,39 @@ impl<L: Link> State<L> {
     /// [`Collection::with_ttl`](crate::Collection::with_ttl) for the rules of expiry.
     ///
     /// The errors and cancel safety are those of [`set`](Self::set). The write uses at least the level `Quorum`.
-    pub async fn set_with_ttl<M>(
+    pub async fn set_with_ttl(
         &self,
-        key: impl IntoKey<M> + Send,
-        value: impl Into<Bytes> + Send,
+        key: impl IntoBytes + Send,
+        value: impl IntoBytes + Send,
         ttl: Duration,
-    ) -> Result<Written, L::WriteError> {
-        let op = set_op(key.into_key(), value.into(), Some(ttl));
+    ) -> Result<Written, Error> {
+        let op = set_op(key.into_bytes(), value.into_bytes(), Some(ttl));
         let response = self.write(Command { tag: None, op }).await?;
         response.into_written().map_err(|reply| unexpected(&reply))
     }
 
     /// Deletes `key`; returns whether it existed.
-    pub async fn delete<M>(&self, key: impl IntoKey<M> + Send) -> Result<bool, L::WriteError> {
-        match self.run(Op::Delete { key: key.into_key() }).await? {
+    pub async fn delete(&self, key: impl IntoBytes + Send) -> Result<bool, Error> {
+        match self.run(Op::Delete { key: key.into_bytes() }).await? {
             Reply::Deleted { deleted, .. } => Ok(deleted),
             other => Err(unexpected(&other)),
         }
     }
 
     /// Sends a raw command. The other writes are built on it, and are easier to use.
-    pub async fn write(&self, command: Command) -> Result<WriteResponse, L::WriteError> {
+    pub async fn write(&self, command: Command) -> Result<WriteResponse, Error> {
         check_reserved(&command.op)?;
         self.write_any(command).await
     }
 
     /// Like [`write`](Self::write) with retries, for a caller that has already borrowed an open session. The first poll
     /// hands `op` to the link.
-    pub(crate) async fn write_with(
-        &self,
-        loan: Loan,
-        op: Op,
-    ) -> Result<WriteResponse, L::WriteError> {
+    pub(crate) async fn write_with(&self, loan: Loan, op: Op) -> Result<WriteResponse, Error> {
         check_reserved(&op)?;
         self.submit(Command { tag: None, op }, Some(loan)).await
     }
 
-    pub(crate) async fn run(&self, op: Op) -> Result<Reply, L::WriteError> {
+    pub(crate) async fn run(&self, op: Op) -> Result<Reply, Error> {
         Ok(self.write(Command { tag: None, op }).await?.reply)
     }
 
@@ -85,18 +81,14 @@ impl<L: Link> State<L> {
     pub(crate) fn write_any(
         &self,
         command: Command,
-    ) -> impl Future<Output = Result<WriteResponse, L::WriteError>> + Send {
+    ) -> impl Future<Output = Result<WriteResponse, Error>> + Send {
         self.submit(command, None)
     }
 
     /// Every write begins here, and takes its scope unless it is one of quorate's own.
-    async fn submit(
-        &self,
-        command: Command,
-        loan: Option<Loan>,
-    ) -> Result<WriteResponse, L::WriteError> {
+    async fn submit(&self, command: Command, loan: Option<Loan>) -> Result<WriteResponse, Error> {
         if !self.is_relay {
-            self.pools().registered_keys().check(&command.op).map_err(rejected)?;
+            self.process().registered_keys().check(&command.op).map_err(rejected)?;
         }
         let span = write_span(&command.op);
         let fence =
@@ -118,7 +110,7 @@ impl<L: Link> State<L> {
         command: Command,
         loan: Option<Loan>,
         span: &Span,
-    ) -> Result<WriteResponse, L::WriteError> {
+    ) -> Result<WriteResponse, Error> {
         // Jobs and failover, which write the reserved keys, resolve unknown outcomes themselves.
         let is_retried = self.retries
             && command.tag.is_none()
@@ -135,11 +127,22 @@ impl<L: Link> State<L> {
         &self,
         command: Command,
         wait: Duration,
-    ) -> Result<WriteResponse, L::WriteError> {
+    ) -> Result<WriteResponse, Error> {
         match &self.under {
             Some(_) => Box::pin(self.write_with_conditions(command, wait)).await,
-            None => self.link.write(command, self.level, wait).await,
+            None => self.write_link(command, wait).await,
         }
+    }
+
+    /// Every write reaches the link here.
+    pub(super) fn write_link(
+        &self,
+        command: Command,
+        wait: Duration,
+    ) -> impl Future<Output = Result<WriteResponse, Error>> + Send {
+        self.link().write(command, self.level, wait).inspect_ok(|response| {
+            self.process().note_seen(response.reply.revision().unwrap_or_default());
+        })
     }
 }
 
@@ -148,12 +151,12 @@ pub(crate) fn writes_user_data(op: &Op) -> bool {
     (op.changes_a_key() || matches!(op, Op::StateMachine(_))) && op.check_reserved().is_ok()
 }
 
-fn check_reserved(op: &Op) -> Result<(), NotDone> {
+fn check_reserved(op: &Op) -> Result<(), Error> {
     op.check_reserved().map_err(rejected)
 }
 
-const fn rejected(why: Rejection) -> NotDone {
-    NotDone::Failed(Failure::Rejected(why))
+fn rejected(why: Rejection) -> Error {
+    Failure::Rejected(why).into()
 }
 
 /// A key in a span: as text, unless it isn't UTF-8.
@@ -192,7 +195,7 @@ pub(crate) fn record_value(span: &Span, value: Option<&Bytes>) {
     }
 }
 
-fn record_outcome(span: &Span, response: &Result<WriteResponse, impl WriteFailure>) {
+fn record_outcome(span: &Span, response: &Result<WriteResponse, Error>) {
     let outcome = match response {
         Ok(_) => "ok",
         Err(error) if error.unknown_outcome().is_some() => "unknown",

@@ -9,13 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use parking_lot::Mutex;
-use quorate_kv::{ErrorKind, IntoKey, Revision, Seen, Watched};
+use quorate_kv::{ErrorKind, Revision, Seen, Watched};
 
-use super::Link;
 use crate::error::Error;
-use crate::state::State;
 
-/// Every change of the keys with a common prefix, once and in order, or an explicit gap: see [`State::changes`].
+/// Every change of the keys with a common prefix, once and in order, or an explicit gap: see [`State::changes`](crate::State::changes).
 ///
 /// During an outage the stream yields an error, within 7 s and then repeatedly. It continues after every error, and ends
 /// only when a [`Runner`](crate::Runner) drains its tasks, or the node in this process has stopped.
@@ -31,7 +29,7 @@ pub struct Changes {
     seen: Seen,
 }
 
-/// The watch of a [`Link`], from which [`Changes`] reads.
+/// The watch of a [`Link`](crate::Link), from which [`Changes`] reads.
 pub trait ChangeSource: Send + 'static {
     /// The next change; `None` if there will be none.
     fn next_change(&mut self) -> impl Future<Output = Option<Result<Watched, Error>>> + Send;
@@ -61,26 +59,8 @@ pub(crate) enum Progress {
     Quiet,
 }
 
-/// # Watching raw keys
-impl<L: Link> State<L> {
-    /// The changes of all keys that begin with `prefix`, as a stream. `since` is a revision, such as that of a
-    /// [listing](Self::list), or the position of an earlier stream at any node.
-    ///
-    /// A remote stream that resumes in the middle of a transaction may repeat some of its changes, but skips none.
-    pub fn changes<M>(&self, prefix: impl IntoKey<M>, since: impl Into<Seen>) -> Changes {
-        let changes = self.changes_beyond_drain(prefix.into_key(), since.into());
-        let responses = changes.responses.take_until(self.shutdown_steps().watches_end()).boxed();
-        Changes { responses, ..changes }
-    }
-
-    /// Like [`changes`](Self::changes), but the stream outlasts the drain, in which requests still read their mirrors.
-    pub(crate) fn changes_beyond_drain(&self, prefix: Bytes, since: Seen) -> Changes {
-        Changes { outage_checks: self.outage_checks(), ..self.link.changes(prefix, since) }
-    }
-}
-
 impl Changes {
-    /// The changes from `source`, which begins after `since`. For implementations of [`Link::changes`].
+    /// The changes from `source`, which begins after `since`. For implementations of [`Link::changes`](crate::Link::changes).
     pub fn new(source: impl ChangeSource, since: Seen) -> Self {
         let until = Arc::new(Mutex::new(None));
         let start = (source, Arc::clone(&until), false);
@@ -112,6 +92,26 @@ impl Changes {
     pub fn unsupported(reason: &'static str, prefix: &Bytes, since: Seen) -> Self {
         let error = Error::new(ErrorKind::Rejected, reason).at(prefix);
         Self::new(Unsupported { error, since }, since)
+    }
+
+    /// The same stream, which also reports the outages that `checks` find.
+    pub(crate) fn with_outage_checks(self, checks: BoxStream<'static, Result<(), Error>>) -> Self {
+        Self { outage_checks: checks, ..self }
+    }
+
+    /// The same stream, which passes the revision of each change to `note`.
+    pub(crate) fn noting_revisions(self, note: impl Fn(Revision) + Send + 'static) -> Self {
+        let responses = self.responses.inspect(move |(response, _)| {
+            if let Ok(Some(Watched::Changed(change))) = response {
+                note(change.revision);
+            }
+        });
+        Self { responses: responses.boxed(), ..self }
+    }
+
+    /// The same stream, which ends with `end`.
+    pub(crate) fn until(self, end: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self { responses: self.responses.take_until(end).boxed(), ..self }
     }
 
     /// The next change.

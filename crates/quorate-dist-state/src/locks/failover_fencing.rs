@@ -13,11 +13,12 @@ use quorate_core::internal::reserved_names::STORE_ID;
 use quorate_core::{
     BootClock, Clock as _, FencingToken, Instant, LockService, StoreFuture, Unanswered, entropy,
 };
-use quorate_kv::{Failure, Found, LOCK_TTL_MS_MAX, NotDone, Query, ReadLevel, lock_calls};
+use quorate_kv::internal::DEFAULT_CALL;
+use quorate_kv::{Failure, Found, LOCK_TTL_MS_MAX, NotDone, Query, ReadLevel};
 use quorate_lock::internal::STORE_ID_PREFIX;
 use quorate_lock::store_id;
 
-use crate::link::Link;
+use super::lock_calls;
 use crate::state::State;
 
 pub(crate) struct FailoverStore {
@@ -47,11 +48,7 @@ struct Proxy {
 /// The first handle writes the ID of its store to the key `binding`. If that key holds anything else, every call
 /// is refused, so that processes with different stores can never hold the same lock.
 #[must_use]
-pub fn with_locks_in<L: Link>(
-    state: State<L>,
-    store: Arc<dyn LockService>,
-    binding: String,
-) -> State<L> {
+pub fn with_locks_in(state: State, store: Arc<dyn LockService>, binding: String) -> State {
     let external = FailoverStore {
         store,
         binding,
@@ -72,10 +69,10 @@ impl FailoverStore {
     }
 
     /// The store, once it is known to be the one that the group uses.
-    pub(super) async fn bound<L: Link>(&self, link: &L) -> Result<&dyn LockService, Unanswered> {
+    pub(super) async fn bound(&self, state: &State) -> Result<&dyn LockService, Unanswered> {
         if self.bound_id.lock().is_none() {
             let id = store_id(&*self.store).await?;
-            let binding = self.read_binding(&State::over(link.clone()).unfenced(), &id).await?;
+            let binding = self.read_binding(&state.with_defaults().unfenced(), &id).await?;
             if binding != id {
                 return Err(mismatch(&binding));
             }
@@ -97,11 +94,7 @@ impl FailoverStore {
     }
 
     /// The value of the binding, which becomes `id` if there is none yet.
-    async fn read_binding<L: Link>(
-        &self,
-        state: &State<L>,
-        id: &[u8],
-    ) -> Result<Vec<u8>, Unanswered> {
+    async fn read_binding(&self, state: &State, id: &[u8]) -> Result<Vec<u8>, Unanswered> {
         // A binding never changes, so the local replica will do. A node can then restart without a quorum.
         let query = Query::Get { key: self.binding.clone().into() };
         if let Ok(Found::Item(Some(item))) = state.read(query, ReadLevel::Local).await {
@@ -122,9 +115,9 @@ impl FailoverStore {
 
     /// The ticket of the proxy, on which writes under the lock `external` depend. If that lock is lost, this returns a
     /// ticket that never holds a lock, so that the store refuses those writes.
-    pub(crate) async fn proxy_ticket<L: Link>(
+    pub(crate) async fn proxy_ticket(
         &self,
-        link: &L,
+        state: &State,
         name: &Bytes,
         external: FencingToken,
         wait: Duration,
@@ -132,7 +125,7 @@ impl FailoverStore {
         if let Some(ticket) = self.known(external) {
             return Ok(ticket);
         }
-        let taking = self.take_proxy_alone(State::over(link.clone()).within(wait), name, external);
+        let taking = self.take_proxy_alone(state.with_defaults().within(wait), name, external);
         let late = |_| Err(Unanswered::Unknown(format!("no response within {wait:?}")));
         match tokio::time::timeout(wait, taking).await.unwrap_or_else(late) {
             Ok(ticket) => Ok(ticket.unwrap_or_default()),
@@ -151,9 +144,9 @@ impl FailoverStore {
     }
 
     /// Boxed, because it reads and writes, and is itself part of every read and write.
-    fn take_proxy_alone<'a, L: Link>(
+    fn take_proxy_alone<'a>(
         &'a self,
-        state: State<L>,
+        state: State,
         name: &'a Bytes,
         external: FencingToken,
     ) -> StoreFuture<'a, Option<FencingToken>> {
@@ -167,9 +160,9 @@ impl FailoverStore {
     }
 
     /// Takes or renews the proxy. Returns `None` if `external` no longer holds its lock.
-    async fn take_proxy<L: Link>(
+    async fn take_proxy(
         &self,
-        state: &State<L>,
+        state: &State,
         name: &str,
         external: FencingToken,
     ) -> Result<Option<FencingToken>, Unanswered> {
@@ -187,10 +180,10 @@ impl FailoverStore {
                 return Ok(None);
             }
             if let Some((owner, ticket)) = before {
-                if owner == me && lock_calls::extend(state, name, ticket).await? {
+                if owner == me && lock_calls::extend(state, name, ticket, DEFAULT_CALL).await? {
                     break ticket;
                 }
-                lock_calls::release(state, name, ticket).await?;
+                lock_calls::release(state, name, ticket, DEFAULT_CALL).await?;
             }
             if let Some(ticket) = lock_calls::try_lock(state, name, &me, PROXY_TTL).await? {
                 break ticket;

@@ -4,19 +4,17 @@
 //! This file decides which locks those are, and `fenced_calls` makes the calls depend on them.
 
 use std::any::Any;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use super::{Lock, bytes};
 use bytes::Bytes;
 use quorate_core::internal::GuardStatus;
 use quorate_core::{Fenced, FencingToken};
 use quorate_kv::internal::DEFAULT_CALL;
-use quorate_lock::Lock;
 use quorate_lock::internal::Scope;
 
-use super::bytes;
 use super::failover_fencing::FailoverStore;
-use crate::link::Link;
-use crate::pools::PoolsId;
+use crate::process::Process;
 use crate::state::State;
 
 /// The locks on which a write depends. It is never empty.
@@ -49,14 +47,14 @@ impl FencingLock {
 
 /// What a [`Scope`] knows about a lock of the shared state.
 struct ScopeFence {
-    /// Only the handles with these pools are known to reach the state that has the lock.
-    pools: PoolsId,
+    /// Only the handles of this process are known to reach the state that has the lock.
+    process: Weak<Process>,
     /// The locks under which `own` was acquired.
     outer: Vec<FencingLock>,
     own: FencingLock,
 }
 
-impl<L: Link> Fenced for State<L> {
+impl Fenced for State {
     fn under_lock(&self, name: &str, ticket: FencingToken) -> Self {
         self.fenced_by(self.own_lock(name, ticket))
     }
@@ -71,7 +69,7 @@ impl<L: Link> Fenced for State<L> {
 /// The work of a job, of the primary and of [`exclusively`](Self::exclusively) is *fenced*: once its lock is lost, its
 /// writes fail with [`LockLost`](quorate_kv::ErrorKind::LockLost). That goes for every handle of the same node or
 /// connection. A fenced write uses at least the level `Quorum`.
-impl<L: Link> State<L> {
+impl State {
     /// The same handle, for writes that don't depend on any lock, even if work under a lock makes them.
     #[must_use]
     pub fn unfenced(&self) -> Self {
@@ -109,7 +107,7 @@ impl<L: Link> State<L> {
         let mut locks = Vec::new();
         for scoped in scope.locks() {
             if let Some(fence) = scoped.fence.downcast_ref::<ScopeFence>()
-                && self.pools().have_id(&fence.pools)
+                && Arc::as_ptr(self.process()) == fence.process.as_ptr()
             {
                 let own =
                     FencingLock { guard: Some(scoped.status.clone()), ..fence.own.inherited() };
@@ -129,7 +127,8 @@ impl<L: Link> State<L> {
         ticket: FencingToken,
     ) -> Arc<dyn Any + Send + Sync> {
         let own = self.own_lock(name, ticket);
-        Arc::new(ScopeFence { pools: self.pools().id(), outer: self.outer_locks(), own })
+        let process = Arc::downgrade(self.process());
+        Arc::new(ScopeFence { process, outer: self.outer_locks(), own })
     }
 
     fn fenced_by(&self, own: FencingLock) -> Self {
@@ -159,7 +158,7 @@ impl<L: Link> State<L> {
     }
 
     /// The same handle, fenced by the locks of `other` too.
-    pub(crate) fn with_fence_of(&self, other: &State<impl Link>) -> Self {
+    pub(crate) fn with_fence_of(&self, other: &Self) -> Self {
         let mut locks = self.fencing_locks().map(FencingLock::inherited).collect();
         add(&mut locks, other.fencing_locks().cloned());
         Self { under: fence_of(locks), ..self.clone() }
@@ -176,17 +175,17 @@ impl<L: Link> State<L> {
 }
 
 /// The handle for all steps of a call that begins now.
-pub fn in_current_scope<L: Link>(state: &State<L>) -> State<L> {
+pub fn in_current_scope(state: &State) -> State {
     state.in_scope()
 }
 
-/// As [`Collection::under`](crate::Collection::under), for a lock over any link to the same state.
-pub fn under_lock<L: Link>(state: &State<L>, lock: &Lock<State<impl Link>>) -> State<L> {
+/// As [`Collection::under`](crate::Collection::under), for a whole handle.
+pub fn under_lock(state: &State, lock: &Lock) -> State {
     state.with_fence_of(&lock.state())
 }
 
 /// The handle for one call of another language, which keeps track of its `scope` itself.
-pub fn in_scope_of<L: Link>(state: &State<L>, scope: &Scope) -> State<L> {
+pub fn in_scope_of(state: &State, scope: &Scope) -> State {
     state.with_fence(state.fence_in(scope))
 }
 

@@ -7,17 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BoxFuture, FencingToken, LockService, StoreFuture, Unanswered};
-use quorate_kv::internal::{extend_call, release_call};
-use quorate_kv::lock_calls;
 
-use crate::link::Link;
+use super::lock_calls;
 use crate::state::State;
 
-impl<L: Link> State<L> {
+impl State {
     /// The store that serves the calls of [`LockService`] in place of the shared state, if there is one.
     async fn external(&self) -> Result<Option<&dyn LockService>, Unanswered> {
         match &self.external {
-            Some(external) => Box::pin(external.bound(&self.link)).await.map(Some),
+            Some(external) => Box::pin(external.bound(self)).await.map(Some),
             None => Ok(None),
         }
     }
@@ -31,7 +29,7 @@ impl<L: Link> State<L> {
     }
 }
 
-impl<L: Link> LockService for State<L> {
+impl LockService for State {
     fn try_lock<'a>(
         &'a self,
         name: &'a str,
@@ -69,7 +67,7 @@ impl<L: Link> LockService for State<L> {
                 Some(store) => self.confirmed(store.extend_within(name, ticket, wait)).await,
                 None => {
                     let state = self.within(wait);
-                    extend_call(&state, name, ticket, self.call).await
+                    lock_calls::extend(&state, name, ticket, self.call).await
                 }
             }
         })
@@ -79,7 +77,7 @@ impl<L: Link> LockService for State<L> {
         Box::pin(async move {
             let released = match self.external().await? {
                 Some(store) => store.release(name, ticket).await,
-                None => release_call(self, name, ticket, self.call).await,
+                None => lock_calls::release(self, name, ticket, self.call).await,
             };
             if let Some(external) = &self.external {
                 external.forget(ticket);
@@ -124,7 +122,7 @@ impl<L: Link> LockService for State<L> {
         Box::pin(async move {
             match self.external().await? {
                 Some(store) => store.changed(prefix, seen, wait).await,
-                None => self.link.changed(prefix, seen, wait).await,
+                None => Ok(self.link().changed(prefix, seen, wait).await?),
             }
         })
     }
@@ -132,7 +130,7 @@ impl<L: Link> LockService for State<L> {
     fn election_max(&self) -> Duration {
         match &self.external {
             Some(external) => external.election_max(),
-            None => self.link.election_max(),
+            None => self.process().profile().election_max,
         }
     }
 

@@ -8,14 +8,14 @@ use quorate_kv::{LockError, LockOp, LockReply, Op, Reply};
 
 use super::bytes;
 use super::call_number::new_call;
-use crate::link::Link;
-use crate::state::{State, unexpected};
+use crate::error::{Error, unexpected};
+use crate::state::State;
 
 /// # Holding a lock across requests
 ///
 /// These calls identify a lock by its token instead of a guard, so one request can acquire it and a later one release
 /// it. Nothing renews the lock meanwhile.
-impl<L: Link> State<L> {
+impl State {
     /// Acquires the lock `name` for `ttl`, and waits for it up to `timeout`. Returns its ID, or `None` if others held
     /// it the whole time, or if the [`owner`](Self::owner) of this handle holds it for a shorter TTL. It does not
     /// extend the lock: prefer [`lock`](Self::lock).
@@ -29,7 +29,7 @@ impl<L: Link> State<L> {
         name: impl Into<String> + Send,
         ttl: Duration,
         timeout: Duration,
-    ) -> Result<Option<FencingToken>, LockError> {
+    ) -> Result<Option<FencingToken>, Error> {
         let taken = self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await;
         let Some(taken) = unless_held(taken)? else { return Ok(None) };
         // The store keeps TTLs in whole milliseconds, so ignore any fraction.
@@ -45,7 +45,7 @@ impl<L: Link> State<L> {
         name: impl Into<String> + Send,
         ttl: Duration,
         timeout: Duration,
-    ) -> Result<Option<(FencingToken, Duration)>, LockError> {
+    ) -> Result<Option<(FencingToken, Duration)>, Error> {
         let taken = self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await;
         let Some(taken) = unless_held(taken)? else { return Ok(None) };
         let left = (taken.since + taken.ttl).since(BootClock.now());
@@ -64,24 +64,23 @@ impl<L: Link> State<L> {
         &self,
         name: impl AsRef<str> + Send,
         id: FencingToken,
-    ) -> Result<bool, L::WriteError> {
+    ) -> Result<bool, Error> {
         let op = LockOp::extend(bytes(name.as_ref()), id, self.call);
         Ok(self.run_on_lock(op).await? == LockReply::Extended { extended: true })
     }
 
-    /// Releases the lock `name`. If `id` does not hold it, nothing changes.
+    /// Releases the lock `name`. Returns whether `id` still held it; if not, nothing changes.
     pub async fn release_lock(
         &self,
         name: impl AsRef<str> + Send,
         id: FencingToken,
-    ) -> L::Released {
+    ) -> Result<bool, Error> {
         let op = LockOp::release(bytes(name.as_ref()), id, self.call);
-        let reply = self.run_on_lock(op).await;
-        L::released(reply.map(|reply| reply == LockReply::Released { released: true }))
+        Ok(self.run_on_lock(op).await? == LockReply::Released { released: true })
     }
 
     /// Executes a single operation on a lock.
-    pub async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, L::WriteError> {
+    pub async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, Error> {
         match self.run(Op::Lock(op)).await? {
             Reply::Lock(reply) => Ok(reply),
             other => Err(unexpected(&other)),
@@ -90,10 +89,10 @@ impl<L: Link> State<L> {
 }
 
 /// Maps a lock that others hold to `None`, because that is not an error for callers that retry.
-fn unless_held<T>(taken: Result<T, LockError>) -> Result<Option<T>, LockError> {
-    match taken {
-        Ok(taken) => Ok(Some(taken)),
-        Err(LockError::Held { .. } | LockError::TimedOut) => Ok(None),
-        Err(error) => Err(error),
+fn unless_held<T>(taken: Result<T, Error>) -> Result<Option<T>, Error> {
+    let Err(error) = &taken else { return taken.map(Some) };
+    match error.lock_error() {
+        Some(LockError::Held { .. } | LockError::TimedOut) => Ok(None),
+        _ => taken.map(Some),
     }
 }

@@ -1,6 +1,6 @@
 //! Distributed locks for the users of a [`State`].
 //!
-//! `take_lock` starts a `waiter` for each call, which takes a place in the lock's queue and claims its turn. From then
+//! `queue` starts a `waiter` for each call, which takes a place in the lock's queue and claims its turn. From then
 //! on, `quorate-lock` renews the lock through `lock_service`, and `fencing` makes writes depend on it.
 //!
 //! # Terms
@@ -17,9 +17,10 @@
 pub(crate) mod call_number;
 pub(crate) mod failover_fencing;
 pub(crate) mod fencing;
+mod lock_calls;
 mod lock_service;
 pub(crate) mod lock_tokens;
-pub(crate) mod take_lock;
+pub(crate) mod queue;
 mod waiter;
 
 use std::sync::Arc;
@@ -27,34 +28,37 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Lease};
-use quorate_kv::{Failure, LockError};
-use quorate_lock::Lock;
+use quorate_kv::{Failure, LockError, is_reserved};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
 use self::call_number::new_call;
 use self::waiter::RESPONSE_TIMEOUT_MIN;
-use crate::link::{Link, TakeLock, TakenLock};
-use crate::pools::Pools;
+use crate::error::Error;
+use crate::link::{TakeLock, TakenLock};
 use crate::runner::shutdown_steps::long_lock_wait_ends;
 use crate::state::State;
 
+/// A held lock of the shared state, which is extended until it is released or dropped: see [`State::lock`].
+pub type Lock = quorate_lock::Lock<State>;
+
 /// # Locks
-impl<L: Link> State<L> {
+impl State {
     /// Waits for the lock `name` up to the [timeout](Self::within) of this handle, and holds it until the guard is
     /// released or dropped. Waiters get the lock in the order of their calls. If the process dies, the lock is free
     /// after `ttl`, which is 100 ms to 24 h.
     ///
     /// The guard alone fences nothing. Do the work in [`Lock::run`], or write through [`Lock::state`].
     ///
+    /// # Errors
+    ///
+    /// [`Contended`](crate::ErrorKind::Contended) if others held the lock for the whole wait, or waiting would deadlock.
+    /// [`Error::lock_error`] then names the owners.
+    ///
     /// # Cancel safety
     ///
     /// Dropping the future gives the place in the queue back.
-    pub async fn lock(
-        &self,
-        name: impl Into<String> + Send,
-        ttl: Duration,
-    ) -> Result<Lock<Self>, LockError> {
+    pub async fn lock(&self, name: impl Into<String> + Send, ttl: Duration) -> Result<Lock, Error> {
         let name = name.into();
         let acquired_under = self.current_fence();
         let taken = self.take_lock(name.clone(), ttl, self.wait, new_call()).await?;
@@ -62,7 +66,7 @@ impl<L: Link> State<L> {
         let state = Self { call, acquired_under, ..self.for_lock() };
         let until = Lease::new(ttl, since).until();
         let (lock, keeper) = Lock::new(state.clone(), name.clone(), ticket, until);
-        self.link.spawn(quorate_lock::keep(state, (name, ticket), ttl, keeper));
+        self.spawn(quorate_lock::keep(state, (name, ticket), ttl, keeper));
         Ok(lock)
     }
 
@@ -71,7 +75,7 @@ impl<L: Link> State<L> {
     ///
     /// # Errors
     ///
-    /// [`LockError`]; [`LockError::Lost`] if the lock was lost before the work had ended.
+    /// As [`lock`](Self::lock); [`LockLost`](crate::ErrorKind::LockLost) if the lock was lost before the work had ended.
     ///
     /// # Cancel safety
     ///
@@ -79,13 +83,13 @@ impl<L: Link> State<L> {
     pub async fn exclusively<T, F>(
         &self,
         name: impl Into<String> + Send,
-        work: impl FnOnce(Arc<Lock<Self>>) -> F + Send,
-    ) -> Result<T, LockError>
+        work: impl FnOnce(Arc<Lock>) -> F + Send,
+    ) -> Result<T, Error>
     where
         F: Future<Output = T> + Send,
     {
         let lock = self.lock(name, EXCLUSIVE_TTL).await?;
-        lock.run(work).await.ok_or(LockError::Lost)
+        lock.run(work).await.ok_or_else(|| LockError::Lost.into())
     }
 
     /// The same handle with a named owner. Locks that are acquired through handles with the same name belong to one
@@ -104,20 +108,21 @@ impl<L: Link> State<L> {
         ttl: Duration,
         wait: Duration,
         call: u64,
-    ) -> Result<TakenLock, LockError> {
+    ) -> Result<TakenLock, Error> {
+        if is_reserved(name.as_bytes()) {
+            return Err(LockError::Reserved.into());
+        }
         let span = tracing::debug_span!("quorate.lock", key = name, outcome = Empty, token = Empty);
-        let call = TakeLock { name, owner: self.owner.clone(), ttl, wait, call };
-        // A link without pools knows nothing of a runner's shutdown, so the handle has to end its wait.
-        let lacks_pools = self.link.pools().is_none_or(Pools::are_spare);
+        let call = TakeLock::new(self, name, ttl, wait, call);
         let interrupted = long_lock_wait_ends(BootClock.now(), self.shutdown_steps().stopping());
         let taken = tokio::select! {
             biased;
-            taken = self.link.take_lock(call).instrument(span.clone()) => taken,
-            () = interrupted, if lacks_pools => Err(LockError::Failed(Failure::Stopping)),
+            taken = self.link().take_lock(call).instrument(span.clone()) => taken,
+            () = interrupted, if !self.process().profile().ends_lock_waits => Err(Failure::Stopping.into()),
         };
         match &taken {
             Ok(taken) => span.record("outcome", "ok").record("token", taken.ticket.0),
-            Err(LockError::Unknown { .. }) => span.record("outcome", "unknown"),
+            Err(error) if error.unknown_outcome().is_some() => span.record("outcome", "unknown"),
             Err(_) => span.record("outcome", "failed"),
         };
         taken

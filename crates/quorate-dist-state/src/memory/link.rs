@@ -2,182 +2,157 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, ConsistencyLevel, StoreFuture, Unanswered};
+use quorate_core::{BootClock, BoxFuture, Clock as _, ConsistencyLevel, StoreFuture, Unanswered};
 use quorate_kv::internal::{answer_query, check_query};
 use quorate_kv::{
-    Command, Failure, Found, LockError, NotDone, Op, Query, ReadLevel, Revision, Seen, TicketState,
+    Command, Failure, Found, LockError, Op, Query, ReadLevel, Revision, Seen, TicketState,
     UnknownOutcome, WriteResponse,
 };
 use tokio::runtime::Handle;
 use tokio::task::yield_now;
 
-use super::{MemoryStore, MemoryWatch};
+use super::MemoryStore;
+use super::watch::MemoryWatch;
+use crate::backend::Backend;
 use crate::error::Error;
 use crate::link::changes::Changes;
-use crate::link::{Link, TakeLock, TakenLock};
-use crate::locks::take_lock::{LockQueue, QueuePlace, TurnStatus, take_lock};
-use crate::pools::Pools;
-use crate::pools::new_pools;
+use crate::link::{Link, check_read_wait, check_write_wait};
+use crate::locks::queue::{LockQueue, QueuePlace, TurnStatus};
+use crate::process::{LinkProfile, Process};
 use crate::runner::lifecycle::LifecycleHooks;
 use crate::runner::shutdown_steps::ShutdownSteps;
+use crate::state::State;
 
-/// The [`Link`] of a handle from [`MemoryStore::connect`]. Each read and write yields once, so that concurrent callers
-/// interleave as they do over a network. Like a node, it refuses writes after its shutdown. A test can still read its results.
-#[derive(Debug, Clone)]
-pub struct MemoryLink {
+/// Each read and write yields once, so that concurrent callers interleave as they do over a network. Like a node, the link
+/// refuses writes after its shutdown. A test can still read its results.
+#[derive(Debug)]
+pub(super) struct MemoryLink {
     store: MemoryStore,
-    seen: Arc<AtomicU64>,
-    pools: Pools,
-    runtime: Handle,
+    has_stopped: Arc<AtomicBool>,
 }
 
 impl MemoryLink {
-    pub(super) fn new(store: MemoryStore) -> Self {
-        let runtime = Handle::current();
-        let hooks = MemoryHooks { has_stopped: Arc::default(), runtime: runtime.clone() };
-        let pools = new_pools(ShutdownSteps::default(), Arc::new(hooks), None);
-        Self { store, seen: Arc::default(), pools, runtime }
-    }
-
-    fn saw(&self, revision: Revision) {
-        self.seen.fetch_max(revision.0, Ordering::Relaxed);
+    pub(super) fn connect(store: MemoryStore) -> State {
+        let has_stopped = Arc::<AtomicBool>::default();
+        let hooks =
+            MemoryHooks { has_stopped: Arc::clone(&has_stopped), runtime: Handle::current() };
+        let profile =
+            LinkProfile { sends_once: true, ends_lock_waits: true, ..LinkProfile::default() };
+        let process = Process::new(ShutdownSteps::default(), Arc::new(hooks), profile);
+        let link = Arc::new(Self { store, has_stopped });
+        Backend::new(link.clone(), Some(link), process).into_state()
     }
 }
 
 impl Link for MemoryLink {
-    type WriteError = NotDone;
-    type ReadError = NotDone;
-    type Released = Result<bool, NotDone>;
-    type Watch = MemoryWatch;
-
-    async fn write(
+    fn write(
         &self,
         command: Command,
         level: Option<ConsistencyLevel>,
-        _: Duration,
-    ) -> Result<WriteResponse, NotDone> {
-        yield_now().await;
-        if self.pools.lifecycle().has_stopped() {
-            return Err(NotDone::Failed(Failure::Stopping));
-        }
-        if command.op.state_machine_op().is_some() || matches!(command.op, Op::ExpireKeys { .. }) {
-            let why = "the shared state in memory does not accept this command".to_owned();
-            return Err(NotDone::Failed(Failure::Unsupported(why)));
-        }
-        match self.store.write(command) {
-            Ok((reply, log_id)) => {
-                self.saw(reply.revision().unwrap_or_default());
-                let reached = match level {
-                    Some(ConsistencyLevel::Strong) => ConsistencyLevel::Strong,
-                    _ => ConsistencyLevel::Quorum,
-                };
-                Ok(WriteResponse { reply, log_id, reached, acked: Vec::new() })
+        wait: Duration,
+    ) -> BoxFuture<'_, Result<WriteResponse, Error>> {
+        Box::pin(async move {
+            check_write_wait(wait)?;
+            yield_now().await;
+            if self.has_stopped.load(Ordering::SeqCst) {
+                return Err(Failure::Stopping.into());
             }
-            Err(why) if why.is_unknown() => Err(NotDone::Unknown(UnknownOutcome::Session(why))),
-            Err(why) => Err(NotDone::Failed(Failure::Rejected(why))),
-        }
+            if command.op.state_machine_op().is_some()
+                || matches!(command.op, Op::ExpireKeys { .. })
+            {
+                let why = "the shared state in memory does not accept this command".to_owned();
+                return Err(Failure::Unsupported(why).into());
+            }
+            match self.store.write(command) {
+                Ok((reply, log_id)) => {
+                    let reached = match level {
+                        Some(ConsistencyLevel::Strong) => ConsistencyLevel::Strong,
+                        _ => ConsistencyLevel::Quorum,
+                    };
+                    Ok(WriteResponse { reply, log_id, reached, acked: Vec::new() })
+                }
+                Err(why) if why.is_unknown() => Err(UnknownOutcome::Session(why).into()),
+                Err(why) => Err(Failure::Rejected(why).into()),
+            }
+        })
     }
 
-    async fn read(
+    fn read(
         &self,
         query: Query,
         level: ReadLevel,
-        _: Duration,
-    ) -> Result<(Found, Revision), NotDone> {
-        yield_now().await;
-        let log = self.store.log();
-        check_query(&query, log.store.limits())
-            .map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
-        let revision = log.store.revision();
-        if matches!(level, ReadLevel::Session { seen } if seen > revision) {
-            return Err(NotDone::Failed(Failure::Behind));
-        }
-        self.saw(revision);
-        Ok((answer_query(&log.store, &query, log.time), revision))
-    }
+        wait: Duration,
+    ) -> BoxFuture<'_, Result<(Found, Revision), Error>> {
+        Box::pin(async move {
+            check_read_wait(level, wait)?;
+            yield_now().await;
+            let log = self.store.log();
+            check_query(&query, log.store.limits()).map_err(Failure::Rejected)?;
+            let revision = log.store.revision();
+            if matches!(level, ReadLevel::Session { seen } if seen > revision) {
+                return Err(Failure::Behind.into());
+            }
 
-    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        take_lock(self, call).await
-    }
-
-    fn watch(&self, prefix: Bytes, seen: Seen) -> MemoryWatch {
-        MemoryWatch::new(self.store.clone(), prefix, seen)
+            Ok((answer_query(&log.store, &query, log.time), revision))
+        })
     }
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
-        Changes::new(self.watch(prefix, since), since)
+        Changes::new(MemoryWatch::new(self.store.clone(), prefix, since), since)
     }
 
-    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
-        let end = BootClock.now() + wait;
-        let reading = self.store.0.changes.read(Bytes::copy_from_slice(prefix.as_bytes()));
-        loop {
-            let mut hasher = DefaultHasher::new();
-            for holder in self.store.log().store.lock_image().holders(prefix.as_bytes()) {
-                holder.hash(&mut hasher);
+    fn changed<'a>(
+        &'a self,
+        prefix: &'a str,
+        seen: u64,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(async move {
+            let end = BootClock.now() + wait;
+            let reading = self.store.0.changes.read(Bytes::copy_from_slice(prefix.as_bytes()));
+            loop {
+                let mut hasher = DefaultHasher::new();
+                for holder in self.store.log().store.lock_image().holders(prefix.as_bytes()) {
+                    holder.hash(&mut hasher);
+                }
+                reading.last().hash(&mut hasher);
+                // 0 is the number of a caller that has seen nothing.
+                let number = hasher.finish() | 1;
+                let left = end.since(BootClock.now());
+                if number != seen || left.is_zero() {
+                    return Ok(number);
+                }
+                self.store.wait_for(&reading, left).await;
             }
-            reading.last().hash(&mut hasher);
-            // 0 is the number of a caller that has seen nothing.
-            let number = hasher.finish() | 1;
-            let left = end.since(BootClock.now());
-            if number != seen || left.is_zero() {
-                return Ok(number);
-            }
-            self.store.wait_for(&reading, left).await;
-        }
-    }
-
-    fn seen(&self) -> Revision {
-        Revision(self.seen.load(Ordering::Relaxed))
-    }
-
-    fn released(result: Result<bool, NotDone>) -> Self::Released {
-        result
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.runtime.spawn(task);
-    }
-
-    fn resends_writes(&self) -> bool {
-        false
-    }
-
-    fn read_error(error: NotDone) -> Error {
-        error.into()
-    }
-
-    fn pools(&self) -> Option<&Pools> {
-        Some(&self.pools)
+        })
     }
 }
 
 impl LockQueue for MemoryLink {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
-        let end = BootClock.now() + wait;
-        let name = Bytes::from(place.name.clone());
-        let reading = self.store.0.changes.read(name.clone());
-        loop {
-            let state = self.store.log().store.lock_image().state_of(&name, place.ticket);
-            let left = end.since(BootClock.now());
-            match state {
-                TicketState::Holds => return Ok(TurnStatus::Holds { since: None }),
-                TicketState::Gone => return Ok(TurnStatus::NotYet),
-                _ if left.is_zero() => return Ok(TurnStatus::NotYet),
-                _ => self.store.wait_for(&reading, left).await,
+    fn turn<'a>(
+        &'a self,
+        place: &'a QueuePlace,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<TurnStatus, LockError>> {
+        Box::pin(async move {
+            let end = BootClock.now() + wait;
+            let name = Bytes::from(place.name.clone());
+            let reading = self.store.0.changes.read(name.clone());
+            loop {
+                let state = self.store.log().store.lock_image().state_of(&name, place.ticket);
+                let left = end.since(BootClock.now());
+                match state {
+                    TicketState::Holds => return Ok(TurnStatus::Holds { since: None }),
+                    TicketState::Gone => return Ok(TurnStatus::NotYet),
+                    _ if left.is_zero() => return Ok(TurnStatus::NotYet),
+                    _ => self.store.wait_for(&reading, left).await,
+                }
             }
-        }
-    }
-
-    fn lock_error(error: NotDone) -> LockError {
-        match error {
-            NotDone::Failed(failure) => LockError::Failed(failure),
-            NotDone::Unknown(_) => LockError::Unknown { waited: Duration::ZERO },
-        }
+        })
     }
 }
 

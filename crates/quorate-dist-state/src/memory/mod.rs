@@ -13,8 +13,7 @@ use quorate_kv::internal::{STATE_BYTES_DEFAULT, all_changes};
 use quorate_kv::{Command, EXPIRE_MAX, Limits, LockOp, Op, Rejection, Reply, Store};
 use quorate_lock::internal::follow_tokio_clock;
 
-pub use self::link::MemoryLink;
-pub use self::watch::MemoryWatch;
+use self::link::MemoryLink;
 use crate::link::watch_buffer::{Reading, WatchBuffer};
 use crate::state::State;
 
@@ -78,8 +77,8 @@ impl MemoryStore {
     ///
     /// Outside of a tokio runtime.
     #[must_use]
-    pub fn connect(&self) -> State<MemoryLink> {
-        State::over(MemoryLink::new(self.clone()))
+    pub fn connect(&self) -> State {
+        MemoryLink::connect(self.clone())
     }
 
     /// The log at the present time. No task runs in the background, so this is where everything expires.

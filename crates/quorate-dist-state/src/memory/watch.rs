@@ -10,9 +10,8 @@ use crate::error::Error;
 use crate::link::changes::ChangeSource;
 use crate::link::watch_buffer::Reading;
 
-/// The watch of a [`MemoryLink`](super::MemoryLink). [`State::changes`](crate::State::changes) reads from it.
 #[derive(Debug)]
-pub struct MemoryWatch {
+pub(super) struct MemoryWatch {
     store: MemoryStore,
     reading: Reading,
     seen: Seen,

@@ -8,16 +8,15 @@ use quorate_lock::{Job, Jobs, Spread};
 
 use super::Runner;
 use super::lifecycle::Lifecycle;
-use crate::link::Link;
 use crate::state::State;
 
 /// # Jobs and shutdown
-impl<L: Link> State<L> {
+impl State {
     /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/jobs.md` has
     /// examples.
     pub fn job(&self, name: impl AsRef<str>) -> Job<Self> {
-        let job = self.pools().jobs().include(Job::new(self.for_lock(), name));
-        match self.link.node_here() {
+        let job = self.process().jobs().include(Job::new(self.for_lock(), name));
+        match self.process().node() {
             Some(node) => job.on(node.as_str()),
             None => job,
         }
@@ -29,11 +28,11 @@ impl<L: Link> State<L> {
         let lifecycle = self.lifecycle();
         let is_healthy = Arc::new(move || lifecycle.is_healthy());
         let state = self.delaying_stop(false);
-        let new_job = move |job: &str| match state.link.node_here() {
+        let new_job = move |job: &str| match state.process().node() {
             Some(_) => state.job(job),
             None => on_this_process(state.job(job)),
         };
-        self.pools().jobs().spread(name.as_ref(), is_healthy, new_job)
+        self.process().jobs().spread(name.as_ref(), is_healthy, new_job)
     }
 
     /// Lists and controls the jobs of the cluster.
@@ -42,7 +41,7 @@ impl<L: Link> State<L> {
     }
 
     /// Creates a runner, to which you add the servers, jobs and tasks of this service.
-    pub fn runner(&self) -> Runner<L> {
+    pub fn runner(&self) -> Runner {
         Runner::new(self.delaying_stop(false))
     }
 
@@ -54,11 +53,11 @@ impl<L: Link> State<L> {
     /// The health and the shutdown of this process, and of its node or connection.
     #[must_use]
     pub fn lifecycle(&self) -> Lifecycle {
-        self.pools().lifecycle().clone()
+        self.process().lifecycle().clone()
     }
 }
 
 /// As [`jobs`](State::jobs), but it reads the local replica, so that metrics work without a leader.
-pub fn jobs_as_known_here<L: Link>(state: &State<L>) -> Jobs<State<L>> {
+pub fn jobs_as_known_here(state: &State) -> Jobs<State> {
     State { finds_locally: true, ..state.clone() }.jobs()
 }

@@ -6,11 +6,10 @@ pub(crate) mod platform;
 pub(crate) mod shutdown_steps;
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
+use std::{fmt, io};
 
 use futures_util::FutureExt as _;
 use quorate_core::{BoxFuture, Unanswered};
@@ -20,11 +19,8 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
 
-use crate::link::Link;
+use crate::error::BoxError;
 use crate::state::State;
-
-/// Any error of a task.
-pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Runs the servers, jobs and other tasks of a service, together with its node: see [`State::runner`].
 ///
@@ -43,8 +39,8 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 /// If the backend is down, jobs and the primary spend about 10 s more trying to record their state and release their
 /// locks.
 #[must_use = "a runner starts nothing until it is run"]
-pub struct Runner<L> {
-    state: State<L>,
+pub struct Runner {
+    state: State,
     tasks: Vec<(Task, BoxFuture<'static, Result<(), BoxError>>)>,
     /// Dropping them resolves the `Shutdown` of each server.
     servers: Vec<oneshot::Sender<()>>,
@@ -103,8 +99,8 @@ pub enum RunnerError {
     Signals(#[from] io::Error),
 }
 
-impl<L: Link> Runner<L> {
-    pub(crate) fn new(state: State<L>) -> Self {
+impl Runner {
+    pub(crate) fn new(state: State) -> Self {
         Self { state, tasks: Vec::new(), servers: Vec::new(), grace: None, timeout: DRAIN_TIMEOUT }
     }
 
@@ -112,8 +108,8 @@ impl<L: Link> Runner<L> {
     /// the lock whenever it is this instance's turn, under the contract of [`Job::try_run`](quorate_lock::Job::try_run).
     ///
     /// ```
-    /// # use quorate_dist_state::{Error, Link, Runner, State};
-    /// # fn add<L: Link>(state: State<L>) -> Runner<L> {
+    /// # use quorate_dist_state::{Error, Runner, State};
+    /// # fn add(state: State) -> Runner {
     /// let carts = state.collection::<u32>("cart/");
     /// state.runner().job(state.job("sweeper"), async move |_| {
     ///     carts.delete("abandoned").await?;
@@ -274,11 +270,7 @@ impl<L: Link> Runner<L> {
             .await
             .unwrap_or_else(late)
             .map_err(RunnerError::Node)?;
-        if state.link.node_here().is_some() && !lifecycle.has_stopped() {
-            tracing::warn!(
-                "the runner could not stop the node: wrap its link with `State::map_link`"
-            );
-        }
+
         running.error.take().map_or(Ok(()), Err)
     }
 }
@@ -365,7 +357,7 @@ impl Future for Shutdown {
     }
 }
 
-impl<L> fmt::Debug for Runner<L> {
+impl fmt::Debug for Runner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.tasks.iter().map(|(task, _)| task)).finish()
     }

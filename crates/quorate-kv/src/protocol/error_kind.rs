@@ -81,6 +81,7 @@ impl From<&Failure> for ErrorKind {
             Failure::Rejected(_)
             | Failure::LevelNotOffered { .. }
             | Failure::Unsupported(_)
+            | Failure::Disabled
             | Failure::OtherStateMachine(_) => Self::Rejected,
             _ => Self::Unavailable,
         }

@@ -137,6 +137,9 @@ pub enum Failure {
         /// The members that are known to be down.
         members: Vec<NodeId>,
     },
+    /// The node in this process has no shared state. Nodes never send this.
+    #[error("the shared state is off: set `state.enabled`")]
+    Disabled,
 }
 
 impl From<&Failure> for Unanswered {
@@ -148,7 +151,9 @@ impl From<&Failure> for Unanswered {
             Failure::Rejected(Rejection::Full { .. } | Rejection::TooManyLocks { .. }) => {
                 Self::Unknown(text)
             }
-            Failure::Rejected(_) | Failure::Unsupported(_) => Self::Refused(text),
+            Failure::Rejected(_) | Failure::Unsupported(_) | Failure::Disabled => {
+                Self::Refused(text)
+            }
             _ => Self::Unknown(text),
         }
     }

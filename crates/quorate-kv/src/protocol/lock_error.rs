@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use super::error_kind::ErrorKind;
 use super::failure::Failure;
 
 /// Why a lock was not acquired. In every case but `Unknown` the caller has no place in its queue.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LockError {
     /// Another owner held the lock until the call timed out.
@@ -45,9 +43,6 @@ pub enum LockError {
     /// The lock was lost before the work under it had finished, so the work was dropped.
     #[error("the lock was lost, so the work under it was stopped")]
     Lost,
-    /// The shared state is not enabled on this node.
-    #[error("the shared state is off: set state.enabled")]
-    Disabled,
 }
 
 impl LockError {
@@ -56,7 +51,7 @@ impl LockError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Held { .. } | Self::TimedOut | Self::Deadlock { .. } => ErrorKind::Contended,
-            Self::Reserved | Self::Disabled => ErrorKind::Rejected,
+            Self::Reserved => ErrorKind::Rejected,
             Self::Failed(failure) => failure.into(),
             Self::Unknown { .. } => ErrorKind::Unknown,
             Self::Lost => ErrorKind::LockLost,

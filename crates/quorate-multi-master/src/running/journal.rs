@@ -7,8 +7,7 @@ use quorate_core::{
     Clock as _, ClusterTime, Configuration, Entry, Identity, LogId, LogIndex, NodeId, Payload,
     Record, Recovered, Snapshot, Term, Token,
 };
-use quorate_tokio::internal::next_identity;
-use quorate_tokio::internal::simulated_disk;
+use quorate_tokio::internal::{next_identity, simulated_disk};
 use quorate_tokio::{
     BootClock, DecodeError, Disk, FileDisk, Journal, JournalError, JournalOptions, StorageEnded,
     StorageThread, decode, encode, encode_into, entropy,

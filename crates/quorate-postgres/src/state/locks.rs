@@ -10,7 +10,7 @@ use quorate_core::{BootClock, Clock as _, Lease, Unanswered, millis};
 use quorate_dist_state::{TakeLock, TakenLock};
 use quorate_kv::{
     Expected, Failure, Found, Item, LockError, LockInfo, LockOp, LockReply, NotDone, Op, Reply,
-    Revision, is_reserved,
+    Revision,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -118,9 +118,6 @@ impl Shared {
         self: &Arc<Self>,
         call: TakeLock,
     ) -> Result<TakenLock, LockError> {
-        if is_reserved(call.name.as_bytes()) {
-            return Err(LockError::Reserved);
-        }
         let row_owner = RowOwner::of(&call);
         let is_unique = matches!(row_owner, RowOwner::Unique(_));
         let (RowOwner::Unique(owner) | RowOwner::Shared(owner)) = row_owner;

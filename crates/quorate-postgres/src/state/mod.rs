@@ -18,13 +18,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use quorate_core::{ConsistencyLevel, LockService as _, LogId, Unanswered};
-use quorate_dist_state::internal::new_pools;
-use quorate_dist_state::{Changes, Link, Pools, TakeLock, TakenLock};
+use quorate_core::{BoxFuture, ConsistencyLevel, LockService as _, LogId, Unanswered};
+use quorate_dist_state::internal::{
+    Backend, LinkProfile, Process, check_read_wait, check_write_wait,
+};
+use quorate_dist_state::{Changes, Error, Link, State, TakeLock, TakenLock};
 use quorate_kv::internal::ttl_subject;
 use quorate_kv::{
-    Command, Failure, Found, LockError, NotDone, Op, Query, ReadLevel, Reply, Revision, Seen,
-    UnknownOutcome, WriteResponse, is_reserved,
+    Command, Failure, Found, NotDone, Op, Query, ReadLevel, Reply, Revision, Seen, UnknownOutcome,
+    WriteResponse, is_reserved,
 };
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -34,14 +36,14 @@ use self::lock_queue::LockQueues;
 use self::rows::{Commit, limits};
 use self::watches::{Watch, Watches};
 use self::write_batching::Writer;
-use crate::State;
+
 use crate::connection::{Connection, Database, Fault, Kind, Lane, RESPONSE_WITHIN, Tasks};
 use crate::locks::{PostgresLocks, TICK};
 
 /// The link of a [`State`] to its database. Clones share their connections: one for writes, one for reads, and those of
 /// [`PostgresLocks`].
 #[derive(Clone)]
-pub struct Postgres(Arc<Shared>);
+pub(crate) struct Postgres(Arc<Shared>);
 
 struct Shared {
     tasks: Tasks,
@@ -54,7 +56,7 @@ struct Shared {
     watches: Watches,
     /// The newest commit that the last read has seen.
     last_read: Mutex<Commit>,
-    pools: Pools,
+
     seen: AtomicU64,
 }
 
@@ -74,23 +76,21 @@ impl Postgres {
             expirer,
             watches: Watches::start(tasks, &reads),
             last_read: Mutex::default(),
-            pools: new_pools(
-                tasks.shutdown().clone(),
-                Arc::new(tasks.clone()),
-                Some(SESSION_WRITES_MAX),
-            ),
+
             seen: AtomicU64::default(),
         });
         // Connects, and reports a missing privilege now rather than in the first request.
         shared.revision().await?;
         tasks.spawn("expiring sessions", expiry_sweeper::run(Arc::downgrade(&shared)));
-        Ok(State::over(Self(shared)))
-    }
-
-    /// Begins the shutdown of this process: jobs finish their runs, the primary steps down, and registrations are
-    /// withdrawn. Reads and writes keep working. A [`Runner`](quorate_dist_state::Runner) calls it for you.
-    pub fn stop(&self) {
-        self.0.tasks.shutdown().begin_stop();
+        let profile = LinkProfile {
+            node: None,
+            election_max: shared.locks.election_max(),
+            sends_once: true,
+            ends_lock_waits: true,
+            session_writes_max: Some(SESSION_WRITES_MAX),
+        };
+        let process = Process::new(tasks.shutdown().clone(), Arc::new(tasks.clone()), profile);
+        Ok(Backend::new(Arc::new(Self(shared)), None, process).into_state())
     }
 }
 
@@ -137,14 +137,52 @@ impl Shared {
 }
 
 impl Link for Postgres {
-    type WriteError = NotDone;
-    type ReadError = NotDone;
-    type Released = Result<bool, NotDone>;
-    type Watch = Changes;
-
-    async fn write(
+    fn write(
         &self,
         command: Command,
+        level: Option<ConsistencyLevel>,
+        wait: Duration,
+    ) -> BoxFuture<'_, Result<WriteResponse, Error>> {
+        Box::pin(async move {
+            check_write_wait(wait)?;
+            Ok(self.run_command(&command, level, wait).await?)
+        })
+    }
+
+    fn read(
+        &self,
+        query: Query,
+        level: ReadLevel,
+        wait: Duration,
+    ) -> BoxFuture<'_, Result<(Found, Revision), Error>> {
+        Box::pin(async move {
+            check_read_wait(level, wait)?;
+            Ok(self.run_query(&query, wait).await?)
+        })
+    }
+
+    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+        Changes::new(Watch::new(self.clone(), prefix, since), since)
+    }
+
+    fn changed<'a>(
+        &'a self,
+        prefix: &'a str,
+        seen: u64,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(async move { Ok(self.wait_for_change(prefix, seen, wait).await?) })
+    }
+
+    fn take_lock(&self, call: TakeLock) -> BoxFuture<'_, Result<TakenLock, Error>> {
+        Box::pin(async { Ok(self.0.take_lock(call).await?) })
+    }
+}
+
+impl Postgres {
+    async fn run_command(
+        &self,
+        command: &Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
     ) -> Result<WriteResponse, NotDone> {
@@ -157,7 +195,7 @@ impl Link for Postgres {
         }
         let deadline = deadline(wait);
         let reply = match limits().check(&command.op) {
-            Ok(()) => patiently(deadline, || self.0.write(&command, deadline)).await??,
+            Ok(()) => patiently(deadline, || self.0.write(command, deadline)).await??,
             Err(why) => Reply::Rejected(why),
         };
         match reply {
@@ -177,24 +215,19 @@ impl Link for Postgres {
         }
     }
 
-    async fn read(
-        &self,
-        query: Query,
-        _: ReadLevel,
-        wait: Duration,
-    ) -> Result<(Found, Revision), NotDone> {
-        if let Query::Get { key } | Query::Range { prefix: key, .. } = &query {
+    async fn run_query(&self, query: &Query, wait: Duration) -> Result<(Found, Revision), NotDone> {
+        if let Query::Get { key } | Query::Range { prefix: key, .. } = query {
             let key = ttl_subject(key).unwrap_or(key);
             limits().check_key(key).map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
         }
         let deadline = deadline(wait);
-        let is_own = match &query {
+        let is_own = match query {
             Query::Get { key } => is_reserved(key) && ttl_subject(key).is_none(),
             Query::Locks { prefix, .. } => is_reserved(prefix),
             _ => false,
         };
         let read = || async {
-            timeout_at(attempt_deadline(is_own, deadline), self.0.read(&query))
+            timeout_at(attempt_deadline(is_own, deadline), self.0.read(query))
                 .await
                 .unwrap_or_else(|_| Err(Fault::late(Kind::Unavailable)))
         };
@@ -203,19 +236,12 @@ impl Link for Postgres {
         Ok((found, revision))
     }
 
-    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        self.0.take_lock(call).await
-    }
-
-    fn watch(&self, prefix: Bytes, seen: Seen) -> Changes {
-        self.changes(prefix, seen)
-    }
-
-    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
-        Changes::new(Watch::new(self.clone(), prefix, since), since)
-    }
-
-    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
+    async fn wait_for_change(
+        &self,
+        prefix: &str,
+        seen: u64,
+        wait: Duration,
+    ) -> Result<u64, Unanswered> {
         if is_reserved(prefix.as_bytes()) {
             return self.0.locks.changed(prefix, seen, wait).await;
         }
@@ -230,34 +256,6 @@ impl Link for Postgres {
             }
             let _ = timeout_at(deadline, sleep(TICK)).await;
         }
-    }
-
-    fn seen(&self) -> Revision {
-        self.0.seen()
-    }
-
-    fn released(result: Result<bool, NotDone>) -> Self::Released {
-        result
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.tasks.runtime().spawn(task);
-    }
-
-    fn pools(&self) -> Option<&Pools> {
-        Some(&self.0.pools)
-    }
-
-    fn read_error(error: NotDone) -> quorate_dist_state::Error {
-        error.into()
-    }
-
-    fn resends_writes(&self) -> bool {
-        false
-    }
-
-    fn election_max(&self) -> Duration {
-        self.0.locks.election_max()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::LockService as _;
-use quorate_postgres::{Failure, NotDone, PostgresLocks, connect};
+use quorate_postgres::{Failure, PostgresLocks, connect};
 use quorate_tests::{PATIENCE, pgbouncer_with};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -53,7 +53,7 @@ fn connections_that_died_while_idle_cost_no_failed_call() {
                 locks.compare_and_swap("record", round, Vec::new()),
             );
             written.unwrap();
-            assert_eq!(read, Ok(None));
+            assert_eq!(read.unwrap(), None);
             assert_eq!(swapped, Ok(true));
             assert!(matches!(lock, Ok(Some(_))), "{lock:?}");
         };
@@ -143,7 +143,9 @@ fn writes_to_a_silent_database_name_it_as_the_cause() {
         // The second write waits behind the first.
         for key in ["a", "b"] {
             let failed = state.set(key, "").await;
-            let Err(NotDone::Failed(Failure::Store(text))) = failed else { panic!("{failed:?}") };
+            let Some(Failure::Store(text)) = failed.as_ref().unwrap_err().failure() else {
+                panic!("{failed:?}")
+            };
             assert!(text.contains("PostgreSQL did not respond"), "{text}");
         }
     });

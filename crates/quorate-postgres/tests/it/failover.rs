@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_core::LockService as _;
 use quorate_kv::Revision;
-use quorate_postgres::{NotDone, Watched, connect};
+use quorate_postgres::{Watched, connect};
 use quorate_tests::{
     PATIENCE, pgbouncer_with, postgres, promote_standby, start_postgres, start_standby,
 };
@@ -33,13 +33,15 @@ async fn b5_a_commit_stays_invisible_while_it_waits_for_its_standby() {
                 let undo = "SET synchronous_commit = local; UPDATE quorate_keys SET value = 'open'";
                 database.run(undo).await;
             }
-            matches!(written, Err(NotDone::Unknown(_)))
+            written.as_ref().is_err_and(|error| error.unknown_outcome().is_some())
         };
         until("an unknown outcome", waits).await;
         let other = state.within(Duration::from_secs(5));
-        let names_the_cause = async || match other.set("other", "").await.unwrap_err() {
-            NotDone::Failed(error) => error.to_string().contains("synchronous standby"),
-            NotDone::Unknown(_) => false,
+        let names_the_cause = async || {
+            let error = other.set("other", "").await.unwrap_err();
+            error
+                .failure()
+                .is_some_and(|failure| failure.to_string().contains("synchronous standby"))
         };
         until("another write fails", names_the_cause).await;
         assert_eq!(state.get("order").await.unwrap().unwrap().value, "open", "{setting}");
@@ -64,7 +66,7 @@ async fn a_commit_whose_wait_somebody_cancels_is_unknown() {
         database.run(&format!("SELECT pg_cancel_backend(pid) FROM {WAITING_COMMITS}")).await;
     };
     let (error, ()) = timeout(PATIENCE, async { tokio::join!(writes, cancel) }).await.unwrap();
-    assert!(matches!(error, NotDone::Unknown(_)), "{error}");
+    assert!(error.unknown_outcome().is_some(), "{error}");
     assert_eq!(database.count(WAITING_COMMITS).await, 0, "it was the cancelled one that failed");
 }
 
@@ -204,7 +206,7 @@ async fn b5_reads_follow_writes_to_a_new_primary_while_the_old_one_still_runs() 
     let servers = format!("127.0.0.1:{},127.0.0.1:{}", new.0.port, old.0.port);
     let state = connect(&format!("postgresql://postgres@{servers}/postgres")).await.unwrap();
     let state = state.within(PATIENCE);
-    assert_eq!(state.get("order").await, Ok(None));
+    assert_eq!(state.get("order").await.unwrap(), None);
 
     // The connection for reads is open, and the one for writes is not.
     promote_standby(&new.0);

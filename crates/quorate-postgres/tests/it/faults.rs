@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_lin::{Access, Answer, Budget, History, Register, check};
-use quorate_postgres::{ErrorKind, Failure, NotDone, State, connect};
+use quorate_postgres::{ErrorKind, Failure, State, connect};
 use quorate_tests::{PATIENCE, start_postgres};
 use tokio::task::JoinSet;
 
@@ -22,7 +22,7 @@ async fn an_unanswered_commit_is_unknown_and_an_update_still_counts_once() {
     let state = connect(&proxy.postgres_url()).await.unwrap().within(PATIENCE);
     proxy.traffic().commits_to_lose = 1;
     let lost = state.set("a", "").await;
-    assert!(matches!(lost, Err(NotDone::Unknown(_))), "{lost:?}");
+    assert!(lost.as_ref().is_err_and(|error| error.unknown_outcome().is_some()), "{lost:?}");
     assert!(direct.get("a").await.unwrap().is_some());
     for count in 1..=5 {
         proxy.traffic().commits_to_lose = 2;
@@ -46,16 +46,16 @@ async fn b4_a_write_that_misses_its_deadline_is_failed_only_if_it_has_no_effect(
         let late = impatient.set(key.to_owned(), "").await.unwrap_err();
         blocker.batch_execute("COMMIT").await.unwrap();
         state.set("later", "").await.unwrap();
-        if matches!(late, NotDone::Failed(_)) {
-            assert_eq!(state.get(key.to_owned()).await, Ok(None), "{late}");
+        if late.failure().is_some() {
+            assert_eq!(state.get(key.to_owned()).await.unwrap(), None, "{late}");
         }
         late
     };
     let late = write_while_locked("quorate_keys", "before the commit").await;
-    assert!(matches!(late, NotDone::Failed(_)), "{late}");
+    assert!(late.failure().is_some(), "{late}");
     // On a busy machine, the deadline may pass before the commit is sent.
     until("an unknown outcome", async || {
-        matches!(write_while_locked("quorate_changes", "in the commit").await, NotDone::Unknown(_))
+        write_while_locked("quorate_changes", "in the commit").await.unknown_outcome().is_some()
     })
     .await;
 }
@@ -126,8 +126,8 @@ const FILL_DISK: &str = "
     CREATE TRIGGER fill BEFORE INSERT ON quorate_keys EXECUTE FUNCTION fill()";
 
 async fn cause(state: &State) -> Option<String> {
-    match state.within(Duration::from_secs(1)).set("a", "").await {
-        Err(NotDone::Failed(Failure::Store(text))) => Some(text),
+    match state.within(Duration::from_secs(1)).set("a", "").await.err()?.failure()? {
+        Failure::Store(text) => Some(text.clone()),
         _ => None,
     }
 }
@@ -192,8 +192,8 @@ async fn call_at_random(state: State, caller: u64, history: &Calls, number: u64)
     let is_ok = result.is_ok();
     match result {
         Ok(answer) => history.lock().ok(call, answer),
-        Err(NotDone::Failed(_)) => history.lock().fail(call),
-        Err(NotDone::Unknown(_)) => history.lock().info(call),
+        Err(error) if error.unknown_outcome().is_none() => history.lock().fail(call),
+        Err(_) => history.lock().info(call),
     }
     is_ok
 }

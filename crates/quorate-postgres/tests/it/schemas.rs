@@ -34,7 +34,7 @@ async fn a_connection_that_would_use_another_schema_is_refused() {
 
     for search_path in ["a", "a,public", "B"] {
         let state = connect(&url(port, search_path)).await.unwrap().within(PATIENCE);
-        assert_eq!(state.get("owner").await, Ok(None), "{search_path}");
+        assert_eq!(state.get("owner").await.unwrap(), None, "{search_path}");
     }
 }
 

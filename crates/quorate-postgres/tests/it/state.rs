@@ -8,7 +8,7 @@ use quorate_dist_state::check_link;
 use quorate_failover::Failover;
 use quorate_kv::{Op, Rejection, Revision, Seen};
 use quorate_lock::Jobs;
-use quorate_postgres::{Failure, LockError, NotDone, PostgresLocks, State, Watched, connect};
+use quorate_postgres::{Failure, LockError, PostgresLocks, State, Watched, connect};
 use quorate_tests::{PATIENCE, pgbouncer};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -90,10 +90,10 @@ async fn large_values_are_listed_and_watched_in_pages() {
     let longest: Vec<u8> = (0..256).flat_map(|_| quorate_core::entropy().to_le_bytes()).collect();
     state.set(longest.clone(), "").await.unwrap();
     let refused = state.set([longest, vec![0]].concat(), "").await;
-    assert!(matches!(
-        refused,
-        Err(NotDone::Failed(Failure::Rejected(Rejection::TooLarge { limit: 2_048, .. })))
-    ));
+    assert!(refused.as_ref().is_err_and(|error| matches!(
+        error.failure(),
+        Some(Failure::Rejected(Rejection::TooLarge { limit: 2_048, .. }))
+    )));
 }
 
 /// Each transaction has seven keys, so the shared pages of 1,000 changes end in the middle of one.
@@ -212,7 +212,10 @@ async fn a_takeover_is_ordered_with_a_fenced_write() {
     let next = tokio::spawn(async move { state.within(PATIENCE).lock("x", PATIENCE).await });
     until("the next holder waits for the write", async || waiting(2).await).await;
     blocker.batch_execute("COMMIT").await.unwrap();
-    assert_eq!(write.await.unwrap(), Err(NotDone::Failed(Failure::Rejected(Rejection::LockLost))));
+    assert_eq!(
+        write.await.unwrap().unwrap_err().failure(),
+        Some(&Failure::Rejected(Rejection::LockLost))
+    );
     drop(next.await.unwrap().unwrap());
 }
 
@@ -233,17 +236,23 @@ async fn a_cancelled_call_leaves_no_lock_behind() {
 async fn what_the_database_cannot_offer_is_unsupported() {
     let Some(database) = Database::start() else { return };
     let state = database.state().await.owner("me");
-    let strong = state.clone().at_level(ConsistencyLevel::Strong).set("a", "").await;
-    assert!(matches!(strong, Err(NotDone::Failed(Failure::Unsupported(_)))));
+    let strong = state.at_level(ConsistencyLevel::Strong).set("a", "").await;
+    assert!(
+        strong
+            .as_ref()
+            .is_err_and(|error| matches!(error.failure(), Some(Failure::Unsupported(_))))
+    );
     let _held = state.lock("x", PATIENCE).await.unwrap();
     let impatient = state.within(Duration::ZERO);
-    assert!(matches!(
-        impatient.lock("x", PATIENCE).await,
-        Err(LockError::Failed(Failure::Unsupported(_)))
-    ));
     assert!(
-        matches!(impatient.owner("you").lock("x", PATIENCE).await, Err(LockError::Held { owner, .. }) if owner == "me")
+        impatient
+            .lock("x", PATIENCE)
+            .await
+            .is_err_and(|error| matches!(error.failure(), Some(Failure::Unsupported(_))))
     );
+    assert!(impatient.owner("you").lock("x", PATIENCE).await.is_err_and(
+        |error| matches!(error.lock_error(), Some(LockError::Held { owner, .. }) if owner == "me")
+    ));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -289,7 +298,7 @@ async fn jobs_registrations_and_the_primary_move_on_when_a_process_stops() {
     until("a primary", async || is("primary", "first").await && is("service/first", "1").await)
         .await;
     start(&second, "second");
-    first.link().stop();
+    first.lifecycle().begin_stop();
     running.await.unwrap().unwrap();
     assert!(second.get("service/first").await.unwrap().is_none());
     assert_eq!(beginnings.recv().await, Some("second"));

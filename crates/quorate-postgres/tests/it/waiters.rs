@@ -34,7 +34,12 @@ async fn a_holder_that_returns_at_once_lets_a_waiting_process_go_first() {
         turns(1).await;
         lock.release().await.unwrap();
         let again = greedy.within(Duration::ZERO).lock("stock", HOUR).await;
-        assert!(matches!(again, Err(LockError::Held { .. })), "{again:?}");
+        assert!(
+            again
+                .as_ref()
+                .is_err_and(|error| matches!(error.lock_error(), Some(LockError::Held { .. }))),
+            "{again:?}"
+        );
         waiter.await.unwrap().unwrap().release().await.unwrap();
     }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use pyo3::prelude::*;
 use quorate::internal::connect_within;
-use quorate::parts::adopt;
+
 use quorate_client::Client;
 
 use crate::bridge::call::Call;
@@ -31,7 +31,7 @@ pub(crate) fn connect(
     Call::new(async move {
         let client = builder.cluster_name(cluster_name).connect(addresses).await;
         let client = client.map_err(|error| Raise::failed(&error))?;
-        Ok(opened(adopt(client).within(wait)))
+        Ok(opened(client.state().within(wait)))
     })
 }
 

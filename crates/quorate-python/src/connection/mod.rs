@@ -90,6 +90,10 @@ impl Connection {
         if self.node.as_ref().is_some_and(is_eventual) { state } else { state.with_retries() }
     }
 
+    pub(crate) fn is_witness(&self) -> bool {
+        self.node.as_ref().is_some_and(|node| node.config().cluster.witness)
+    }
+
     pub(crate) fn count_running(&self) -> watch::Receiver<()> {
         self.running.subscribe()
     }

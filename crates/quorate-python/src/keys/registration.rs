@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pyo3::prelude::*;
-use quorate::parts::Local;
 use quorate_dist_state::internal;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -75,7 +74,7 @@ impl Task {
 
 struct Keeper {
     state: quorate::State,
-    registration: internal::Registration<Local>,
+    registration: internal::Registration,
     owner: oneshot::Sender<()>,
     caller: Caller,
     max_stall: Option<Duration>,

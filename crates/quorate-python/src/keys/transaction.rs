@@ -3,7 +3,6 @@
 use std::sync::{Arc, Weak};
 
 use pyo3::prelude::*;
-use quorate::parts::Local;
 use quorate_dist_state::internal::BytesTx;
 
 use crate::bridge::call::Call;
@@ -28,7 +27,7 @@ async fn run(function: Function, tx: quorate::Tx) -> Result<(), quorate::Error> 
 #[pyclass(frozen)]
 pub(crate) struct TxAttempt {
     /// Weak, so that a traceback can't keep a client connected.
-    tx: Owned<Weak<BytesTx<Local>>>,
+    tx: Owned<Weak<BytesTx>>,
     response: Response<()>,
 }
 
@@ -66,7 +65,7 @@ impl TxAttempt {
 }
 
 impl TxAttempt {
-    fn tx(&self) -> Result<Arc<BytesTx<Local>>, Raise> {
+    fn tx(&self) -> Result<Arc<BytesTx>, Raise> {
         self.tx.get()?.upgrade().ok_or_else(interrupted)
     }
 }

@@ -1,7 +1,8 @@
 //! Errors: why a node stopped, and why a call failed.
 
-use quorate_core::{DiskLossRisk, Unanswered};
-use quorate_kv::{Failure, NotDone, UnknownOutcome};
+use quorate_core::DiskLossRisk;
+use quorate_dist_state::Error;
+use quorate_kv::{Answer, Failure, NotDone, UnknownOutcome};
 
 /// Why a running node stopped.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -73,42 +74,6 @@ pub(crate) fn catching<T>(work: impl FnOnce() -> T) -> Result<T, StopReason> {
     std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)).map_err(StopReason::of_panic)
 }
 
-/// Why a write did not succeed, and whether it may have taken effect.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum WriteError {
-    /// The write had no effect and will have none.
-    #[error(transparent)]
-    Failed(Failure),
-    /// The write may have taken effect, or may still do so. In a session, retry it with the same
-    /// number.
-    #[error(transparent)]
-    Unknown(UnknownOutcome),
-    /// The shared state is disabled.
-    #[error("the shared state is off: set `state.enabled`")]
-    Disabled,
-    /// The remote cluster or the database could not be reached, or did not accept the call. It had no effect.
-    #[error(transparent)]
-    Unreachable(Unanswered),
-}
-
-impl From<NotDone> for WriteError {
-    fn from(error: NotDone) -> Self {
-        match error {
-            NotDone::Failed(failure) => Self::Failed(failure),
-            NotDone::Unknown(outcome) => Self::Unknown(outcome),
-        }
-    }
-}
-
-impl WriteError {
-    /// Why the outcome is unknown; `None` if the write had no effect.
-    #[must_use]
-    pub const fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
-        if let Self::Unknown(outcome) = self { Some(outcome) } else { None }
-    }
-}
-
 /// Why a leadership transfer did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -130,27 +95,13 @@ impl From<NotDone> for TransferError {
     }
 }
 
-/// Why a read did not succeed. Reads never have an effect.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum ReadError {
-    /// The reason.
-    #[error(transparent)]
-    Failed(Failure),
-    /// The shared state is disabled.
-    #[error("the shared state is off: set `state.enabled`")]
-    Disabled,
-    /// The remote cluster or the database could not be reached, or did not accept the call. It had no effect.
-    #[error(transparent)]
-    Unreachable(Unanswered),
-}
-
-impl From<NotDone> for ReadError {
-    fn from(error: NotDone) -> Self {
-        Self::Failed(match error {
-            NotDone::Failed(failure) => failure,
-            // A read never has an effect.
-            NotDone::Unknown(_) => Failure::ForwardLost,
-        })
-    }
+/// Extracts the result of a read with `pick`. A read has no effect, so its outcome is never unknown.
+pub(crate) fn read_result<T>(
+    answer: Answer,
+    pick: impl FnOnce(Answer) -> Option<T>,
+) -> Result<T, Error> {
+    answer.result(pick).map_err(|error| match error {
+        NotDone::Failed(failure) => failure.into(),
+        NotDone::Unknown(_) => Failure::ForwardLost.into(),
+    })
 }

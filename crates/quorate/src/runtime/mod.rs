@@ -22,7 +22,7 @@ mod upgrades;
 
 pub use diagnosis::is_primary_failing;
 pub use driver::{DiskLease, LoadProgress, NodeBuilder, StartError};
-pub use error::{ReadError, StopReason, TransferError, WriteError};
+pub use error::{StopReason, TransferError};
 pub use handles::{
     Cluster, ClusterInfo, Failover, InitError, LeaderNode, Node, NodeLag, RecoverError,
     Replication, ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite,
@@ -31,8 +31,5 @@ pub use handles::{
 pub use inner::{
     KeyStatus, Keyring, KeyringError, Leadership, LockStats, OperationKindStats, OperationStats,
 };
-pub use link::{
-    ApplyError, BackupError, Collection, Local, Lock, Runner, Session, State, StateMachineHandle,
-    Tx, Watch, adopt, connect,
-};
+pub use link::{ApplyError, BackupError, StateMachineHandle, connect};
 pub use quorate_status::{Level, NotReady, Problem, ReportedProblem, StopGuard, Verdict};

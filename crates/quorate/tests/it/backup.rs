@@ -19,7 +19,7 @@ async fn u7_a_restored_cluster_continues_above_the_old_one() {
     let state = node.state().within(PATIENCE);
     state.set("k", "before").await.expect("a write");
     let session = state.session(std::time::Duration::from_secs(600)).await.expect("a session");
-    let backup = state.backup().await.expect("a backup");
+    let backup = node.backup(PATIENCE).await.expect("a backup");
     let after = state.set("k", "after").await.expect("a write").mod_revision.unwrap();
     assert!(backup.revision() < after);
     drop(session);
@@ -67,7 +67,7 @@ async fn a_disk_with_nothing_but_the_backup_of_init_can_be_recovered() {
     let directory = tempfile::tempdir().unwrap();
     let old = start(directory.path()).await;
     old.state().within(PATIENCE).set("k", "v").await.unwrap();
-    let backup = old.state().within(PATIENCE).backup().await.unwrap();
+    let backup = old.backup(PATIENCE).await.unwrap();
     let start_on = async |disk: &SimDisk| {
         let config = local("b")
             .enable_state()
@@ -98,7 +98,7 @@ async fn a_witness_says_that_it_has_no_state_to_back_up() {
     let seed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let config = local("w").seeds([seed.local_addr().unwrap().to_string()]).enable_state();
     let node = started_in_memory(config.flag("cluster.witness", "true").build().unwrap()).await;
-    assert_eq!(node.state().backup().await, Err(quorate::errors::BackupError::Incomplete));
+    assert!(matches!(node.backup(PATIENCE).await, Err(quorate::errors::BackupError::Incomplete)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -108,7 +108,7 @@ async fn multi_master_data_returns_from_a_backup_even_after_a_start_in_the_other
     let node = started(master("old").data_dir(old.path())).await;
     crate::common::until("it is ready", || node.readiness().is_ok()).await;
     node.merged().unwrap().within(PATIENCE).set("cart", "tea").await.unwrap();
-    let backup = node.state().within(PATIENCE).backup().await.unwrap();
+    let backup = node.backup(PATIENCE).await.unwrap();
 
     restore(new.path(), NodeId::new("a").unwrap(), &backup, 0).unwrap().carry_out().unwrap();
     start(new.path()).await.shutdown().await;

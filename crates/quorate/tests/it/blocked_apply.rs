@@ -3,7 +3,7 @@
 use std::sync::{Condvar, Mutex, OnceLock};
 use std::time::Duration;
 
-use quorate::errors::{Failure, StopReason, WriteError};
+use quorate::errors::{Failure, StopReason};
 use quorate::machine::SessionId;
 use quorate::parts::Command;
 use quorate::state::{Applied, Op, Reply};
@@ -76,7 +76,10 @@ async fn the_cluster_reports_a_stuck_node_and_works_without_it() {
     let guards = stuck.cluster().stop_guards(working.id(), PATIENCE).await;
 
     GATE.open();
-    assert_ne!(guards, Ok(Vec::new()), "a stuck node does not count for the quorum");
+    assert!(
+        !guards.is_ok_and(|guards| guards.is_empty()),
+        "a stuck node does not count for the quorum"
+    );
     stuck.machine().within(PATIENCE).read(|_| ()).await.unwrap();
 }
 
@@ -202,8 +205,13 @@ async fn a_panic_of_the_last_command_is_not_a_clean_stop() {
     node.stop();
     // Writes are refused once the loop only waits for the command.
     let state = node.state().within(Duration::from_millis(20));
-    let refused =
-        async { while state.set("k", "v").await != Err(WriteError::Failed(Failure::Stopping)) {} };
+    let refused = async {
+        while !state
+            .set("k", "v")
+            .await
+            .is_err_and(|error| error.failure() == Some(&Failure::Stopping))
+        {}
+    };
     tokio::time::timeout(PATIENCE, refused).await.unwrap();
     STOPPING.set(()).unwrap();
     let reason = node.stopped().await;

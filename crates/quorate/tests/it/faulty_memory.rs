@@ -39,7 +39,7 @@ async fn assert_restart_repairs(node: Node, directory: &Path) {
 async fn a_backup_of_a_damaged_state_fails() {
     let directory = tempfile::tempdir().unwrap();
     let node = damaged_node(directory.path(), 0).await;
-    assert_eq!(node.state().within(PATIENCE).backup().await, Err(BackupError::Damaged));
+    assert!(matches!(node.backup(PATIENCE).await, Err(BackupError::Damaged)));
     assert_restart_repairs(node, directory.path()).await;
 }
 

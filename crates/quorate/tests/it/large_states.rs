@@ -125,7 +125,7 @@ async fn a_large_backup_is_restored_offline_and_on_an_ephemeral_node() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = started(member(directory.path(), "a", None)).await;
     write_round(&node, 1).await;
-    let backup = node.state().within(PATIENCE).backup().await.expect("a backup");
+    let backup = node.backup(PATIENCE).await.expect("a backup");
     node.state().within(PATIENCE).set("key 0", "later").await.expect("it is written");
     let mut file = Vec::new();
     backup.write_to(&mut file).expect("memory");

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate::errors::{Failure, LockError, Rejection, WriteError};
+use quorate::errors::{Failure, LockError, Rejection};
 use quorate::machine::{Answer, Request};
 use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
-use quorate::state::{ConsistencyLevel, Op, Watched, Written};
+use quorate::state::{ConsistencyLevel, Op, Watched};
 use quorate::{FencingToken, Node, State};
 use quorate_kv::StateMachineOp;
 
@@ -63,7 +63,9 @@ async fn a_guard_holds_its_lock_and_gives_it_back_when_dropped() {
     let (_node, state) = start().await;
     let lock = state.lock("x", TTL).await.expect("it is free");
     let refused = state.within(Duration::from_millis(50)).lock("x", TTL).await;
-    let Err(LockError::Held { owner, expires_in }) = refused else {
+    let Some(LockError::Held { owner, expires_in }) =
+        refused.as_ref().unwrap_err().lock_error().cloned()
+    else {
         panic!("it is held: {refused:?}")
     };
     assert!(owner.starts_with("a/") && !expires_in.is_zero(), "{owner} {expires_in:?}");
@@ -78,9 +80,9 @@ async fn a_lock_without_a_guard_can_be_tried_without_waiting() {
     let (_node, state) = start().await;
     let acquire = || state.acquire_lock("x", TTL, Duration::ZERO);
     let id = acquire().await.expect("an answer").expect("it is free");
-    assert_eq!(acquire().await, Ok(None));
-    assert_eq!(state.release_lock("x", id).await, Ok(true));
-    assert_eq!(state.release_lock("x", id).await, Ok(false));
+    assert_eq!(acquire().await.unwrap(), None);
+    assert!(state.release_lock("x", id).await.unwrap());
+    assert!(!state.release_lock("x", id).await.unwrap());
     assert!(acquire().await.expect("an answer") > Some(id));
 }
 
@@ -92,7 +94,7 @@ async fn an_owner_gets_its_lock_again_without_waiting() {
     let acquire = || owner.acquire_lock("x", TTL, Duration::ZERO);
     let id = acquire().await.expect("an answer").expect("it is free");
     for _ in 0..50 {
-        assert_eq!(acquire().await, Ok(Some(id)));
+        assert_eq!(acquire().await.unwrap(), Some(id));
     }
 }
 
@@ -104,7 +106,7 @@ async fn the_lock_of_an_owner_is_free_when_its_last_guard_is_released() {
     let second = owner.lock("x", TTL).await;
     let try_lock = || state.acquire_lock("x", TTL, Duration::ZERO);
     first.expect("it is free").release().await.expect("released");
-    assert_eq!(try_lock().await, Ok(None), "the second guard holds it");
+    assert_eq!(try_lock().await.unwrap(), None, "the second guard holds it");
     let second = second.expect("its owner has it");
     second.state().set("k", "held").await.expect("the lock is held");
     second.release().await.expect("released");
@@ -121,11 +123,11 @@ async fn writes_under_a_lost_lock_are_refused() {
     let op = StateMachineOp::Apply { name: "shop".into(), command: "sell".into() };
     let refused = lock.state().write(Command { tag: None, op: Op::StateMachine(op) }).await;
     let members = vec!["a".parse().expect("a node id")];
-    assert_eq!(refused, Err(WriteError::Failed(Failure::StateMachineMissing { members })));
+    assert_eq!(refused.unwrap_err().failure(), Some(&Failure::StateMachineMissing { members }));
     assert!(state.release_lock("x", lock.token()).await.expect("an answer"), "somebody ends it");
-    let lost = Err(WriteError::Failed(Failure::Rejected(Rejection::LockLost)));
-    assert_eq!(lock.state().set("k", "lost").await, lost);
-    assert_eq!(lock.state().delete("k").await.map(drop), lost.map(drop));
+    let lost = Some(&Failure::Rejected(Rejection::LockLost));
+    assert_eq!(lock.state().set("k", "lost").await.unwrap_err().failure(), lost);
+    assert_eq!(lock.state().delete("k").await.unwrap_err().failure(), lost);
     assert_eq!(state.get("k").await.expect("an answer").expect("it is there").value, "held");
 }
 
@@ -178,13 +180,13 @@ async fn a_caller_that_waits_at_a_stopping_node_leaves_the_queue_and_is_told() {
     tokio::time::timeout(PATIENCE, until_waiting(&state, "x", 1)).await.expect("it waits");
     let _server = state.lifecycle().delay_stop(PATIENCE);
     node.stop();
-    let stopping = Err(LockError::Failed(Failure::Stopping));
-    assert_eq!(waiter.await.expect("no panic"), stopping);
+    let stopping = Some(&Failure::Stopping);
+    assert_eq!(waiter.await.expect("no panic").unwrap_err().failure(), stopping);
     let query = Query::Locks { prefix: "x".into(), after: None };
     let found = state.read(query, ReadLevel::Linearizable).await.expect("an answer");
     let Found::Locks { locks, .. } = found else { panic!("{found:?}") };
     assert_eq!(locks[0].waiters, 0, "the next caller would wait for a process that is gone");
-    assert_eq!(state.lock("x", TTL).await.map(drop), stopping);
+    assert_eq!(state.lock("x", TTL).await.unwrap_err().failure(), stopping);
     drop(state.lock("y", TTL).await.expect("a draining node still serves"));
 }
 
@@ -192,10 +194,10 @@ async fn a_caller_that_waits_at_a_stopping_node_leaves_the_queue_and_is_told() {
 async fn names_of_quorate_itself_are_refused() {
     const NAME: &str = "\0quorate/job/count";
     let (_node, state) = start().await;
-    assert_eq!(state.lock(NAME, TTL).await.map(drop), Err(LockError::Reserved));
+    assert_eq!(state.lock(NAME, TTL).await.unwrap_err().lock_error(), Some(&LockError::Reserved));
     let held = LockService::try_lock(&state, NAME, "job", TTL).await.expect("an answer");
     let released = state.release_lock(NAME, held.expect("it is free")).await;
-    assert_eq!(released, Err(WriteError::Failed(Failure::Rejected(Rejection::Reserved))));
+    assert_eq!(released.unwrap_err().failure(), Some(&Failure::Rejected(Rejection::Reserved)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -209,9 +211,9 @@ async fn users_neither_list_watch_nor_write_the_keys_of_quorate_itself() {
     let Some(Ok(Watched::Changed(change))) = changes.next().await else { panic!("a change") };
     assert_eq!(change.key, "\0a");
 
-    let refused = || Err(WriteError::Failed(Failure::Rejected(Rejection::Reserved)));
-    assert_eq!(state.set(RECORD, "2").await, refused());
-    assert_eq!(state.delete(RECORD).await, refused().map(|_: Written| true));
+    let refused = Some(&Failure::Rejected(Rejection::Reserved));
+    assert_eq!(state.set(RECORD, "2").await.unwrap_err().failure(), refused);
+    assert_eq!(state.delete(RECORD).await.unwrap_err().failure(), refused);
     let deleted = state
         .transaction()
         .expect("k", "x")
@@ -220,7 +222,7 @@ async fn users_neither_list_watch_nor_write_the_keys_of_quorate_itself() {
         .commit()
         .await
         .map(|it| it.succeeded);
-    assert_eq!(deleted, refused().map(|_: Written| true));
+    assert_eq!(deleted.unwrap_err().failure(), refused);
     let command = Command { tag: None, op: Op::Delete { key: RECORD.into() } };
     let request = Request::Write { command, level: ConsistencyLevel::Quorum };
     let answer = node.request(request, PATIENCE).await;
@@ -248,7 +250,7 @@ async fn a_deadlock_is_refused_with_its_owners() {
     tokio::time::timeout(PATIENCE, until_waiting(&state, "y", 1)).await.expect("`a` waits");
     let refused = b.lock("x", TTL).await.map(drop);
     let owners = vec!["b".to_owned(), "a".to_owned()];
-    assert_eq!(refused, Err(LockError::Deadlock { owners }));
+    assert_eq!(refused.unwrap_err().lock_error(), Some(&LockError::Deadlock { owners }));
     y.release().await.expect("an answer");
     waits.await.expect("no panic").expect("the lock is free now");
 }

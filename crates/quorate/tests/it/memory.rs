@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 use quorate::config::FailoverOptions;
 use quorate::jobs::JobState;
-use quorate::parts::{MemoryLocks, MemoryStore, adopt, check_link};
+use quorate::parts::{MemoryLocks, MemoryStore, check_link};
 use quorate::{Error, ErrorKind, Failover, Job, NodeId, State};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
@@ -143,10 +143,10 @@ async fn each_connection_has_a_shutdown_of_its_own() {
     let store = MemoryStore::new();
     let runs = Runs::default();
     let (stop, stopped) = oneshot::channel::<()>();
-    let state = adopt(store.connect());
+    let state = store.connect();
     let first = tokio::spawn(nightly(state.clone(), "a", runs.clone(), stopped));
     sleep(DAY).await;
-    tokio::spawn(nightly(adopt(store.connect()), "b", runs.clone(), pending::<()>()));
+    tokio::spawn(nightly(store.connect(), "b", runs.clone(), pending::<()>()));
     assert!(timeout(DAY, state.stopping()).await.is_err());
     drop(stop);
     state.stopping().await;
@@ -215,7 +215,7 @@ async fn the_primary_owns_its_data_and_moves_when_its_instance_stops() {
     let store = MemoryStore::new();
     let runs = Runs::default();
     let instance = |name: &'static str, lifetime| {
-        let state = adopt(store.connect());
+        let state = store.connect();
         let node = NodeId::new(name).unwrap();
         let failover = Failover::start(state.clone(), node, FailoverOptions::default()).unwrap();
         let runs = runs.clone();
@@ -288,7 +288,7 @@ async fn every_lock_of_a_collection_fences_it() {
 #[tokio::test(start_paused = true)]
 async fn it_refuses_writes_after_its_shutdown_and_can_still_be_read() {
     let store = MemoryStore::new();
-    let state = adopt(store.connect());
+    let state = store.connect();
     let numbers = state.collection::<u32>("n/");
     let last_write = {
         let state = state.clone();
@@ -306,7 +306,7 @@ async fn it_refuses_writes_after_its_shutdown_and_can_still_be_read() {
 #[tokio::test(start_paused = true)]
 async fn a_process_cannot_write_a_key_while_it_has_registered_it() {
     let store = MemoryStore::new();
-    let state = adopt(store.connect());
+    let state = store.connect();
     let loads = state.collection::<u32>("web/");
     let registration = tokio::spawn(loads.register("a", &0));
     sleep(SECOND).await;

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use quorate_core::since_1970;
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 
 use crate::released_job_status::{HOUR, until_job};
 
 /// `deadline` is the Unix time in seconds at which the long TTLs end, ten years after they were written.
-pub(crate) async fn check_ttls(state: &State<impl Link>, deadline: u64) {
+pub(crate) async fn check_ttls(state: &State, deadline: u64) {
     let value = async |key| state.get(key).await.expect("a read").map(|item| item.value);
     assert_eq!(value("ttl/minute").await, None, "it has expired since");
     assert_eq!(value("ttl/permanent").await, Some("for ever".into()));
@@ -23,7 +23,7 @@ pub(crate) async fn check_ttls(state: &State<impl Link>, deadline: u64) {
 }
 
 /// The run that was given up has kept the result of its first step.
-pub(crate) async fn check_retry(state: &State<impl Link>) {
+pub(crate) async fn check_retry(state: &State) {
     state.jobs().retry("invoice").await.expect("the run is kept");
     let job = state.job("invoice").attempts(1).cron("0 0 6 1 1 * 2999", "Europe/Berlin");
     tokio::spawn(job.try_run(|run| async move {

@@ -2,20 +2,20 @@
 //! tests of `quorate-postgres` share this file.
 
 use quorate_core::LockService;
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 use quorate_lock::JobState;
 
 use crate::released_job_status::PATIENCE;
 
 /// The stored plan of the spread.
-pub(crate) async fn plan(state: &State<impl Link>) -> String {
+pub(crate) async fn plan(state: &State) -> String {
     let stored = LockService::get(state, "\0quorate/spread/shards\0plan").await;
     let (text, _) = stored.expect("a read").expect("there is a plan");
     String::from_utf8(text).expect("it is JSON")
 }
 
 /// Two `members`, each an ID and the name of an instance, share four jobs. They keep them when a third brings a new job.
-pub(crate) async fn check_spread(state: &State<impl Link>, members: [(u64, &str); 2]) {
+pub(crate) async fn check_spread(state: &State, members: [(u64, &str); 2]) {
     let [(first_id, first), (second_id, second)] = members;
     for (name, instance) in
         [("shard/0", first), ("shard/1", first), ("shard/2", second), ("shard/3", second)]

@@ -102,7 +102,10 @@ async fn the_state_machine_keeps_its_version_and_can_be_upgraded() {
 
     let node = start::<4>(copy.path()).await.expect("it starts");
     let shop = node.machine().within(PATIENCE);
-    assert_eq!(shop.read(Shop::clone).await, Ok(Shop { sum: 247, fee: 2, upgrades: vec![2, 3] }));
+    assert_eq!(
+        shop.read(Shop::clone).await.unwrap(),
+        Shop { sum: 247, fee: 2, upgrades: vec![2, 3] }
+    );
     assert_eq!(shop.apply(Order::Refund(47)).await, Ok(200));
     assert_eq!(shop.finalize_upgrade().await, Ok(4));
     assert_eq!(shop.apply(Order::Pay(100)).await, Ok(297));
@@ -110,7 +113,7 @@ async fn the_state_machine_keeps_its_version_and_can_be_upgraded() {
 
     let node = start::<4>(copy.path()).await.expect("it starts again");
     let stored = node.machine().within(PATIENCE).read(Shop::clone).await;
-    assert_eq!(stored, Ok(Shop { sum: 297, fee: 3, upgrades: vec![2, 3, 4] }));
+    assert_eq!(stored.unwrap(), Shop { sum: 297, fee: 3, upgrades: vec![2, 3, 4] });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 use quorate_lock::{JobStatus, Outcome};
 
 /// A TTL that no test outlasts.
@@ -17,13 +17,13 @@ pub(crate) fn history(job: &JobStatus) -> Vec<(u64, Outcome, u32)> {
 }
 
 /// Waits until the history of the job `name` has a third entry.
-pub(crate) async fn after_third_run(state: &State<impl Link>, name: &str) -> JobStatus {
+pub(crate) async fn after_third_run(state: &State, name: &str) -> JobStatus {
     until_job(state, name, |job| job.history.len() >= 3).await
 }
 
 /// Waits until the status of the job `name` meets `condition`.
 pub(crate) async fn until_job(
-    state: &State<impl Link>,
+    state: &State,
     name: &str,
     condition: impl Fn(&JobStatus) -> bool,
 ) -> JobStatus {

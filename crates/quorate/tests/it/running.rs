@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate::Node;
 use quorate::config::Timing;
-use quorate::errors::{StartError, StopReason, WriteError};
+use quorate::errors::{StartError, StopReason};
 use quorate::parts::DiskLease;
 use quorate::status::{HealthDigest, NodeState};
 use quorate_core::{Clock as _, ClusterId, Configuration, MasterNomination, NamedMaster, NodeId};
@@ -48,7 +48,7 @@ async fn requests_during_a_stop_are_answered() {
                 .await
                 .unwrap_or_else(|_| panic!("round {round}: a request was never answered"))
                 .expect("no panic");
-            assert!(matches!(error, WriteError::Failed(_) | WriteError::Unknown(_)), "{error}");
+            assert!(error.failure().is_some() || error.unknown_outcome().is_some(), "{error}");
         }
         let stopped = tokio::time::timeout(PATIENCE, node.stopped()).await;
         assert_eq!(stopped.expect("it stops"), StopReason::Asked);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate::config::FailoverOptions;
-use quorate::parts::{LockService, MemoryStore, adopt};
+use quorate::parts::{LockService, MemoryStore};
 use quorate::{Error, ErrorKind, Failover, Lock, NodeId, State};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -14,7 +14,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);
 
 fn memory() -> State {
-    adopt(MemoryStore::new().connect())
+    MemoryStore::new().connect()
 }
 
 /// Ends the lock in the store, without its holder noticing.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use quorate::errors::{ApplyError, Failure, Rejection, StartError, WriteError};
+use quorate::errors::{ApplyError, Failure, Rejection, StartError};
 use quorate::machine::{NodeError, SessionId};
 use quorate::offline::{OfflineError, Recovery, lock, restore, restore_with};
 use quorate::parts::{Command, LockService as _, MemoryLocks};
@@ -84,8 +84,8 @@ async fn a_command_under_a_lock_counts_only_while_the_lock_is_held() {
     };
     assert!(matches!(sell().await.expect("written").reply, Reply::StateMachine { .. }));
     assert!(state.release_lock("x", lock.token()).await.expect("an answer"), "somebody ends it");
-    let lost = Err(WriteError::Failed(Failure::Rejected(Rejection::LockLost)));
-    assert_eq!(sell().await, lost);
+    let lost = Some(&Failure::Rejected(Rejection::LockLost));
+    assert_eq!(sell().await.unwrap_err().failure(), lost);
     assert_eq!(left(&node).await, 7);
     node.shutdown().await;
 }
@@ -230,7 +230,7 @@ async fn a_caller_learns_at_once_that_a_reply_is_too_large_to_be_sent() {
     assert_eq!(handle(&leader).apply(9 << 20).await.map(|reply| reply.len()), Ok(9 << 20));
     let refused = handle(&other).apply(9 << 20).await;
     assert!(matches!(refused, Err(ApplyError::UnreadableReply(_))), "{:?}", refused.err());
-    assert_eq!(handle(&other).read(|calls| calls.0).await, Ok(3), "each took effect once");
+    assert_eq!(handle(&other).read(|calls| calls.0).await.unwrap(), 3, "each took effect once");
     for node in [other, leader] {
         node.shutdown().await;
     }
@@ -269,7 +269,7 @@ async fn a_read_works_outside_of_a_runtime() {
             std::thread::yield_now();
         }
     };
-    assert_eq!(std::thread::spawn(read).join().unwrap(), Ok(10));
+    assert_eq!(std::thread::spawn(read).join().unwrap().unwrap(), 10);
     node.shutdown().await;
 }
 
@@ -290,7 +290,7 @@ async fn only_the_program_itself_restores_and_recovers_its_state() {
     let path = directory.path().join("a");
     let node = start(directory.path(), "a", None).await;
     handle(&node).apply(Order::Sell { amount: 1 }).await.expect("it is sold");
-    let backup = node.state().backup().await.expect("a backup");
+    let backup = node.backup(PATIENCE).await.expect("a backup");
     handle(&node).apply(Order::Sell { amount: 2 }).await.expect("it is sold");
     node.shutdown().await;
 

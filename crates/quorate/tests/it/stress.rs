@@ -300,7 +300,7 @@ async fn writes_that_a_stopping_node_never_takes_fail() {
                 while !is_over.load(SeqCst) {
                     let result = state.set("k", "v").await;
                     assert!(
-                        matches!(result, Err(quorate::errors::WriteError::Failed(_))),
+                        result.as_ref().is_err_and(|error| error.failure().is_some()),
                         "{result:?}"
                     );
                     tokio::task::yield_now().await;

@@ -94,6 +94,6 @@ async fn a_node_encodes_and_decodes_each_of_its_commands_once() {
     let machine = node.machine().within(PATIENCE);
     let replies = tokio::join!(machine.apply(Add(1)), machine.apply(Add(1)), machine.apply(Add(5)));
     assert!(matches!(replies, (Ok(_), Ok(_), Ok(_))), "{replies:?}");
-    assert_eq!(machine.read(|sum| sum.0).await, Ok(7));
+    assert_eq!(machine.read(|sum| sum.0).await.unwrap(), 7);
     assert_eq!([&ENCODINGS, &DECODINGS].map(|count| count.load(Ordering::Relaxed)), [3, 3]);
 }

@@ -174,7 +174,7 @@ async fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
 
     let b = redeploy::<_, New>(b, 2).await;
     let b = redeploy::<_, Old>(b, 2).await;
-    assert_eq!(shop(&b).read(|shop| shop.sum).await, Ok(300));
+    assert_eq!(shop(&b).read(|shop| shop.sum).await.unwrap(), 300);
     let b = redeploy::<_, New>(b, 2).await;
     until("c reaches b", || c.status().connected.len() == 2).await;
     assert_eq!(shop(&c).finalize_upgrade().await, blocked(&["a"]));
@@ -192,7 +192,7 @@ async fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
         try_start::<Old>(member(directory.path(), "b", Some(a.address()))).await.unwrap_err();
     assert!(refused.contains("`shop` is at version 2, but this program supports 1"), "{refused}");
     let b = start::<New>(directory.path(), "b", Some(a.address())).await;
-    assert_eq!(shop(&b).read(|shop| (shop.fee, shop.tips)).await, Ok((1, 7)));
+    assert_eq!(shop(&b).read(|shop| (shop.fee, shop.tips)).await.unwrap(), (1, 7));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -273,7 +273,7 @@ async fn a_build_that_would_drop_a_field_needs_permission_unless_the_data_is_fro
             config().flag("state_machine.drop_fields", "note")
         };
         let node = try_start::<Old>(allowed).await.unwrap();
-        assert_eq!(shop(&node).read(|shop| shop.sum).await, Ok(0));
+        assert_eq!(shop(&node).read(|shop| shop.sum).await.unwrap(), 0);
         node.shutdown().await;
         try_start::<Old>(config())
             .await
@@ -295,7 +295,7 @@ async fn a_state_that_cannot_be_read_back_does_not_replace_the_log() {
     until_advised(&node.untyped(), "cannot be saved and read back").await;
     node.shutdown().await;
     let node = try_start::<Noted>(config()).await.unwrap();
-    assert_eq!(shop(&node).read(|shop| shop.list.is_some()).await, Ok(true));
+    assert!(shop(&node).read(|shop| shop.list.is_some()).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -327,7 +327,7 @@ async fn a_command_waits_for_the_dry_run_of_a_quorum() {
         matches!(refused, Err(ApplyError::Failed(Failure::StateMachineMissing { .. }))),
         "{refused:?}"
     );
-    assert_eq!(shop(&c).read(|shop| (shop.sum, shop.tips)).await, Ok((200, 0)));
+    assert_eq!(shop(&c).read(|shop| (shop.sum, shop.tips)).await.unwrap(), (200, 0));
     assert_eq!(c.status().states_differ, 0);
 }
 
@@ -337,9 +337,9 @@ async fn a_restored_backup_has_the_version_at_which_it_was_taken() {
     let node = start::<Old>(directory.path(), "a", None).await;
     assert_eq!(shop(&node).apply(OldOrder::Pay { amount: 100 }).await, Ok(100));
     let node = redeploy::<_, New>(node, 0).await;
-    let before = node.state().within(PATIENCE).backup().await.unwrap();
+    let before = node.backup(PATIENCE).await.unwrap();
     assert_eq!(shop(&node).finalize_upgrade().await, Ok(2));
-    let after = node.state().within(PATIENCE).backup().await.unwrap();
+    let after = node.backup(PATIENCE).await.unwrap();
     let restore = |id: &str, backup, own| {
         let restored = quorate::offline::restore_with(
             directory.path().join(id),
@@ -369,7 +369,7 @@ async fn an_older_program_drops_no_field_in_a_recovery_or_after_a_restore() {
     assert_eq!(shop(&node).apply(OldOrder::Pay { amount: 1 }).await, Ok(1));
     let node = redeploy::<_, New>(node, 0).await;
     assert_eq!(shop(&node).apply(pay(Some(7))).await, Ok(101));
-    let backup = node.state().within(PATIENCE).backup().await.unwrap();
+    let backup = node.backup(PATIENCE).await.unwrap();
     node.shutdown().await;
 
     let old = Some(NamedStateMachine::new("shop", Old::<0>::default()));
@@ -404,7 +404,7 @@ async fn a_new_node_joins_a_cluster_whose_old_data_has_a_removed_field() {
     };
     until("a new snapshot", || saved() == Some(a.status().term)).await;
     let b = start::<Old>(directory.path(), "b", Some(a.address())).await;
-    assert_eq!([applied, shop(&b).read(|shop| shop.sum).await], [Ok(101), Ok(101)]);
+    assert_eq!([applied.unwrap(), shop(&b).read(|shop| shop.sum).await.unwrap()], [101, 101]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

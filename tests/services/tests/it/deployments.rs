@@ -5,7 +5,7 @@ mod recovery;
 
 use std::time::Duration;
 
-use quorate::errors::{InitError, NotReady, RecoverError, StopReason, WriteError};
+use quorate::errors::{InitError, NotReady, RecoverError, StopReason};
 use quorate::internal::stop_without_drain;
 use quorate::offline::{Backup, restore_to};
 use quorate::parts::{ClusterRecord, DiskId, MemoryLocks, PeerSource, Registry};
@@ -514,7 +514,7 @@ fn a_leaving_pod_learns_the_outcome_of_its_last_writes() {
                 let writers: JoinSet<_> = (0..8).map(|_| write_until_error(node.state())).collect();
                 node.stop();
                 let errors = writers.join_all().await;
-                if errors.iter().all(|error| matches!(error, WriteError::Failed(_))) {
+                if errors.iter().all(|error| error.failure().is_some()) {
                     note(&me, "known");
                 }
             }
@@ -596,7 +596,7 @@ fn the_only_voter_hands_over_even_if_it_skips_its_drain() {
 async fn old_backup(me: &Actor) -> anyhow::Result<Backup> {
     let node = on_new_disk(config(me, "gone", 7003).min_nodes(1))?.start().await?;
     write(&node, "old").await?;
-    let backup = node.state().within(FOREVER).backup().await?;
+    let backup = node.backup(FOREVER).await?;
     node.shutdown().await;
     Ok(backup)
 }

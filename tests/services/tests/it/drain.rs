@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use quorate::config::FailoverOptions;
-use quorate::errors::{Failure, LockError};
-use quorate::parts::{self, LockService as _, adopt};
+use quorate::errors::Failure;
+use quorate::parts::LockService as _;
 use quorate::{Config, Error, ErrorKind, Failover, NodeId, State};
 use tokio::time::sleep;
 
@@ -38,9 +38,7 @@ where
         let state = match backend {
             Backend::Node | Backend::NodeStoppedElsewhere => node.state(),
             Backend::Client => quorate::connect(&format!("quorate://{}", me.seeds()[2])).await?,
-            Backend::BareLink => {
-                adopt(parts::State::over(Bare::new(node.state().link().clone(), SECOND / 10)))
-            }
+            Backend::BareLink => State::over(Bare::new(&node.state(), SECOND / 10)),
         };
         if matches!(backend, Backend::NodeStoppedElsewhere) {
             tokio::spawn(async move {
@@ -48,7 +46,7 @@ where
                 node.shutdown().await;
             });
         }
-        service(state, adopt(client_of(&me, 0).await?)).await?;
+        service(state, client_of(&me, 0).await?.state()).await?;
         note(&me, "done");
         Ok(())
     });
@@ -88,14 +86,14 @@ fn without_a_runner_requests_get_their_locks_in_the_grace_period() {
     let notes = play((1, 20), &[], |me| async move {
         let node = node_with(&me, Config::builder().enable_state().drain_grace(2 * SECOND)).await?;
         if me.index() == 1 {
-            let other = adopt(client_of(&me, 0).await?);
+            let other = client_of(&me, 0).await?.state();
             let _server = node.state().lifecycle().delay_stop(10 * SECOND);
             at(5_000).await;
             node.stop();
             take_busy_lock(&node.state(), &other).await?;
             let _held = other.lock("cart", TTL).await?;
             let refused = node.state().within(FOREVER).lock("cart", TTL).await.err();
-            assert_eq!(refused, Some(LockError::Failed(Failure::Stopping)));
+            assert_eq!(refused.as_ref().and_then(Error::failure), Some(&Failure::Stopping));
             note(&me, "refused");
         }
         Ok(())
@@ -111,7 +109,7 @@ fn during_a_shutdown_a_wait_for_a_lock_ends_once_it_has_lasted_ten_seconds() {
             let standby = async |state: State, from_ms, until_s| {
                 at(from_ms).await;
                 let refused = state.within(FOREVER).lock("leader", TTL).await.err();
-                assert_eq!(refused, Some(LockError::Failed(Failure::Stopping)));
+                assert_eq!(refused.as_ref().and_then(Error::failure), Some(&Failure::Stopping));
                 assert_eq!(now() / 1_000, until_s);
                 anyhow::Ok(())
             };
@@ -286,7 +284,7 @@ fn a_runner_waits_for_the_release_of_a_lock_but_only_for_a_second() {
 fn an_adopted_handle_keeps_its_timeout_and_its_fence() {
     check(Backend::Client, |state, _| async move {
         let lock = state.lock("report", TTL).await?;
-        let fenced = adopt(lock.state().within(7 * SECOND));
+        let fenced = lock.state().within(7 * SECOND);
         assert_eq!(fenced.timeout(), 7 * SECOND);
         let reports = fenced.collection::<u32>("report/");
         reports.set("may", &1).await?;

@@ -64,7 +64,7 @@ fn one_process_becomes_primary() {
 #[tokio::test(start_paused = true)]
 async fn tenants_come_and_go_on_two_instances() {
     let store = quorate::parts::MemoryStore::new();
-    let [first, second, operator] = [(); 3].map(|()| quorate::parts::adopt(store.connect()));
+    let [first, second, operator] = [(); 3].map(|()| store.connect());
     let tenants = operator.collection::<bool>("tenant/");
     let held = async || {
         sleep(Duration::from_secs(1)).await;

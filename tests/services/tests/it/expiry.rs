@@ -90,9 +90,14 @@ fn each_call_of_an_owner_holds_the_lock_for_its_own_ttl() {
         let id = owner.acquire_lock("x", short, TTL).await?.expect("it is free");
         let lock = owner.lock("x", TTL).await?;
         assert_eq!(lock.token(), id);
-        assert_eq!(owner.acquire_lock("x", TTL, TTL).await, Ok(Some(id)));
+        assert_eq!(owner.acquire_lock("x", TTL, TTL).await.unwrap(), Some(id));
         let other = state.within(short * 2).lock("x", TTL).await;
-        assert!(matches!(other, Err(LockError::Held { .. })), "{other:?}");
+        assert!(
+            other
+                .as_ref()
+                .is_err_and(|error| matches!(error.lock_error(), Some(LockError::Held { .. }))),
+            "{other:?}"
+        );
         Ok(())
     });
 }

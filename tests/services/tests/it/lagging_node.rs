@@ -43,7 +43,7 @@ fn with_hanging_disk(is_remote: bool) -> Notes {
     play((1, 25), &[(8_000, stall)], move |me| async move {
         let node = node(&me).await?;
         let state = if is_remote && me.index() == 2 {
-            quorate::parts::adopt(client_of(&me, 1).await?)
+            client_of(&me, 1).await?.state()
         } else {
             node.state()
         };

@@ -6,7 +6,8 @@ use quorate::Config;
 use quorate::errors::LockError;
 use quorate::parts::LockService as _;
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
+use quorate_dist_state::internal::Backend;
 use quorate_lock::MemoryLocks;
 use quorate_sim::{Direction, Fault};
 use tokio::time::{sleep, timeout};
@@ -19,14 +20,14 @@ const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
 
 /// Holds the lock `x` until the time `until`.
-async fn hold(state: State<impl Link>, until: u64) -> anyhow::Result<()> {
+async fn hold(state: State, until: u64) -> anyhow::Result<()> {
     let lock = state.lock("x", HOUR).await?;
     at(until).await;
     Ok(lock.release().await?)
 }
 
 /// Asks for the lock `x` at the time `from`, reports `text` when it has it, and releases it.
-async fn wait(me: &Actor, state: State<impl Link>, from: u64, text: &str) -> anyhow::Result<()> {
+async fn wait(me: &Actor, state: State, from: u64, text: &str) -> anyhow::Result<()> {
     at(from).await;
     let lock = state.within(FOREVER).lock("x", HOUR).await?;
     note(me, text);
@@ -94,7 +95,7 @@ fn z2_a_lock_that_is_dropped_while_the_leader_fails_is_free_right_after_the_elec
 
 #[test]
 fn a_waiter_that_gives_up_leaves_the_queue_at_once_over_both_links() {
-    async fn give_up(me: &Actor, state: State<impl Link>, text: &str) -> anyhow::Result<()> {
+    async fn give_up(me: &Actor, state: State, text: &str) -> anyhow::Result<()> {
         let a = state.within(FOREVER).owner("a");
         let b = state.within(SECOND).owner("b");
         let x = a.lock("x", HOUR).await?;
@@ -103,7 +104,12 @@ fn a_waiter_that_gives_up_leaves_the_queue_at_once_over_both_links() {
         sleep(SECOND / 10).await;
         // If `a` still waited for `y`, this would be a deadlock.
         let refused = b.lock("x", HOUR).await;
-        assert!(matches!(refused, Err(LockError::Held { .. })), "{refused:?}");
+        assert!(
+            refused
+                .as_ref()
+                .is_err_and(|error| matches!(error.lock_error(), Some(LockError::Held { .. }))),
+            "{refused:?}"
+        );
         tokio::try_join!(x.release(), y.release())?;
         note(me, text);
         Ok(())
@@ -112,7 +118,7 @@ fn a_waiter_that_gives_up_leaves_the_queue_at_once_over_both_links() {
         let state = node(&me).await?.state();
         if me.index() == 1 {
             give_up(&me, state, "local").await?;
-            give_up(&me, client_of(&me, 2).await?, "remote").await?;
+            give_up(&me, client_of(&me, 2).await?.state(), "remote").await?;
         }
         Ok(())
     });
@@ -164,7 +170,7 @@ fn next_after_a_remote_waiter(fault: Fault, released_at: u64) -> u64 {
         match me.index() {
             0 => hold(state, released_at).await,
             1 => wait(&me, state, 3_500, "next").await,
-            _ => wait(&me, client_of(&me, 0).await?, 3_000, "dead").await,
+            _ => wait(&me, client_of(&me, 0).await?.state(), 3_000, "dead").await,
         }
     });
     notes.time("next") - released_at
@@ -194,7 +200,7 @@ fn waiters_keep_their_order_through_long_waits_and_short_outages() {
                     let client = quorate_client::Client::connect(me.seeds()).await?;
                     tokio::try_join!(
                         hold(state.clone(), 45_000),
-                        wait(&me, client, 3_000, "first"),
+                        wait(&me, client.state(), 3_000, "first"),
                         wait(&me, state.clone(), 3_500, "second"),
                         wait(&me, state, 40_000, "third"),
                     )?;
@@ -216,7 +222,7 @@ fn waiters_whose_places_expire_in_a_long_outage_still_get_the_lock() {
             let client = quorate_client::Client::connect(me.seeds()).await?;
             tokio::try_join!(
                 hold(state.clone(), 45_000),
-                wait(&me, client, 3_000, "remote"),
+                wait(&me, client.state(), 3_000, "remote"),
                 wait(&me, state, 3_500, "local"),
             )?;
         }
@@ -257,7 +263,13 @@ fn a_call_ends_a_second_after_its_deadline_even_if_its_turn_cannot_be_claimed() 
                 1 => {
                     at(4_000).await;
                     let ended = state.within(8 * SECOND).lock("x", HOUR).await;
-                    assert!(matches!(ended, Err(LockError::Unknown { .. })), "{ended:?}");
+                    assert!(
+                        ended.as_ref().is_err_and(|error| matches!(
+                            error.lock_error(),
+                            Some(LockError::Unknown { .. })
+                        )),
+                        "{ended:?}"
+                    );
                     note(&me, "ended");
                 }
                 _ => {}
@@ -273,12 +285,13 @@ fn a_remote_watch_that_nobody_polled_past_its_deadline_waits_again_for_its_node(
         let node = node(&me).await?;
         if me.index() == 1 {
             let client = client_of(&me, 0).await?;
-            let mut watch = client.link().watch("k".into(), node.status().revision.into());
+            let mut watch =
+                Backend::of(&client).link().changes("k".into(), node.status().revision.into());
             at(8_000).await;
             assert!(timeout(SECOND, watch.next()).await.is_err(), "it is still connecting");
             at(60_000).await;
             node.state().set("k", "v").await?;
-            assert!(matches!(watch.next().await?, quorate::state::Watched::Changed(_)));
+            assert!(matches!(watch.next().await, Some(Ok(quorate::state::Watched::Changed(_)))));
             note(&me, "done");
         }
         Ok(())

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate::errors::WriteError;
 use quorate::status::Problem;
 use quorate::{Config, Node};
 use quorate_kv::{Failure, Rejection};
@@ -13,8 +12,10 @@ async fn has_problem(node: &Node, problem: Problem) -> bool {
     node.cluster().verdict().await.problems.iter().any(|it| it.code == problem)
 }
 
-const fn is_full<T>(written: &Result<T, WriteError>) -> bool {
-    matches!(written, Err(WriteError::Failed(Failure::Rejected(Rejection::Full { .. }))))
+fn is_full<T>(written: &Result<T, quorate::Error>) -> bool {
+    written.as_ref().is_err_and(|error| {
+        matches!(error.failure(), Some(Failure::Rejected(Rejection::Full { .. })))
+    })
 }
 
 /// Writes values of 512 KiB until one is refused, and returns their number.

@@ -87,7 +87,10 @@ fn a_node_in_another_mode_is_reported_and_makes_no_backup() {
         let found = problems.into_iter().find(|it| it.code == Problem::NotMultiMaster);
         assert_eq!(found.and_then(|it| it.node), Some(NodeId::new("n2")?));
         if me.index() == 2 {
-            assert_eq!(node.state().backup().await.err(), Some(BackupError::Incomplete));
+            assert!(matches!(
+                node.backup(Duration::from_secs(5)).await,
+                Err(BackupError::Incomplete)
+            ));
         }
         note(&me, "done");
         Ok(())

@@ -6,17 +6,19 @@ use std::time::Duration;
 use quorate::Config;
 use quorate::errors::RunnerError;
 use quorate::parts::LockService as _;
-use quorate_dist_state::{Link, State};
+use quorate_core::BoxFuture;
+use quorate_dist_state::State;
+use quorate_dist_state::internal::LifecycleHooks;
 use quorate_failover::{Failover, FailoverOptions, FailoverRole};
 use tokio::time::{sleep, timeout};
 
+use crate::support::backends::other_process;
 use crate::support::scene::{Actor, FOREVER, at, client_of, node, node_with, note, play};
-use crate::support::tricky_link::Tricky;
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Runs a server, a job, a primary and a registration until the 10th second.
-async fn serve(me: &Actor, state: State<impl Link>) -> anyhow::Result<()> {
+async fn serve(me: &Actor, state: State) -> anyhow::Result<()> {
     // A secondary would wait for a whole lease before its first start.
     let options = FailoverOptions { role: FailoverRole::Primary, ..FailoverOptions::default() };
     let failover = Failover::start(state.clone(), quorate::NodeId::new("only")?, options)?;
@@ -69,7 +71,7 @@ fn a_shutdown_withdraws_then_waits_then_drains_then_stops_the_node() {
         let notes = play((1, 20), &[], move |me| async move {
             let node = node(&me).await?;
             match me.index() {
-                1 if is_remote => serve(&me, client_of(&me, 2).await?).await?,
+                1 if is_remote => serve(&me, client_of(&me, 2).await?.state()).await?,
                 1 => {
                     let probe = async {
                         at(10_100).await;
@@ -135,8 +137,9 @@ fn every_other_end_is_an_error_that_names_its_cause() {
 fn a_second_signal_ends_the_shutdown_and_hides_no_earlier_error() {
     for (result, cause) in [(Ok(()), "a second signal"), (Err("no database"), "`task` failed")] {
         let notes = play((1, 10), &[], move |me| async move {
-            let link = Tricky::with_signals(node(&me).await?.state().link().clone());
-            let runner = State::over(link).runner().task("task", async move { result });
+            let runner = other_process(&node(&me).await?.state(), SignalEveryTwoSeconds)
+                .runner()
+                .task("task", async move { result });
             let runner = runner.task("stuck", std::future::pending::<io::Result<()>>());
             let error = runner.run_until_signal().await.expect_err("it is no clean shutdown");
             assert!(error.to_string().starts_with(cause), "{error}");
@@ -254,4 +257,12 @@ fn a_runner_reports_the_failure_of_its_node() {
         Ok(())
     });
     assert!(matches!(notes.all("failed")[..], [(5_000..10_000, 1)]), "{notes:?}");
+}
+
+struct SignalEveryTwoSeconds;
+
+impl LifecycleHooks for SignalEveryTwoSeconds {
+    fn stop_signal(&self) -> io::Result<BoxFuture<'static, ()>> {
+        Ok(Box::pin(sleep(Duration::from_secs(2))))
+    }
 }

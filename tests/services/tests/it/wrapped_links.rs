@@ -1,53 +1,38 @@
-//! The health, the drain and the shutdown of a node work through each kind of wrapper around its link.
+//! The health, the drain and the shutdown of a node work through wrappers around its link.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use quorate::errors::StopReason;
-use quorate::parts::{self, adopt};
+use quorate::parts::{Command, Link, LinkWrapper, WriteResponse};
+use quorate::state::{ConsistencyLevel, KeyChange, Op, Watched};
 use quorate::status::HealthDigest;
-use quorate::{Config, Node, State};
+use quorate::{Config, Error, ErrorKind, Node, State};
 
-use crate::support::bare_link::Bare;
 use crate::support::scene::{at, node_with, note, now, play};
-use crate::support::tricky_link::{Trick, Tricky};
 
-#[derive(Debug, Clone, Copy)]
-enum Wrapper {
-    Mapped,
-    ForwardsPools,
-}
+struct Empty;
 
-impl Wrapper {
-    fn around(self, state: State) -> State {
-        let link = state.link().clone();
-        match self {
-            Self::Mapped => adopt(state.map_link(|link| Bare::new(link, Duration::ZERO))),
-            Self::ForwardsPools => {
-                adopt(parts::State::over(Tricky::new(link, Trick::LoseResponse)))
-            }
-        }
-    }
-}
+impl LinkWrapper for Empty {}
 
 /// Runs `service` with a node whose grace period is 3 s, behind one wrapper and behind two.
 fn check<F>(service: fn(Node, State) -> F)
 where
     F: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
-    let stacks: [&[Wrapper]; 3] =
-        [&[Wrapper::Mapped], &[Wrapper::ForwardsPools], &[Wrapper::Mapped, Wrapper::ForwardsPools]];
-    for stack in stacks {
+    for wrappers in 1..=2 {
         let notes = play((1, 15), &[], move |me| async move {
             let config = Config::builder().enable_state().drain_grace(Duration::from_secs(3));
             let node = node_with(&me, config).await?;
             if me.index() == 1 && now() < 3_000 {
-                let state = stack.iter().fold(node.state(), |state, wrapper| wrapper.around(state));
+                let state = (0..wrappers).fold(node.state(), |state, _| state.wrap_link(Empty));
                 service(node, state).await?;
                 note(&me, "done");
             }
             Ok(())
         });
-        assert_eq!(notes.all("done").len(), 1, "{stack:?}");
+        assert_eq!(notes.all("done").len(), 1, "{wrappers}");
     }
 }
 
@@ -96,15 +81,78 @@ fn a_node_that_is_stopped_elsewhere_waits_for_the_runner() {
     });
 }
 
-/// Such a wrapper may change the keys, or lead to another cluster.
 #[test]
-fn a_wrapper_that_does_not_forward_its_pools_shares_no_sessions() {
+fn a_wrapper_without_methods_still_streams_changes() {
     check(|_, state| async move {
-        let state = state.with_retries();
-        state.set("key", "first").await?;
-        let wrapped = state.map_link(|link| Bare::new(link, Duration::ZERO));
-        wrapped.set("key", "second").await?;
-        assert_eq!(wrapped.link().sessions_opened(), 1);
+        let mut changes = state.changes("key", state.list("key").await?.revision);
+        state.set("key", "new").await?;
+        let change = changes.next().await.transpose()?;
+        assert!(
+            matches!(change, Some(Watched::Changed(KeyChange { value: Some(value), .. })) if value == "new")
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_lock_fences_the_writes_on_both_sides_of_a_wrapper() {
+    check(|node, wrapped| async move {
+        let plain = node.state();
+        for (holder, writer) in [(&wrapped, &plain), (&plain, &wrapped)] {
+            let lock = holder.lock("x", Duration::from_secs(60)).await?;
+            plain.release_lock("x", lock.token()).await?;
+            let late = lock.run(|_| writer.set("key", "late")).await.expect("no renewal was due");
+            assert_eq!(late.unwrap_err().kind(), ErrorKind::LockLost);
+        }
+        Ok(())
+    });
+}
+
+/// Applies the first write in a session, ends that session, and sends the write again.
+#[derive(Default)]
+struct Resending(AtomicU32);
+
+impl LinkWrapper for Resending {
+    async fn write(
+        &self,
+        link: &Arc<dyn Link>,
+        command: Command,
+        level: Option<ConsistencyLevel>,
+        wait: Duration,
+    ) -> Result<WriteResponse, Error> {
+        if let Some(tag) = command.tag
+            && self.0.fetch_add(1, Ordering::Relaxed) == 0
+        {
+            link.write(command.clone(), level, wait).await?;
+            link.write(
+                Command { tag: None, op: Op::CloseSession { session: tag.session } },
+                level,
+                wait,
+            )
+            .await?;
+        }
+        link.write(command, level, wait).await
+    }
+}
+
+/// Without a wrapper, a node concludes from the missing session that the write had no effect, and repeats it.
+#[test]
+fn a_wrapper_that_resends_never_applies_a_write_twice() {
+    check(|node, _| async move {
+        let state = node.state().wrap_link(Resending::default()).with_retries();
+        assert_eq!(state.set("key", "once").await.unwrap_err().kind(), ErrorKind::Unknown);
+        assert_eq!(state.get("key").await?.map(|item| item.version), Some(1));
+        Ok(())
+    });
+}
+
+/// A wrapper may change the keys, so the reads of one handle say nothing about those of the other.
+#[test]
+fn a_transaction_refuses_a_collection_with_another_wrapper() {
+    check(|node, wrapped| async move {
+        let numbers = node.state().collection::<u32>("n/");
+        let refused = wrapped.transact(async |tx| tx.set(&numbers, "a", &1).await).await;
+        assert!(refused.unwrap_err().to_string().contains("link wrapper"));
         Ok(())
     });
 }

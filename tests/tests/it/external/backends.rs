@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate::errors::{BackupError, Failure, LockError, ReadError};
+use quorate::errors::{Failure, LockError};
 use quorate::{Error, ErrorKind, Event, Node, State};
 use quorate_tests::{PATIENCE, free_port, postgres, start_postgres};
 use tokio::task::JoinSet;
@@ -49,7 +49,10 @@ async fn serve(state: &State) -> anyhow::Result<()> {
     let (refused, stopped) = tokio::join!(standby, runner.run_until(async {}));
     // If the machine stalls, a node may stop before it has confirmed that the caller has left the queue.
     assert!(
-        matches!(refused, Some(LockError::Failed(Failure::Stopping) | LockError::Unknown { .. })),
+        matches!(
+            refused.as_ref().and_then(Error::lock_error),
+            Some(LockError::Failed(Failure::Stopping) | LockError::Unknown { .. })
+        ),
         "{refused:?}"
     );
     Ok(stopped?)
@@ -68,8 +71,6 @@ async fn increment_at_once(state: &State) -> anyhow::Result<()> {
 }
 
 async fn serve_without_a_node(state: State) -> anyhow::Result<()> {
-    let backup = state.backup().await.err();
-    assert!(matches!(backup, Some(BackupError::Read(ReadError::Failed(Failure::Unsupported(_))))));
     serve(&state).await?;
     timeout(PATIENCE, state.stopping()).await?;
     Ok(())

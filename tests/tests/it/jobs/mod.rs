@@ -173,6 +173,7 @@ async fn over_a_client() {
         quorate_client::Client::connect([node.address().to_string()])
             .await
             .unwrap()
+            .state()
             .within(PATIENCE),
     )
     .await;

@@ -59,7 +59,7 @@ async fn collections_with_other_promises_are_rejected(
         ignoring(transaction, async |tx| tx.set(&numbers, "a", &1).await).await
     };
     assert_rejected(write(state, other).await, "create it from the state");
-    let strong = state.clone().at_level(ConsistencyLevel::Strong);
+    let strong = state.at_level(ConsistencyLevel::Strong);
     assert_rejected(write(state, &strong).await, "`at_level`");
 
     let first = state.lock("misuse", Duration::from_secs(600)).await?;

@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_sim_cluster::{Failure, Outcome, Summary, run_parallel};
-use xtask::now;
+use xtask::{now, say};
 
 use super::{Sim, choose};
-use xtask::say;
 
 /// The result of a campaign.
 pub(super) struct Campaign {

@@ -5,10 +5,9 @@ use std::process::ExitCode;
 use clap::ValueEnum;
 use indicatif::ProgressBar;
 use quorate_sim_models::{Bounds, Scope, exhaust};
-use xtask::now;
+use xtask::{now, say};
 
 use super::{choose, silence_panics};
-use xtask::say;
 
 /// The world to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -8,11 +8,10 @@ use std::time::Duration;
 use quorate_sim_cluster::{Failure, KvOperation, Outcome, Profile, meaning, minimise, trace_plan};
 use quorate_sim_engine::{DiskWork, Plan, Timeline, TraceEvent, TraceKind, to_ndjson};
 use serde_json::{Value, json};
-use xtask::now;
+use xtask::{now, root, say};
 
 use super::campaign::Campaign;
 use super::{Sim, choose, silence_panics};
-use xtask::{root, say};
 
 /// The time limit of the minimiser.
 pub(super) const MINIMISE_MAX: Duration = Duration::from_secs(30);

@@ -34,7 +34,7 @@ pub(crate) async fn can_stop(
         ));
     }
     let guards = app.node.cluster().stop_guards(&node, deadline(&app, &headers)?).await;
-    let guards = guards.map_err(|error| Problem::from_read_error(&app, &error))?;
+    let guards = guards.map_err(|error| Problem::of_error(&app, &error))?;
     let because = guards.iter().map(ToString::to_string).collect();
     Ok(ok(&app, CanStopBody { can_stop: guards.is_empty(), because }))
 }

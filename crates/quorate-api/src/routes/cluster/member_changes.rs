@@ -6,7 +6,6 @@ use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
 use quorate::NodeId;
-use quorate::errors::WriteError;
 use quorate::parts::DiskId;
 use quorate::status::{Change, Configuration, Member, MemberKind};
 use serde::{Deserialize, Serialize};
@@ -187,11 +186,11 @@ async fn change(app: &App, headers: &HeaderMap, change: Change) -> Result<Respon
     let wait = deadline(app, headers)?;
     match app.node.cluster().change(change, wait).await {
         Ok(configuration) => Ok(ok(app, changed(&configuration))),
-        Err(WriteError::Unknown(unknown)) => {
+        Err(error) if error.unknown_outcome().is_some() => {
             let hint = "read /v1/members before you retry: the change may be complete";
-            Err(Problem::of_unknown_outcome(app, &unknown).with_hint(Some(hint.to_owned())))
+            Err(Problem::of_error(app, &error).with_hint(Some(hint.to_owned())))
         }
-        Err(error) => Err(Problem::of_write_error(app, &error)),
+        Err(error) => Err(Problem::of_error(app, &error)),
     }
 }
 

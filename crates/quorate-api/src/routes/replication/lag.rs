@@ -100,7 +100,7 @@ pub(crate) async fn status(
         .replication()
         .status(wait)
         .await
-        .map_err(|error| Problem::from_read_error(&app, &error))?;
+        .map_err(|error| Problem::of_error(&app, &error))?;
     let nodes = status.nodes.into_iter().map(|(id, lag)| (id.to_string(), lag.into()));
     let body = ReplicationBody {
         mode: status.mode.to_string(),

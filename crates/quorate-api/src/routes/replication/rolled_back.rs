@@ -6,7 +6,6 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::errors::WriteError;
 use quorate::machine::KeyWrite;
 use quorate::parts::Command;
 use quorate::state::{Expected, Op};
@@ -208,11 +207,7 @@ pub(crate) async fn resubmit(
     refuse_forwarding(&app, &headers)?;
     let hint = "repeat the request: no write takes effect twice";
     let done = app.node.replication().rolled_back_writes().resubmit(id, wait).await;
-    let done = done.map_err(|error| match error {
-        WriteError::Failed(failure) => Problem::of_failure(&app, &failure),
-        WriteError::Unknown(unknown) => Problem::of_unknown_outcome(&app, &unknown),
-        error => Problem::internal(&app, error.to_string()),
-    });
+    let done = done.map_err(|error| Problem::of_error(&app, &error));
     // Some of the writes may have taken effect.
     let done =
         done.map_err(|problem| problem.with_unknown_outcome().with_hint(Some(hint.to_owned())))?;

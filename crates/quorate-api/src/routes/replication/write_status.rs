@@ -6,7 +6,6 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
-use quorate::errors::WriteError;
 use quorate::state::ConsistencyLevel;
 use quorate::status::{LogId, WriteState, WriteStatus};
 use serde::{Deserialize, Serialize};
@@ -79,14 +78,11 @@ pub(crate) async fn status(
         None => replication
             .write_status(log_id, wait)
             .await
-            .map_err(|error| Problem::from_read_error(&app, &error))?,
-        Some(level) => {
-            replication.await_level(log_id, level, wait).await.map_err(|error| match error {
-                WriteError::Failed(failure) => Problem::of_failure(&app, &failure),
-                WriteError::Unknown(unknown) => Problem::of_unknown_outcome(&app, &unknown),
-                error => Problem::internal(&app, error.to_string()),
-            })?
-        }
+            .map_err(|error| Problem::of_error(&app, &error))?,
+        Some(level) => replication
+            .await_level(log_id, level, wait)
+            .await
+            .map_err(|error| Problem::of_error(&app, &error))?,
     };
     Ok(ok(&app, StatusBody::from(status)))
 }

@@ -32,10 +32,11 @@ pub(crate) async fn download(
     let Ok(Ok(turn)) = timeout(wait, Arc::clone(&app.backups).acquire_owned()).await else {
         return Err(Problem::other_backup(&app));
     };
-    let backup = app.node.state().backup().await.map_err(|error| match error {
-        BackupError::Read(error) => Problem::from_read_error(&app, &error),
-        error => Problem::internal(&app, error.to_string()).with_status(503),
-    })?;
+    let backup =
+        app.node.backup(app.node.state().timeout()).await.map_err(|error| match error {
+            BackupError::Read(error) => Problem::of_error(&app, &error),
+            error => Problem::internal(&app, error.to_string()).with_status(503),
+        })?;
     let file = spawn_blocking(move || backup_file(&backup)).await;
     let file = file.map_err(|error| Problem::internal(&app, error.to_string()))?;
     let headers = [

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use axum::http::HeaderMap;
-use quorate::errors::{Failure, WriteError};
+use quorate::errors::Failure;
 use quorate::parts::{Command, Found, Query, ReadLevel, WriteResponse};
 use quorate::state::{ConsistencyLevel, Op, Revision};
 use quorate_dist_state::internal::as_relay;
@@ -77,7 +77,7 @@ async fn read_within(
 ) -> Result<(Found, Revision), Problem> {
     let state = app.node.state().within(deadline);
     gather_requests().await;
-    state.read_at(query, level).await.map_err(|error| Problem::from_read_error(app, &error))
+    state.read_at(query, level).await.map_err(|error| Problem::of_error(app, &error))
 }
 
 const fn needs_leader(level: ReadLevel) -> bool {
@@ -110,9 +110,9 @@ pub(super) async fn write_command(
     }
     gather_requests().await;
     state.write(command).await.map_err(|error| {
-        let problem = Problem::of_write_error(app, &error);
+        let problem = Problem::of_error(app, &error);
         // An earlier attempt with this sequence number may have taken effect. Only the state machine knows.
-        let is_certain = tag.is_none() || matches!(error, WriteError::Failed(Failure::Rejected(_)));
+        let is_certain = tag.is_none() || matches!(error.failure(), Some(Failure::Rejected(_)));
         if is_certain { problem } else { problem.with_unknown_outcome() }
     })
 }

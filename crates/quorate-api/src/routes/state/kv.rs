@@ -18,13 +18,12 @@ use super::execute::{read_large, write, wrong_reply};
 use super::response_bodies::{CopiesBody, ItemBody};
 use super::ttl::{one_ttl, set_op};
 use crate::app::App;
-use crate::http::body;
 use crate::http::encoding::{
     Encoding, KeyEncoding, bytes_of, item_size, key_of, key_text, one_key,
 };
 use crate::http::meta::{ok, ok_at};
-use crate::http::params;
 use crate::http::problem::Problem;
+use crate::http::{body, params};
 use crate::memory_budget::Reserved;
 
 /// The media type of a body that is the value itself, without JSON.

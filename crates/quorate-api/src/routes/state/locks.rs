@@ -15,13 +15,11 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::{read_large, write, write_command, wrong_reply};
 use crate::app::App;
-use crate::http::body;
-use crate::http::encoding::item_size;
-use crate::http::encoding::text_of;
+use crate::http::encoding::{item_size, text_of};
 use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
-use crate::http::params;
 use crate::http::problem::Problem;
+use crate::http::{body, params};
 use crate::memory_budget::Reserved;
 use crate::request_limits::DEADLINE_MAX;
 
@@ -130,7 +128,7 @@ pub(crate) async fn acquire(
         }
         Ok(None) if permit.is_err() && !timeout.is_zero() => Err(Problem::too_many_waits(&app)),
         Ok(None) => Err(Problem::lock_held(&app, &name)),
-        Err(error) => Err(Problem::of_lock(&app, &error)),
+        Err(error) => Err(Problem::of_error(&app, &error)),
     }
 }
 

@@ -14,9 +14,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream::{once, unfold};
 use quorate::Node;
 use quorate::errors::Failure;
-use quorate::internal::Watch;
-use quorate::parts::{Link as _, Query, ReadLevel};
-use quorate::state::{KeyChange, Seen, Watched};
+use quorate::parts::{Query, ReadLevel};
+use quorate::state::{Changes, KeyChange, Seen, Watched};
+use quorate_dist_state::internal::Backend;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
@@ -48,13 +48,16 @@ pub(crate) async fn stream(
     // Browsers send this header when they reconnect.
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok().map(str::to_owned));
     let state = app.node.state();
+    if !app.node.config().state.enabled {
+        return Err(Problem::disabled(&app));
+    }
     if app.node.config().cluster.witness {
         return Err(Problem::of_failure(&app, &Failure::Behind));
     }
     let seen: Seen = match last.or(after) {
         None => {
             let newest = state.read_at(Query::Revision, ReadLevel::Linearizable).await;
-            let (_, revision) = newest.map_err(|error| Problem::from_read_error(&app, &error))?;
+            let (_, revision) = newest.map_err(|error| Problem::of_error(&app, &error))?;
             revision.into()
         }
         Some(after) => after.parse().map_err(|_| {
@@ -63,7 +66,8 @@ pub(crate) async fn stream(
             Problem::bad_request(&app, detail)
         })?,
     };
-    let watch = state.link().watch(prefix, seen);
+    // Unlike `State::changes`, this checks for no outages, because the stream ends in one.
+    let watch = Backend::of(&state).link().changes(prefix, seen);
     // The first event tells the client that the watch has begun, and where it can resume.
     let first = event(watch.seen(), &json!({ "type": "watching" }));
     // This node cannot report further changes once it stops or is partitioned. The stream ends then, so that the
@@ -86,7 +90,7 @@ pub(crate) async fn stream(
 /// The changes of a watch as server-sent events. axum's own encoder can't tell when an event has been sent.
 struct Events {
     app: App,
-    watch: Watch,
+    watch: Changes,
     keys: KeyEncoding,
     /// The room for unsent events, in bytes. It holds several small ones or a single large one.
     unsent: Arc<Semaphore>,
@@ -94,7 +98,7 @@ struct Events {
 }
 
 impl Events {
-    fn new(app: App, watch: Watch, keys: KeyEncoding) -> Self {
+    fn new(app: App, watch: Changes, keys: KeyEncoding) -> Self {
         let mut keep_alive = interval_at(Instant::now() + KEEP_ALIVE_EVERY, KEEP_ALIVE_EVERY);
         keep_alive.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self { app, watch, keys, unsent: Arc::new(Semaphore::new(SMALL_BODY)), keep_alive }
@@ -104,7 +108,7 @@ impl Events {
     async fn next(&mut self) -> Option<Bytes> {
         let watched = tokio::select! {
             biased;
-            watched = self.watch.next() => watched?,
+            watched = self.watch.next() => watched?.ok()?,
             _ = self.keep_alive.tick() => return Some(Bytes::from_static(b":\n\n")),
         };
         let size = match &watched {

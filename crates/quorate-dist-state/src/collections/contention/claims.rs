@@ -19,7 +19,6 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::Losses;
-use crate::link::Link;
 use crate::state::State;
 
 /// The prefix of the locks. It lies just outside of the [reserved](quorate_kv::is_reserved) names, because a link refuses to
@@ -44,12 +43,7 @@ pub(crate) struct HeldClaims(BTreeMap<Bytes, Arc<Guard>>);
 impl HeldClaims {
     /// Waits for the claims of `keys`, whose turns the caller holds. It keeps only the claims of earlier keys while it
     /// waits, so processes can't deadlock. It goes on without a claim that is abandoned or refused.
-    pub(crate) async fn take<L: Link>(
-        &mut self,
-        state: &State<L>,
-        keys: &BTreeSet<Bytes>,
-        losses: Losses,
-    ) {
+    pub(crate) async fn take(&mut self, state: &State, keys: &BTreeSet<Bytes>, losses: Losses) {
         for key in keys {
             if !self.share(state.pools().claims(), key) {
                 self.0.retain(|held, _| held < key);
@@ -81,7 +75,7 @@ impl HeldClaims {
 }
 
 /// Waits for the claim of `key`, and keeps it for a time slice unless no task needs it any longer.
-async fn acquire<L: Link>(state: &State<L>, key: &Bytes) -> Option<Arc<Guard>> {
+async fn acquire(state: &State, key: &Bytes) -> Option<Arc<Guard>> {
     let name = claim_name(key);
     let patience = state.timeout();
     let patient = plain(state).within(patience);
@@ -98,7 +92,7 @@ async fn acquire<L: Link>(state: &State<L>, key: &Bytes) -> Option<Arc<Guard>> {
     state.pools().claims().record(name, grant);
 
     let kept = Arc::clone(&guard);
-    state.link().spawn(async move {
+    state.spawn(async move {
         let _ = timeout(TIME_SLICE, in_use.changed()).await;
         drop(kept);
         // A call that is no longer polled must not block other processes beyond its deadline.
@@ -108,7 +102,7 @@ async fn acquire<L: Link>(state: &State<L>, key: &Bytes) -> Option<Arc<Guard>> {
 }
 
 /// Returns once the claim `name` is abandoned.
-async fn abandoned<L: Link>(state: &State<L>, name: &str) {
+async fn abandoned(state: &State, name: &str) {
     while !list(&plain(state), name).await.iter().any(is_abandoned) {
         sleep(TTL / 10).await;
     }
@@ -131,7 +125,7 @@ impl ClaimedKeys {
 }
 
 /// Lists the claims. If that fails or is slow, no key counts as claimed.
-pub(crate) async fn claimed_keys<L: Link>(state: &State<L>) -> ClaimedKeys {
+pub(crate) async fn claimed_keys(state: &State) -> ClaimedKeys {
     let claims = state.pools().claims();
     if claims.quiet_until.lock().is_some_and(|until| BootClock.now() < until) {
         return ClaimedKeys::default();
@@ -140,7 +134,7 @@ pub(crate) async fn claimed_keys<L: Link>(state: &State<L>) -> ClaimedKeys {
     timeout(state.timeout() / 10, listing).await.unwrap_or_default()
 }
 
-async fn list_claimed_keys<L: Link>(state: State<L>) -> ClaimedKeys {
+async fn list_claimed_keys(state: State) -> ClaimedKeys {
     let claims = state.pools().claims();
     let mut locks = list(&state, CLAIM_PREFIX).await;
     *claims.quiet_until.lock() = locks.is_empty().then(|| BootClock.now() + TIME_SLICE);
@@ -148,7 +142,7 @@ async fn list_claimed_keys<L: Link>(state: State<L>) -> ClaimedKeys {
     ClaimedKeys(Arc::new(locks.into_iter().map(|claim| claim.name).collect()))
 }
 
-async fn list<L: Link>(state: &State<L>, prefix: &str) -> Vec<LockInfo> {
+async fn list(state: &State, prefix: &str) -> Vec<LockInfo> {
     let query = Query::Locks { prefix: prefix.to_owned().into(), after: None };
     match state.read(query, ReadLevel::Local).await {
         Ok(Found::Locks { locks, .. }) => locks,
@@ -162,7 +156,7 @@ fn claim_name(key: &[u8]) -> String {
 }
 
 /// The handle without the caller's fence, owner and timeout, because claims serve the whole process.
-fn plain<L: Link>(state: &State<L>) -> State<L> {
+fn plain(state: &State) -> State {
     State { external: None, owner: None, wait: TTL, ..state.unfenced() }
 }
 

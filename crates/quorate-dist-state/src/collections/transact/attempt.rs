@@ -15,11 +15,10 @@ use super::workspace::Workspace;
 use crate::collections::contention::deadlines::Deadlines;
 use crate::collections::contention::turns::Access;
 use crate::error::Error;
-use crate::link::Link;
 use crate::state::State;
 
-pub(super) struct Attempt<L> {
-    state: State<L>,
+pub(super) struct Attempt {
+    state: State,
     interrupter: Interrupter,
     workspace: Mutex<Workspace>,
     reads: mpsc::Sender<ReadRequest>,
@@ -30,10 +29,10 @@ pub(super) struct ReadRequest {
     loaded: oneshot::Sender<()>,
 }
 
-impl<L: Link> Attempt<L> {
+impl Attempt {
     /// Pass the receiver to [`serve_reads`](Self::serve_reads).
     pub(super) fn new(
-        state: &State<L>,
+        state: &State,
         interrupter: Interrupter,
     ) -> (Self, mpsc::Receiver<ReadRequest>) {
         let (reads, requests) = mpsc::channel(TXN_MAX);
@@ -76,7 +75,7 @@ impl<L: Link> Attempt<L> {
     /// Lets the closure use `key` of a collection with this `handle`, or interrupts it.
     pub(super) async fn admit(
         &self,
-        handle: &State<L>,
+        handle: &State,
         key: &Bytes,
         access: Access,
     ) -> Result<(), Error> {
@@ -96,7 +95,7 @@ impl<L: Link> Attempt<L> {
         error
     }
 
-    fn try_admit(&self, handle: &State<L>, key: &Bytes, access: Access) -> Result<(), Error> {
+    fn try_admit(&self, handle: &State, key: &Bytes, access: Access) -> Result<(), Error> {
         check_handles(&self.state, handle)?;
         // A store may keep these apart from the other keys, without common revisions.
         if is_reserved(key) {

@@ -10,14 +10,13 @@ use super::attempt::Attempt;
 use super::tx::Tx;
 use crate::collections::contention::turns::Access;
 use crate::error::Error;
-use crate::link::Link;
 
 /// A [`Tx`] for whole keys and raw values. It works from any thread, and every error means that the attempt is over.
-pub struct BytesTx<L>(Arc<Attempt<L>>);
+pub struct BytesTx(Arc<Attempt>);
 
-impl<L: Link> BytesTx<L> {
+impl BytesTx {
     /// Takes over the attempt of `tx`.
-    pub fn new(tx: Tx<L>) -> Self {
+    pub fn new(tx: Tx) -> Self {
         Self(tx.into_attempt())
     }
 
@@ -54,7 +53,7 @@ impl<L: Link> BytesTx<L> {
     }
 }
 
-impl<L> fmt::Debug for BytesTx<L> {
+impl fmt::Debug for BytesTx {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BytesTx").finish_non_exhaustive()
     }

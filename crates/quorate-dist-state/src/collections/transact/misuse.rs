@@ -5,7 +5,6 @@ use quorate_kv::ErrorKind;
 
 use super::interruption::Interrupter;
 use crate::error::Error;
-use crate::link::Link;
 use crate::state::State;
 
 tokio::task_local! {
@@ -41,13 +40,10 @@ fn reject_inside_closure(why: &'static str) -> Result<(), Error> {
 }
 
 /// Checks that a commit through the handle `transaction` keeps the promises of the handle `collection`.
-pub(super) fn check_handles<L: Link>(
-    transaction: &State<L>,
-    collection: &State<L>,
-) -> Result<(), Error> {
-    if !transaction.pools().are_shared_with(collection.pools()) {
+pub(super) fn check_handles(transaction: &State, collection: &State) -> Result<(), Error> {
+    if !std::ptr::eq(transaction.pools(), collection.pools()) {
         return Err(rejected(
-            "the collection belongs to another node or connection: create it from the state on which you call `transact`",
+            "the collection belongs to another node, connection or link wrapper: create it from the state on which you call `transact`",
         ));
     }
     if !transaction.has_fence_of(collection) {

@@ -35,16 +35,15 @@ use super::contention::claims::{ClaimedKeys, claimed_keys};
 use super::contention::deadlines::Deadlines;
 use super::contention::{Losses, RightOfWay, SLOW};
 use crate::error::Error;
-use crate::link::Link;
 use crate::state::State;
 
 /// # Typed transactions
-impl<L: Link> State<L> {
+impl State {
     /// Runs `work` as a strictly serializable transaction over any collections of this state, and returns its result.
     ///
     /// ```no_run
-    /// # use quorate_dist_state::{Error, Link, State};
-    /// # async fn run(state: State<impl Link>) -> Result<(), Error> {
+    /// # use quorate_dist_state::{Error, State};
+    /// # async fn run(state: State) -> Result<(), Error> {
     /// let accounts = state.collection::<i64>("account/");
     /// state.transact(async |tx| {
     ///     tx.update(&accounts, "a", |cents| *cents -= 100).await?;
@@ -76,7 +75,7 @@ impl<L: Link> State<L> {
     /// # Cancel safety
     ///
     /// If the future is dropped, the writes take effect together and at most once.
-    pub async fn transact<T, E, F>(&self, work: impl FnMut(Tx<L>) -> F) -> Result<T, E>
+    pub async fn transact<T, E, F>(&self, work: impl FnMut(Tx) -> F) -> Result<T, E>
     where
         F: Future<Output = Result<T, E>>,
         E: From<Error>,
@@ -97,16 +96,16 @@ impl<L: Link> State<L> {
 }
 
 /// What one call of `transact` keeps from attempt to attempt.
-struct Call<'a, L> {
-    state: &'a State<L>,
+struct Call<'a> {
+    state: &'a State,
     deadlines: Deadlines,
     footprint: Footprint,
     losses: Losses,
     held: RightOfWay,
 }
 
-impl<'a, L: Link> Call<'a, L> {
-    fn new(state: &'a State<L>) -> Self {
+impl<'a> Call<'a> {
+    fn new(state: &'a State) -> Self {
         Self {
             state,
             deadlines: Deadlines::new(state.timeout()),
@@ -119,7 +118,7 @@ impl<'a, L: Link> Call<'a, L> {
     /// The inner result is that of `work`.
     async fn run<T, E, F>(
         mut self,
-        mut work: impl FnMut(Tx<L>) -> F,
+        mut work: impl FnMut(Tx) -> F,
         span: &Span,
     ) -> Result<Result<T, E>, Error>
     where
@@ -139,7 +138,7 @@ impl<'a, L: Link> Call<'a, L> {
 
     async fn attempt<T, E, F>(
         &mut self,
-        work: impl FnOnce(Tx<L>) -> F,
+        work: impl FnOnce(Tx) -> F,
     ) -> Result<Result<T, E>, Interruption>
     where
         F: Future<Output = Result<T, E>>,
@@ -207,7 +206,7 @@ impl<'a, L: Link> Call<'a, L> {
     /// Runs the closure until it returns or is interrupted.
     async fn run_closure<F: Future>(
         &self,
-        work: impl FnOnce(Tx<L>) -> F,
+        work: impl FnOnce(Tx) -> F,
     ) -> (Result<F::Output, Interruption>, Workspace) {
         let (interrupter, interruptions) = interruptions();
         let (attempt, requests) = Attempt::new(self.state, interrupter.clone());
@@ -258,7 +257,7 @@ impl<'a, L: Link> Call<'a, L> {
         if !state.timeout().is_zero()
             && let Err(outage) = state.read(Query::Revision, ReadLevel::Linearizable).await
         {
-            return L::read_error(outage);
+            return outage;
         }
         match footprint.blamed() {
             Some(key) => Error::from(ErrorKind::Contended).at(key),
@@ -285,7 +284,7 @@ async fn alongside<T>(main: impl Future<Output = T>, background: impl Future<Out
 
 /// Whether such a future is `Send` depends on the compiler's inference, so every supported version has to prove it.
 #[expect(dead_code, reason = "it only has to compile")]
-fn a_closure_that_borrows_can_be_spawned<L: Link>(state: State<L>, key: String) {
+fn a_closure_that_borrows_can_be_spawned(state: State, key: String) {
     tokio::spawn(async move {
         let numbers = state.collection::<u32>("");
         state.transact(async |tx| tx.update(&numbers, &key, |n| *n += 1).await).await

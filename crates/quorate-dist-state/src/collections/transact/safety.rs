@@ -16,22 +16,21 @@ use quorate_kv::{Condition, ErrorKind, Item, Op, Reply, Revision};
 use super::interruption::Interruption;
 use super::workspace::{Workspace, unchanged};
 use crate::collections::contention::deadlines::Deadlines;
-use crate::error::Error;
-use crate::link::Link;
-use crate::state::{State, unexpected};
+use crate::error::{Error, unexpected};
+use crate::state::State;
 
 /// Adds reads to the workspace of an attempt. Nothing else does.
-pub(super) struct SnapshotReader<'a, L> {
-    state: &'a State<L>,
+pub(super) struct SnapshotReader<'a> {
+    state: &'a State,
     workspace: &'a Mutex<Workspace>,
     deadlines: Deadlines,
     /// `None` before the first read.
     snapshot: Option<Revision>,
 }
 
-impl<'a, L: Link> SnapshotReader<'a, L> {
+impl<'a> SnapshotReader<'a> {
     pub(super) const fn new(
-        state: &'a State<L>,
+        state: &'a State,
         workspace: &'a Mutex<Workspace>,
         deadlines: Deadlines,
     ) -> Self {
@@ -58,7 +57,7 @@ impl<'a, L: Link> SnapshotReader<'a, L> {
     async fn read(&self, key: Bytes) -> Result<Read, Error> {
         let state = self.state.within(self.deadlines.until_end());
         let found = state.get_with_revision(key.clone()).await;
-        let (item, revision) = found.map_err(|error| L::read_error(error).at(&key))?;
+        let (item, revision) = found.map_err(|error| error.at(&key))?;
         self.workspace.lock().note_found(&key, item.as_ref());
         Ok(Read { key, item, revision })
     }
@@ -69,7 +68,7 @@ impl<'a, L: Link> SnapshotReader<'a, L> {
         let mut conditions = self.workspace.lock().conditions();
         conditions.extend(reads.iter().map(|read| unchanged(&read.key, read.item.as_ref())));
         // A check writes nothing, so it needn't wait for every replica, and an unknown outcome does no harm.
-        let state = self.state.clone().at_level(ConsistencyLevel::Quorum);
+        let state = self.state.at_level(ConsistencyLevel::Quorum);
         send(state, conditions, Vec::new(), &self.deadlines).await.map_err(retry_if_unknown)
     }
 }
@@ -91,8 +90,8 @@ impl Read {
 }
 
 /// Commits the writes of an attempt that has ended.
-pub(super) async fn commit<L: Link>(
-    state: &State<L>,
+pub(super) async fn commit(
+    state: &State,
     workspace: &Workspace,
     deadlines: &Deadlines,
 ) -> Result<(), Interruption> {
@@ -109,15 +108,15 @@ pub(super) async fn commit<L: Link>(
 }
 
 /// Applies `changes` at most once, provided that the `conditions` hold. Returns the revision of the store.
-async fn send<L: Link>(
-    state: State<L>,
+async fn send(
+    state: State,
     conditions: Vec<Condition>,
     changes: Vec<Op>,
     deadlines: &Deadlines,
 ) -> Result<Revision, Interruption> {
     let state = state.with_retries().within(deadlines.until_end());
     let op = Op::Txn { conditions, then: changes, otherwise: Vec::new() };
-    match state.run(op).await.map_err(L::write_error)? {
+    match state.run(op).await? {
         Reply::Txn { succeeded: true, revision, .. } => Ok(revision),
         Reply::Txn { succeeded: false, .. } => Err(Interruption::Conflict),
         other => Err(Interruption::Failed(unexpected(&other))),

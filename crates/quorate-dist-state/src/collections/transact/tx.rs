@@ -15,7 +15,6 @@ use crate::collections::Collection;
 use crate::collections::contention::turns::Access;
 use crate::collections::encoding::{decode, encode};
 use crate::error::Error;
-use crate::link::Link;
 
 /// Reads and writes collections inside [`State::transact`](crate::State::transact).
 ///
@@ -28,16 +27,16 @@ use crate::link::Link;
 ///
 /// There is no `list`, because the commit couldn't detect a key that was added meanwhile. Keep an index or a count in
 /// a key instead.
-pub struct Tx<L> {
-    attempt: Arc<Attempt<L>>,
+pub struct Tx {
+    attempt: Arc<Attempt>,
 }
 
-impl<L: Link> Tx<L> {
-    pub(super) const fn new(attempt: Arc<Attempt<L>>) -> Self {
+impl Tx {
+    pub(super) const fn new(attempt: Arc<Attempt>) -> Self {
         Self { attempt }
     }
 
-    pub(super) fn into_attempt(self) -> Arc<Attempt<L>> {
+    pub(super) fn into_attempt(self) -> Arc<Attempt> {
         self.attempt
     }
 
@@ -46,7 +45,7 @@ impl<L: Link> Tx<L> {
     /// # Errors
     ///
     /// [`Decode`](ErrorKind::Decode).
-    pub async fn get<T>(&self, collection: &Collection<T, L>, key: &str) -> Result<Option<T>, Error>
+    pub async fn get<T>(&self, collection: &Collection<T>, key: &str) -> Result<Option<T>, Error>
     where
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
@@ -62,7 +61,7 @@ impl<L: Link> Tx<L> {
     /// [`Rejected`](ErrorKind::Rejected) if the value could not be read back.
     pub async fn set<T>(
         &self,
-        collection: &Collection<T, L>,
+        collection: &Collection<T>,
         key: &str,
         value: &T,
     ) -> Result<(), Error>
@@ -82,7 +81,7 @@ impl<L: Link> Tx<L> {
     /// [`AlreadyExists`](ErrorKind::AlreadyExists), and as [`set`](Self::set).
     pub async fn create<T>(
         &self,
-        collection: &Collection<T, L>,
+        collection: &Collection<T>,
         key: &str,
         value: &T,
     ) -> Result<(), Error>
@@ -101,7 +100,7 @@ impl<L: Link> Tx<L> {
     }
 
     /// Deletes `key`; returns whether it existed.
-    pub async fn delete<T>(&self, collection: &Collection<T, L>, key: &str) -> Result<bool, Error>
+    pub async fn delete<T>(&self, collection: &Collection<T>, key: &str) -> Result<bool, Error>
     where
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
@@ -122,7 +121,7 @@ impl<L: Link> Tx<L> {
     /// value would be unreadable or might lose such a field.
     pub async fn update<T>(
         &self,
-        collection: &Collection<T, L>,
+        collection: &Collection<T>,
         key: &str,
         change: impl FnOnce(&mut T),
     ) -> Result<T, Error>
@@ -139,7 +138,7 @@ impl<L: Link> Tx<L> {
     /// As [`update`](Self::update), except for `NotFound`.
     pub async fn update_or_default<T>(
         &self,
-        collection: &Collection<T, L>,
+        collection: &Collection<T>,
         key: &str,
         change: impl FnOnce(&mut T),
     ) -> Result<T, Error>
@@ -151,7 +150,7 @@ impl<L: Link> Tx<L> {
 
     async fn modify<T>(
         &self,
-        collection: &Collection<T, L>,
+        collection: &Collection<T>,
         key: &str,
         missing: fn() -> Option<T>,
         change: impl FnOnce(&mut T),
@@ -166,7 +165,7 @@ impl<L: Link> Tx<L> {
             Ok::<_, Infallible>(())
         };
         let mut workspace = self.attempt.workspace()?;
-        let changed = Collection::<T, L>::changed(&key, workspace.value(&key), missing, change);
+        let changed = Collection::<T>::changed(&key, workspace.value(&key), missing, change);
         let Ok((value, json)) = changed.map_err(|error| error.at(&key))?;
         workspace.update(&key, json, collection.ttl);
         Ok(value)
@@ -177,7 +176,7 @@ impl<L: Link> Tx<L> {
     /// # Errors
     ///
     /// [`NotFound`](ErrorKind::NotFound) if the key has expired or never existed.
-    pub async fn persist<T>(&self, collection: &Collection<T, L>, key: &str) -> Result<(), Error>
+    pub async fn persist<T>(&self, collection: &Collection<T>, key: &str) -> Result<(), Error>
     where
         T: Serialize + DeserializeOwned + Send + Sync + 'static,
     {
@@ -189,7 +188,7 @@ impl<L: Link> Tx<L> {
     /// Reads `key`, which must exist, and returns the revision that created it.
     pub(in crate::collections) async fn create_revision<T>(
         &self,
-        collection: &Collection<T, L>,
+        collection: &Collection<T>,
         key: &Bytes,
     ) -> Result<Revision, Error> {
         self.load(collection, key, Access::Read).await?;
@@ -213,7 +212,7 @@ impl<L: Link> Tx<L> {
 
     async fn load<T>(
         &self,
-        collection: &Collection<T, L>,
+        collection: &Collection<T>,
         key: &Bytes,
         access: Access,
     ) -> Result<(), Error> {
@@ -222,7 +221,7 @@ impl<L: Link> Tx<L> {
     }
 }
 
-impl<L> fmt::Debug for Tx<L> {
+impl fmt::Debug for Tx {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tx").finish_non_exhaustive()
     }

@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Lease, certain};
-use quorate_kv::{IntoKey, Op, Reply, SessionId, UnknownOutcome};
+use quorate_kv::{Op, Reply, SessionId, UnknownOutcome};
 use quorate_lock::{reached, renew};
 use tokio::sync::{Notify, watch};
 
 use super::Session;
-use crate::link::{Link, WriteFailure as _};
-use crate::state::{State, unexpected};
+use crate::error::{Error, unexpected};
+use crate::keys::into_bytes::IntoBytes;
+use crate::state::State;
 
 /// A key that [`Session::keep`] wrote. The session is renewed until its handle and all its entries are dropped. The key
 /// is deleted when the session is closed, or its TTL after this process has died. A live holder keeps it through an
@@ -39,15 +40,15 @@ impl Entry {
     }
 }
 
-impl<L: Link> Session<L> {
+impl Session {
     /// Sets `key` to `value`, as [`State::set`] does, until the session ends: when it is closed, or its TTL
     /// after this process has died. [Watches](State::changes) report the end. A later write of the key by another
     /// call makes it permanent.
     ///
     /// ```no_run
     /// # async fn run<L: quorate_dist_state::Link>(
-    /// #     state: quorate_dist_state::State<L>,
-    /// # ) -> Result<(), L::WriteError> {
+    /// #     state: quorate_dist_state::State,
+    /// # ) -> Result<(), Error> {
     /// let session = state.session(std::time::Duration::from_secs(10)).await?;
     /// let entry = session.keep("service/shop/1", "10.0.0.7:8080").await?;
     /// entry.lost().await; // this process was partitioned or paused for too long: register again
@@ -62,20 +63,20 @@ impl<L: Link> Session<L> {
     /// # Cancel safety
     ///
     /// If the future is dropped, the key may exist until the session ends.
-    pub async fn keep<M>(
+    pub async fn keep(
         &self,
-        key: impl IntoKey<M> + Send,
-        value: impl Into<Bytes> + Send,
-    ) -> Result<Entry, L::WriteError> {
+        key: impl IntoBytes + Send,
+        value: impl IntoBytes + Send,
+    ) -> Result<Entry, Error> {
         let sent = BootClock.now();
-        let key = key.into_key();
-        let op = Op::Keep { session: self.id, key: key.clone(), value: value.into() };
+        let key = key.into_bytes();
+        let op = Op::Keep { session: self.id, key: key.clone(), value: value.into_bytes() };
         let reply = self.state.run(op).await?;
         let Reply::Set { .. } = reply else { return Err(unexpected(&reply)) };
         self.lease.send_modify(|lease| lease.renewed(sent));
         let lease = self.renewal.get_or_init(|| {
             let receiver = self.lease.subscribe();
-            self.state.link.spawn(keep_alive(
+            self.state.spawn(keep_alive(
                 self.state.clone(),
                 self.id,
                 self.lease.clone(),
@@ -93,12 +94,7 @@ impl<L: Link> Session<L> {
 }
 
 /// Renews a session until it has ended, or until its handle and all its entries are dropped.
-async fn keep_alive<L: Link>(
-    state: State<L>,
-    session: SessionId,
-    shared: watch::Sender<Lease>,
-    kept: Kept,
-) {
+async fn keep_alive(state: State, session: SessionId, shared: watch::Sender<Lease>, kept: Kept) {
     let lease = *shared.borrow();
     let state = state.within(certain(lease.ttl()));
     let extend = || async {

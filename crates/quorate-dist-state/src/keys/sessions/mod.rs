@@ -6,22 +6,52 @@
 pub(crate) mod ephemeral_keys;
 pub(crate) mod pool;
 pub(crate) mod retries;
+mod sequence_numbers;
 
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use quorate_core::Lease;
-use quorate_kv::{Command, NotDone, Op, Reply, SequenceNumbers, SessionId, Tag};
+use quorate_core::{Lease, millis};
+use quorate_kv::{Command, Op, Reply, SessionId, Tag};
 use tokio::sync::watch;
 
 use self::ephemeral_keys::Kept;
-use crate::link::{Link, WriteFailure as _};
-use crate::state::{State, unexpected};
+use self::sequence_numbers::SequenceNumbers;
+use crate::error::{Error, unexpected};
+use crate::state::State;
+
+/// # Sessions
+///
+/// Collections take care of these.
+impl State {
+    /// Opens a session. Its writes take effect once, however often they are retried. It expires `ttl` after its last
+    /// use. The cluster limits `ttl` to 1 s to 24 h; [`Session::keep_alive`] returns the TTL that was granted.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, sessions may remain until their `ttl` has passed.
+    pub async fn session(&self, ttl: Duration) -> Result<Session, Error> {
+        match self.run(Op::OpenSession { ttl_ms: millis(ttl) }).await? {
+            Reply::Session { session, ttl_ms } => {
+                let granted = Duration::from_millis(ttl_ms);
+                if ttl_ms < millis(ttl) {
+                    tracing::warn!(
+                        requested = ?ttl,
+                        ?granted,
+                        "the TTL of a session was lowered to the maximum, so its keys expire earlier unless it is renewed"
+                    );
+                }
+                Ok(Session::new(self.clone(), session, granted))
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+}
 
 /// A session of the cluster, opened by [`State::session`]. Its methods fail as [`State::set`] does.
 #[derive(Debug)]
-pub struct Session<L> {
-    state: State<L>,
+pub struct Session {
+    state: State,
     id: SessionId,
     numbers: SequenceNumbers,
     lease: watch::Sender<Lease>,
@@ -31,8 +61,8 @@ pub struct Session<L> {
     kept: Kept,
 }
 
-impl<L: Link> Session<L> {
-    pub(crate) fn new(state: State<L>, id: SessionId, ttl: Duration) -> Self {
+impl Session {
+    fn new(state: State, id: SessionId, ttl: Duration) -> Self {
         let numbers = SequenceNumbers::default();
         let renewal = OnceLock::new();
         Self {
@@ -71,12 +101,10 @@ impl<L: Link> Session<L> {
     /// # Cancel safety
     ///
     /// Safe: call again with the same `seq` and `op`.
-    pub async fn run(&self, seq: u64, acked: u64, op: Op) -> Result<Reply, L::WriteError> {
+    pub async fn run(&self, seq: u64, acked: u64, op: Op) -> Result<Reply, Error> {
         let tag = Some(Tag { session: self.id, seq, acked });
         let attempt = self.state.write(Command { tag, op });
-        let unknown = |outcome| NotDone::Unknown(outcome).into();
-        let ran = self.numbers.run((seq, acked), attempt, L::WriteError::unknown_outcome, unknown);
-        ran.await.map(|ran| ran.reply)
+        Ok(self.numbers.run(seq, acked, attempt).await?.reply)
     }
 
     /// Renews the session. Returns how long it lives after its last use. This is cancel safe.
@@ -84,7 +112,7 @@ impl<L: Link> Session<L> {
     /// # Errors
     ///
     /// As [`State::set`]. `Unknown` also if the session has expired.
-    pub async fn keep_alive(&self) -> Result<Duration, L::WriteError> {
+    pub async fn keep_alive(&self) -> Result<Duration, Error> {
         match self.state.run(Op::KeepAlive { session: self.id }).await? {
             Reply::Session { ttl_ms, .. } => Ok(Duration::from_millis(ttl_ms)),
             other => Err(unexpected(&other)),
@@ -97,7 +125,7 @@ impl<L: Link> Session<L> {
     /// # Cancel safety
     ///
     /// If the future is dropped or fails, the session is no longer renewed and expires after its `ttl`.
-    pub async fn close(&self) -> Result<(), L::WriteError> {
+    pub async fn close(&self) -> Result<(), Error> {
         // First, because the keys may be gone before the response arrives.
         self.lease.send_modify(Lease::lose);
         match self.state.run(Op::CloseSession { session: self.id }).await? {

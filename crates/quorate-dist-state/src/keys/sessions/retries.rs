@@ -14,15 +14,12 @@ use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
 
 use super::pool::{Loan, SessionPool, TurnToOpen};
-use crate::link::{Link, WriteFailure as _};
-use crate::state::{State, unexpected};
+use crate::error::{Error, unexpected};
+use crate::state::State;
 
-impl<L: Link> State<L> {
+impl State {
     /// Borrows a session for one write, and opens it if necessary.
-    pub(crate) async fn borrow_open_session(
-        &self,
-        pool: &Arc<SessionPool>,
-    ) -> Result<Loan, L::WriteError> {
+    pub(crate) async fn borrow_open_session(&self, pool: &Arc<SessionPool>) -> Result<Loan, Error> {
         let now = BootClock.now();
         let loan = self.borrow_session(pool, now).await?;
         if loan.tag().is_none() {
@@ -37,7 +34,7 @@ impl<L: Link> State<L> {
         loan: Option<Loan>,
         op: Op,
         span: &Span,
-    ) -> Result<WriteResponse, L::WriteError> {
+    ) -> Result<WriteResponse, Error> {
         let began = BootClock.now();
         let deadline = began + self.wait;
         let pool = match op {
@@ -62,7 +59,7 @@ impl<L: Link> State<L> {
                     loan.expired(sent, BootClock.now());
                     continue;
                 }
-                Err(error) if has_session_ended::<L>(error) => loan.expired(sent, BootClock.now()),
+                Err(error) if has_session_ended(error) => loan.expired(sent, BootClock.now()),
                 Err(_) => {}
             }
             return response;
@@ -89,7 +86,7 @@ impl<L: Link> State<L> {
     }
 
     /// Opens the session of `loan`, unless another borrower does.
-    async fn open_session_of(&self, loan: &Loan, deadline: Instant) -> Result<(), L::WriteError> {
+    async fn open_session_of(&self, loan: &Loan, deadline: Instant) -> Result<(), Error> {
         let turn = tokio::select! {
             biased;
             turn = loan.turn_to_open() => turn,
@@ -113,11 +110,7 @@ impl<L: Link> State<L> {
     }
 
     /// Both the caller and a task of the link poll the opening, because either of their runtimes may be idle.
-    async fn open_session_in_task(
-        &self,
-        turn: TurnToOpen,
-        deadline: Instant,
-    ) -> Result<(), L::WriteError> {
+    async fn open_session_in_task(&self, turn: TurnToOpen, deadline: Instant) -> Result<(), Error> {
         let state = self.clone();
         let (caller, opened) = oneshot::channel();
         let opening = async move {
@@ -125,12 +118,12 @@ impl<L: Link> State<L> {
             let _ = caller.send(state.open_session(turn, deadline).await);
         };
         let opening = opening.in_current_span().boxed().shared();
-        self.link.spawn(opening.clone());
+        self.spawn(opening.clone());
         opening.await;
         opened.await.expect("the opening has sent its result")
     }
 
-    async fn open_session(&self, turn: TurnToOpen, deadline: Instant) -> Result<(), L::WriteError> {
+    async fn open_session(&self, turn: TurnToOpen, deadline: Instant) -> Result<(), Error> {
         let op = Op::OpenSession { ttl_ms: millis(turn.ttl()) };
         match self.repeat(None, &op, deadline, &Span::none()).await {
             Ok(WriteResponse { reply: Reply::Session { session, .. }, .. }) => {
@@ -140,10 +133,8 @@ impl<L: Link> State<L> {
             Ok(response) => Err(unexpected(&response.reply)),
             // The write itself was not sent, and an unused session expires.
             Err(error) => Err(match error.unknown_outcome() {
-                Some(UnknownOutcome::Store(why)) => {
-                    NotDone::Failed(Failure::Store(why.clone())).into()
-                }
-                Some(_) => NotDone::Failed(Failure::NoQuorum).into(),
+                Some(UnknownOutcome::Store(why)) => Failure::Store(why.clone()).into(),
+                Some(_) => Failure::NoQuorum.into(),
                 None => error,
             }),
         }
@@ -156,7 +147,7 @@ impl<L: Link> State<L> {
         op: &Op,
         deadline: Instant,
         span: &Span,
-    ) -> Result<WriteResponse, L::WriteError> {
+    ) -> Result<WriteResponse, Error> {
         let mut unknown = None;
         let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let mut attempts = 0_u32;
@@ -171,18 +162,18 @@ impl<L: Link> State<L> {
                 Err(error) => error,
             };
             // If the write was sent only once, a missing session proves that it had no effect.
-            let was_sent_once = unknown.is_none() && !self.link.resends_writes();
-            if was_sent_once && has_session_ended::<L>(&error) {
-                return Err(NotDone::Failed(SESSION_EXPIRED).into());
+            let was_sent_once = unknown.is_none() && !self.backend.resends_writes();
+            if was_sent_once && has_session_ended(&error) {
+                return Err(SESSION_EXPIRED.into());
             }
             if let Some(outcome) = error.unknown_outcome() {
                 unknown = Some(outcome.clone());
             }
             let pause = backoff.pause();
             let is_late = BootClock.now() + pause >= deadline || self.has_outlasted_fence(began);
-            if !is_transient::<L>(&error) || is_late {
+            if !is_transient(&error) || is_late {
                 // A failed attempt says nothing about an earlier one.
-                return Err(unknown.map_or(error, |outcome| NotDone::Unknown(outcome).into()));
+                return Err(unknown.map_or(error, |outcome| outcome.into()));
             }
             tracing::debug!(%error, "retrying a write");
             self.sleep(pause).await;
@@ -196,7 +187,7 @@ impl<L: Link> State<L> {
             return tokio::time::sleep(duration).await;
         }
         let (mut sleeping, woken) = oneshot::channel::<()>();
-        self.link.spawn(async move {
+        self.spawn(async move {
             let _ = tokio::time::timeout(duration, sleeping.closed()).await;
         });
         // The channel closes when the task ends.
@@ -205,12 +196,12 @@ impl<L: Link> State<L> {
 }
 
 /// Returns when a session for the commands of a state machine is open.
-pub async fn open_command_session<L: Link>(state: &State<L>) -> Result<(), L::WriteError> {
+pub async fn open_command_session(state: &State) -> Result<(), Error> {
     state.borrow_open_session(state.pools().command_sessions()).await.map(drop)
 }
 
 /// Whether another attempt may succeed after `error`.
-fn is_transient<L: Link>(error: &L::WriteError) -> bool {
+fn is_transient(error: &Error) -> bool {
     match error.unknown_outcome() {
         Some(UnknownOutcome::Session(_) | UnknownOutcome::Indeterminate { .. }) => false,
         Some(_) => true,
@@ -224,7 +215,7 @@ fn is_transient<L: Link>(error: &L::WriteError) -> bool {
 }
 
 /// Whether the session of a write no longer exists, so that the write can no longer take effect.
-pub(crate) fn has_session_ended<L: Link>(error: &L::WriteError) -> bool {
+pub(crate) fn has_session_ended(error: &Error) -> bool {
     error.unknown_outcome() == Some(&UnknownOutcome::Session(Rejection::SessionExpired))
 }
 

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use quorate_core::{
     BootClock, Clock as _, FencingToken, Instant, Lease, Unanswered, entropy, millis,
 };
-use quorate_kv::internal::{extend_call, release_call};
 use quorate_kv::{
     CLAIM, Failure, Found, LockError, LockInfo, LockOp, LockReply, Query, ReadLevel, TicketState,
 };
@@ -21,15 +20,17 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::call_number::{CallNumber, new_call};
-use super::take_lock::{LockQueue, QueuePlace, TurnStatus};
-use crate::link::{TakeLock, TakenLock, WriteFailure as _};
+use super::queue::{QueuePlace, TurnStatus, poll_turn};
+use crate::error::Error;
+use crate::link::{TakeLock, TakenLock};
+use crate::locks::lock_calls;
 use crate::state::State;
 
 /// Closes when the caller has dropped its future.
 type Caller = oneshot::Sender<Result<TakenLock, LockError>>;
 
-pub(super) struct Waiter<L> {
-    state: State<L>,
+pub(super) struct Waiter {
+    state: State,
     name: String,
     owner: Bytes,
     /// Whether the caller chose the owner, so that other calls may share the ticket.
@@ -62,14 +63,14 @@ struct Enqueued {
     waits_for: Option<Duration>,
 }
 
-impl<L: LockQueue> Waiter<L> {
-    pub(super) fn new(link: &L, TakeLock { name, owner, ttl, wait, call }: TakeLock) -> Self {
+impl Waiter {
+    pub(super) fn new(TakeLock { name, owner, ttl, wait, call, state }: TakeLock) -> Self {
         let began = BootClock.now();
-        let process = link.node_here().map_or("client", |node| node.as_str());
+        let process = state.process().node().map_or("client", |node| node.as_str());
         let is_named = owner.is_some();
         let anonymous = || format!("{process}/{:x}", entropy());
         Self {
-            state: State::over(link.clone()).unfenced().delaying_stop(true),
+            state: state.unfenced().delaying_stop(true),
             name,
             is_named,
             owner: owner.map_or_else(anonymous, |owner| owner.to_string()).into(),
@@ -165,7 +166,7 @@ impl<L: LockQueue> Waiter<L> {
             Ok(LockReply::Deadlock { owners }) => {
                 Err(LockError::Deadlock { owners: owners.iter().map(text).collect() })
             }
-            Err(error) if error.unknown_outcome().is_none() => Err(L::lock_error(error)),
+            Err(error) if error.unknown_outcome().is_none() => Err(failed(&error)),
             Ok(_) | Err(_) => {
                 self.in_doubt = true;
                 Err(self.unknown())
@@ -253,12 +254,18 @@ impl<L: LockQueue> Waiter<L> {
         queued: Lease,
         until: Instant,
     ) -> Result<TurnStatus, LockError> {
-        let link = self.state.link();
         let needs_renewal = queued.ttl() == CLAIM;
         let end = if needs_renewal { queued.renew_at().min(until) } else { until };
+        let wait = end.since(BootClock.now());
+        let turn = async {
+            match self.state.backend.lock_queue() {
+                Some(queue) => queue.turn(place, wait).await,
+                None => Ok(poll_turn(&**self.state.link(), place, wait).await),
+            }
+        };
         tokio::select! {
             biased;
-            turn = link.turn(place, end.since(BootClock.now())) => turn,
+            turn = turn => turn,
             () = self.interrupted() => Err(LockError::Failed(Failure::Stopping)),
         }
     }
@@ -266,12 +273,7 @@ impl<L: LockQueue> Waiter<L> {
     /// Returns when a shutdown ends this wait.
     async fn interrupted(&self) {
         let lifecycle = self.state.lifecycle();
-        // A link without pools knows no later step.
-        if self.state.link().pools().is_none() {
-            lifecycle.stopping().await;
-        } else {
-            lifecycle.steps().lock_wait_ends(self.began, lifecycle.stopping()).await;
-        }
+        lifecycle.steps().lock_wait_ends(self.began, lifecycle.stopping()).await;
     }
 
     /// The lease of a call whose turn has come. It is unconfirmed if the lock must be extended before use.
@@ -300,7 +302,7 @@ impl<L: LockQueue> Waiter<L> {
             let found = self.state.read(query, ReadLevel::Local).await;
             if !matches!(found, Ok(Found::Ticket(TicketState::Gone))) {
                 // If this fails, the lock lasts for `CLAIM` or until its guard extends it.
-                let _ = extend_call(&self.state, &self.name, place.ticket, place.call).await;
+                let _ = lock_calls::extend(&self.state, &self.name, place.ticket, place.call).await;
             }
         }
         self.clean_up().await;
@@ -322,7 +324,7 @@ impl<L: LockQueue> Waiter<L> {
             }
         }
         for QueuePlace { name, ticket, call } in &self.places {
-            let release = || release_call(&self.state, name, *ticket, *call);
+            let release = || lock_calls::release(&self.state, name, *ticket, *call);
             if let Err(error) = repeat(patience, release).await {
                 tracing::warn!(lock = name, %error, "could not leave the queue of a lock; the place expires instead");
             }
@@ -341,12 +343,12 @@ impl<L: LockQueue> Waiter<L> {
     /// Tries once to release a place, and returns whether it is gone.
     async fn release(&self, QueuePlace { name, ticket, call }: &QueuePlace) -> bool {
         let state = self.state_with_deadline(self.release_deadline());
-        release_call(&state, name, *ticket, *call).await.is_ok()
+        lock_calls::release(&state, name, *ticket, *call).await.is_ok()
     }
 
     async fn extend(&self, place: &QueuePlace) -> Result<bool, Unanswered> {
         let state = self.state_with_deadline(self.request_deadline());
-        extend_call(&state, &self.name, place.ticket, place.call).await
+        lock_calls::extend(&state, &self.name, place.ticket, place.call).await
     }
 
     async fn holder(&self) -> Option<LockInfo> {
@@ -371,7 +373,7 @@ impl<L: LockQueue> Waiter<L> {
     }
 
     /// A handle whose calls end by `deadline`.
-    fn state_with_deadline(&self, deadline: Instant) -> State<L> {
+    fn state_with_deadline(&self, deadline: Instant) -> State {
         self.state.within(deadline.since(BootClock.now()))
     }
 
@@ -383,6 +385,12 @@ impl<L: LockQueue> Waiter<L> {
 /// Whether repeating a request cannot help after `error`.
 const fn is_final(error: &LockError) -> bool {
     matches!(error, LockError::Failed(Failure::Stopping | Failure::Rejected(_)))
+}
+
+/// The error for a request that had no effect.
+fn failed(error: &Error) -> LockError {
+    let unreachable = || Failure::Store(Unanswered::from(error.clone()).to_string());
+    LockError::Failed(error.failure().cloned().unwrap_or_else(unreachable))
 }
 
 fn held(owner: &Bytes, expires_in_ms: u64) -> LockError {

@@ -12,21 +12,23 @@ use quorate_kv::internal::DEFAULT_CALL;
 use quorate_kv::{LockError, LockReply};
 use tokio::time::sleep;
 
-use super::{Caller, RETRY, Waiter, is_final};
-use crate::link::{TakenLock, WriteFailure as _};
+use super::{Caller, RETRY, Waiter, failed, is_final};
+use crate::link::TakenLock;
 use crate::locks::call_number::{CallNumber, new_call};
-use crate::locks::take_lock::{LockQueue, QueuePlace};
+use crate::locks::queue::QueuePlace;
 
 /// The place and lease of the shared call; `None` if it does not hold the lock.
 type Joined = Option<(QueuePlace, Lease)>;
 
-impl<L: LockQueue> Waiter<L> {
+impl Waiter {
     /// Takes the lock at once if it is free, and otherwise through a stand-in.
     pub(super) async fn wait_for_shared_call(
         &mut self,
         caller: &mut Caller,
     ) -> Result<TakenLock, LockError> {
-        let seems_busy = self.state.link().seems_held_by_another(&self.name, &self.owner);
+        let queue = self.state.backend.lock_queue();
+        let seems_busy =
+            queue.is_some_and(|queue| queue.seems_held_by_another(&self.name, &self.owner));
         if !seems_busy || BootClock.now() >= self.wait_until {
             let already_passed = Instant::ZERO;
             let first_try = self.wait(already_passed, caller).await;
@@ -69,7 +71,7 @@ impl<L: LockQueue> Waiter<L> {
     /// If the release overtakes the join, the lock passes to the next waiter, so the caller relies only on the response
     /// to the join. A link that resends each command by itself would often reorder them in an election.
     async fn first_join(&mut self, stand_in: &QueuePlace) -> Result<Joined, LockError> {
-        if self.state.link().resends_writes() {
+        if self.state.backend.resends_writes() {
             return self.request_join().await;
         }
         let (joined, is_released) = join(self.request_join(), self.release(stand_in)).await;
@@ -100,7 +102,7 @@ impl<L: LockQueue> Waiter<L> {
             }
             Ok(_) => Ok(None),
             Err(error) if error.unknown_outcome().is_some() => Err(self.unknown()),
-            Err(error) => Err(L::lock_error(error)),
+            Err(error) => Err(failed(&error)),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::{LockQueue as _, QueuePlace, TurnStatus};
+use quorate_dist_state::internal::{LockQueue as _, QueuePlace, TurnStatus};
 use quorate_kv::internal::{DEFAULT_CALL, waits_max};
 use quorate_kv::{Answer, CLAIM, Failure, Found, LockOp, TicketState, UnknownOutcome, WaitCall};
 use quorate_status::Problem;
@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use crate::runtime::inner::Inner;
-use crate::runtime::link::{Local, NodeWatch, poll_leader};
+use crate::runtime::link::{Embedded, NodeWatch, poll_leader};
 
 /// The open waits of one client. They end with its connection.
 #[derive(Default)]
@@ -72,10 +72,9 @@ impl OpenWaits {
 
 /// Serves [`ClientRequest::AwaitTurn`](quorate_kv::ClientRequest::AwaitTurn).
 pub(super) async fn await_turn(inner: Arc<Inner>, place: QueuePlace, wait: Duration) -> Answer {
-    let state = Local::state(&inner);
     let is_shared = place.call == DEFAULT_CALL;
     let mut abandoned = Abandoned { inner: &inner, place: (!is_shared).then_some(&place) };
-    let turn = state.link().turn(&place, wait).await;
+    let turn = Embedded::new(&inner).turn(&place, wait).await;
     abandoned.place = None;
     let holds = matches!(turn, Ok(TurnStatus::Holds { .. }));
     found(&inner, Found::Ticket(if holds { TicketState::Holds } else { TicketState::Waits }))
@@ -119,7 +118,7 @@ impl Drop for Abandoned<'_> {
         let Some(QueuePlace { name, ticket, call }) = self.place.cloned() else { return };
         let inner = self.inner.clone();
         self.inner.calls.runtime().spawn(async move {
-            let state = Local::state(&inner).within(RECONNECT_WITHIN);
+            let state = Embedded::state(&inner).within(RECONNECT_WITHIN);
             time_to_reconnect(inner).await;
             // If this fails, the place expires.
             let _ = state.run_on_lock(LockOp::release(name.into(), ticket, call)).await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::QueuePlace;
+use quorate_dist_state::internal::QueuePlace;
 use quorate_kv::{Answer, ClientCall, ClientRequest, Failure, NodeMessage, ReadLevel, Request};
 use quorate_tokio::{ClientGone, ClientStream};
 

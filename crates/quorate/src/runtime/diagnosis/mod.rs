@@ -14,11 +14,11 @@ pub(super) mod warning_tags;
 use std::time::Duration;
 
 use quorate_core::NodeId;
+use quorate_dist_state::Error;
 use quorate_kv::{Answer, Failure, Query, ReadLevel, Request};
 use quorate_status::internal::{Facts, advice, size_advice, stop_guards, summarize};
 use quorate_status::{StopGuard, Verdict};
 
-use crate::runtime::error::ReadError;
 use crate::runtime::handles::node::current_config;
 use crate::runtime::handles::{Cluster, Node, NodeLag};
 
@@ -68,15 +68,17 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`ReadError`] if the leader did not respond within `wait`.
+    /// [`Error`] if the leader did not respond within `wait`.
     pub async fn stop_guards(
         &self,
         node: &NodeId,
         wait: Duration,
-    ) -> Result<Vec<StopGuard>, ReadError> {
+    ) -> Result<Vec<StopGuard>, Error> {
         let replication = match self.node.replication().status(wait).await {
             Ok(replication) => replication,
-            Err(ReadError::Failed(Failure::NoLeader)) => return Ok(vec![StopGuard::NoLeader]),
+            Err(error) if error.failure() == Some(&Failure::NoLeader) => {
+                return Ok(vec![StopGuard::NoLeader]);
+            }
             Err(error) => return Err(error),
         };
         let silent_max = LAG_MAX.max(self.node.inner.config.election_config().heartbeat * 2);

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use quorate_core::{Change, ClusterId, Configuration, MemberKind, NodeId, Term};
+use quorate_dist_state::Error;
 use quorate_kv::{Answer, Failure, Request};
 use quorate_machine::internal::{Zones, outlasts_autopilot};
 use quorate_machine::{NodeInput, NodeState};
 use quorate_membership::HealthDigest;
 
 use super::node::Node;
-use crate::runtime::error::{TransferError, WriteError};
+use crate::runtime::error::TransferError;
 
 /// The cluster as this node sees it.
 ///
@@ -119,17 +120,13 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// `Failed` guarantees that nothing was changed, and names the fix. After `Unknown`, check the
-    /// members before you repeat the request.
+    /// After [`Unknown`](crate::ErrorKind::Unknown), check the members before you repeat the request. Any other error
+    /// guarantees that nothing was changed, and names the fix.
     ///
     /// # Cancel safety
     ///
     /// Dropping the future does not cancel the change.
-    pub async fn change(
-        &self,
-        change: Change,
-        wait: Duration,
-    ) -> Result<Configuration, WriteError> {
+    pub async fn change(&self, change: Change, wait: Duration) -> Result<Configuration, Error> {
         if let Some(autopilot) = self.node.inner.config.autopilot_config() {
             let status = self.node.status();
             let is_running = |id: &NodeId| *id == status.node || status.connected.contains(id);
@@ -137,7 +134,7 @@ impl Cluster {
             let zones = Zones::new(members, |id| Some(&status.neighbours.get(id)?.tags));
             let leader = status.leader.as_ref();
             outlasts_autopilot(&change, members, &autopilot, leader, is_running, &zones)
-                .map_err(|why| WriteError::Failed(Failure::Change(why)))?;
+                .map_err(Failure::Change)?;
         }
         let answer = self.node.inner.calls.request(Request::Change(change), wait).await;
         let configuration = answer.result(|answer| match answer {

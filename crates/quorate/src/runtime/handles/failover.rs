@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_config::{Config, ConfigError};
 use quorate_core::{FencingToken, LockService, Unanswered};
+use quorate_dist_state::State;
 use quorate_dist_state::internal::with_locks_in;
 use quorate_failover::internal::{handover_of, record_key, start_on};
 use quorate_failover::{FailoverOptions, FailoverRole};
@@ -18,7 +19,7 @@ use super::fitness::NodeHost;
 use super::node::Node;
 use crate::runtime::handles::node::current_config;
 use crate::runtime::inner::Inner;
-use crate::runtime::link::{Local, State};
+use crate::runtime::link::Embedded;
 
 /// Failover: one of the nodes is the primary. `docs/guides/failover.md` has examples.
 pub type Failover = quorate_failover::Failover<State>;
@@ -79,9 +80,9 @@ pub(crate) fn start(
         Some(store) => {
             // Several clusters may share the store.
             options.group = format!("{}:{}", config.cluster.name, options.group);
-            with_locks_in(Local::state(inner), store, binding.clone())
+            with_locks_in(Embedded::state(inner), store, binding.clone())
         }
-        None => Local::state(inner),
+        None => Embedded::state(inner),
     };
     let host = NodeHost::new(inner, config, is_outside);
     let failover =
@@ -99,7 +100,8 @@ async fn check_store(inner: Arc<Inner>, store: Option<Arc<dyn LockService>>, bin
     let checks = async {
         while inner.symptoms.store_check() != StoreCheck::Passed {
             let has_leader = inner.published.status().leader.is_some();
-            if has_leader && let Ok(bound) = LockService::get(&Local::state(&inner), &binding).await
+            if has_leader
+                && let Ok(bound) = LockService::get(&Embedded::state(&inner), &binding).await
             {
                 let is_same = match bound {
                     Some((bound, _)) => is_same_store(&bound, store.as_deref()).await,

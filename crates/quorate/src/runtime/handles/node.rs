@@ -8,8 +8,10 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use quorate_config::Config;
 use quorate_core::{Clock as _, NodeId};
+use quorate_dist_state::State;
 use quorate_kv::{Answer, Failure, Request};
 use quorate_machine::{NodeEvent, NodeStatus};
+use quorate_offline::Backup;
 use quorate_raft::StateMachine;
 use quorate_tls::{ServerTls, Validity};
 use quorate_tokio::internal::DurationHistogram;
@@ -20,7 +22,7 @@ use super::cluster::Cluster;
 use super::failover::Failover;
 use super::replication::Replication;
 use crate::runtime::inner::{Inner, Keyring, Leadership, LockStats, OperationStats};
-use crate::runtime::link::{Local, State, StateMachineHandle};
+use crate::runtime::link::{BackupError, Embedded, StateMachineHandle};
 
 /// A running node; clones are handles to the same node. Dropping the last handle doesn't stop the
 /// node; call [`shutdown`](Self::shutdown) for that.
@@ -31,12 +33,13 @@ pub struct Node<S = ()> {
     pub(crate) inner: Arc<Inner>,
     /// Off unless `failover.enabled` is set.
     pub(crate) failover: Arc<RwLock<Failover>>,
+    state: State,
     of: PhantomData<fn() -> S>,
 }
 
 impl<S> Clone for Node<S> {
     fn clone(&self) -> Self {
-        Self::new(self.inner.clone(), self.failover.clone())
+        self.typed()
     }
 }
 
@@ -47,8 +50,8 @@ impl<S> fmt::Debug for Node<S> {
 }
 
 impl<S> Node<S> {
-    pub(crate) const fn new(inner: Arc<Inner>, failover: Arc<RwLock<Failover>>) -> Self {
-        Self { inner, failover, of: PhantomData }
+    pub(crate) fn new(inner: Arc<Inner>, failover: Arc<RwLock<Failover>>) -> Self {
+        Self { state: Embedded::state(&inner), inner, failover, of: PhantomData }
     }
 
     /// A handle without the type of the [state machine](Self::machine), for code that serves any node.
@@ -58,7 +61,12 @@ impl<S> Node<S> {
     }
 
     pub(crate) fn typed<T>(&self) -> Node<T> {
-        Node::new(self.inner.clone(), self.failover.clone())
+        Node {
+            inner: self.inner.clone(),
+            failover: self.failover.clone(),
+            state: self.state(),
+            of: PhantomData,
+        }
     }
 
     /// The node id.
@@ -94,7 +102,17 @@ impl<S> Node<S> {
     /// The shared state.
     #[must_use]
     pub fn state(&self) -> State {
-        Local::state(&self.inner)
+        self.state.clone()
+    }
+
+    /// A backup of the shared state, with its locks and sessions, as it was at one moment. It contains every write
+    /// acknowledged before the call, and this node's multi-master data. Writes continue meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// [`BackupError`], for example if no leader responds within `wait`.
+    pub async fn backup(&self, wait: Duration) -> Result<Backup, BackupError> {
+        Embedded::new(&self.inner).backup(wait).await
     }
 
     /// Who leads the cluster. The receiver is notified of each change, until the node has stopped.

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use quorate_config::ReplicationMode;
 use quorate_core::{LogId, NodeId};
+use quorate_dist_state::Error;
 use quorate_kv::{Answer, Failure, Request};
 use quorate_replication::{ConsistencyLevel, Replica, WriteStatus};
 
 use super::rolled_back_writes::RolledBackWrites;
-use crate::runtime::error::{ReadError, WriteError};
+use crate::runtime::error::read_result;
 use crate::runtime::inner::Inner;
 
 /// A handle to the replication; cheap to clone. All its methods are cancel safe.
@@ -57,10 +58,10 @@ impl Replication {
     ///
     /// # Errors
     ///
-    /// [`ReadError`], if no leader responded within `wait`.
-    pub async fn status(&self, wait: Duration) -> Result<ReplicationStatus, ReadError> {
+    /// [`Error`], if no leader responded within `wait`.
+    pub async fn status(&self, wait: Duration) -> Result<ReplicationStatus, Error> {
         let answer = self.inner.calls.request(Request::Replicas, wait).await;
-        let (master_node, replicas) = answer.result(|answer| match answer {
+        let (master_node, replicas) = read_result(answer, |answer| match answer {
             Answer::Replicas { leader, replicas } => Some((leader, replicas)),
             _ => None,
         })?;
@@ -83,13 +84,13 @@ impl Replication {
     /// # Errors
     ///
     /// [`Indeterminate`](crate::errors::UnknownOutcome::Indeterminate) if the level is not reached in time: keep
-    /// waiting. `Failed` is about this call only, not about the write.
+    /// waiting. Any other error is about this call only, not about the write.
     pub async fn await_level(
         &self,
         log_id: LogId,
         level: ConsistencyLevel,
         wait: Duration,
-    ) -> Result<WriteStatus, WriteError> {
+    ) -> Result<WriteStatus, Error> {
         let answer = tokio::select! {
             biased;
             answer = self.inner.calls.request(Request::AwaitLevel { log_id, level }, wait) => answer,
@@ -103,14 +104,10 @@ impl Replication {
     ///
     /// # Errors
     ///
-    /// [`ReadError`], if no leader responded within `wait`.
-    pub async fn write_status(
-        &self,
-        log_id: LogId,
-        wait: Duration,
-    ) -> Result<WriteStatus, ReadError> {
+    /// [`Error`], if no leader responded within `wait`.
+    pub async fn write_status(&self, log_id: LogId, wait: Duration) -> Result<WriteStatus, Error> {
         let answer = self.inner.calls.request(Request::WriteStatus { log_id }, wait).await;
-        Ok(answer.result(status)?)
+        read_result(answer, status)
     }
 }
 

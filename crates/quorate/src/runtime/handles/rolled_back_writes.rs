@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _, Entry, LogId};
+use quorate_dist_state::Error;
 use quorate_kv::{Answer, Command, Failure, NotDone, Rejection, Request, Tag, UnknownOutcome};
 use quorate_machine::internal::command;
 use quorate_replication::ConsistencyLevel;
 
-use crate::runtime::error::WriteError;
 use crate::runtime::inner::Inner;
 
 /// The rolled-back writes of one node: entries that were in its log until another leader's entries
@@ -84,12 +84,8 @@ impl RolledBackWrites {
     /// # Cancel safety
     ///
     /// Safe: call again to continue.
-    pub async fn resubmit(
-        &self,
-        id: LogId,
-        wait: Duration,
-    ) -> Result<Option<Resubmitted>, WriteError> {
-        let Some(batch) = self.read(id).await.map_err(WriteError::Failed)? else { return Ok(None) };
+    pub async fn resubmit(&self, id: LogId, wait: Duration) -> Result<Option<Resubmitted>, Error> {
+        let Some(batch) = self.read(id).await? else { return Ok(None) };
         let mut done = Resubmitted::default();
         let until = BootClock.now() + wait;
         for RolledBackWrite { log_id, command: Command { tag, op } } in batch.writes {
@@ -116,7 +112,7 @@ impl RolledBackWrites {
             }
         }
         if done.in_doubt == 0 {
-            self.ask(Some(id)).await.map_err(WriteError::Failed)?;
+            self.ask(Some(id)).await?;
         }
         Ok(Some(done))
     }

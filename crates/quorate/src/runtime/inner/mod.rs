@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use quorate_config::Config;
 use quorate_core::NodeId;
-use quorate_dist_state::Pools;
+use quorate_dist_state::internal::Process;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_tokio::Transport;
 use quorate_tokio::internal::DurationHistogram;
@@ -57,7 +57,7 @@ pub(crate) struct Inner {
     pub(crate) current_config: CurrentConfig,
     pub(crate) me: NodeId,
     pub(crate) calls: Calls,
-    pub(crate) pools: Pools,
+    pub(crate) process: Arc<Process>,
     /// `None` without a state machine.
     pub(crate) dry_runs: Option<DryRuns>,
     pub(crate) published: Published,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_dist_state::CopyState;
+use quorate_dist_state::Error;
 use quorate_machine::internal::{STATE_DAMAGED, SnapshotError, copy_state, split_snapshot};
 use quorate_machine::{NodeInput, NodeMachine};
 use quorate_offline::Backup;
@@ -10,15 +10,14 @@ use quorate_offline::internal::new_backup;
 use quorate_status::internal::has_masters;
 
 use super::embedded::Embedded;
-use crate::runtime::error::ReadError;
 
 /// Why there is no backup.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum BackupError {
     /// No leader confirmed the newest revision in time, or this node did not reach it.
     #[error(transparent)]
-    Read(#[from] ReadError),
+    Read(#[from] Error),
     /// This node is a witness, is copying the state, or lacks multi-master data that another node has.
     #[error("this node has no complete copy of the state: query another data node")]
     Incomplete,
@@ -36,10 +35,8 @@ pub enum BackupError {
     Damaged,
 }
 
-impl CopyState for Embedded {
-    type Backup = Result<Backup, BackupError>;
-
-    async fn backup(&self, wait: Duration) -> Result<Backup, BackupError> {
+impl Embedded {
+    pub(crate) async fn backup(&self, wait: Duration) -> Result<Backup, BackupError> {
         if self.inner.config.cluster.witness {
             return Err(BackupError::Incomplete);
         }
@@ -53,9 +50,7 @@ impl CopyState for Embedded {
         }
         Ok(backup)
     }
-}
 
-impl Embedded {
     async fn copy_shared_state(&self, wait: Duration) -> Result<Backup, BackupError> {
         let copy = |machine: &NodeMachine| Some(copy_state(machine));
         let (image, newest) = self.in_newest_state(wait, copy).await?;

@@ -5,22 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{NodeId, Unanswered};
-use quorate_dist_state as running;
-use quorate_dist_state::{Changes, Error, Link, Pools, TakeLock, TakenLock, WriteFailure};
+use quorate_core::BoxFuture;
+use quorate_dist_state::internal::{Backend, check_read_wait, check_write_wait};
+use quorate_dist_state::{Changes, Error, Link, State};
 use quorate_kv::{
-    Answer, Command, Failure, Found, LockError, Query, ReadLevel, Request, Revision, Seen,
-    UnknownOutcome, WriteResponse,
+    Answer, Command, Failure, Found, Query, ReadLevel, Request, Revision, Seen, WriteResponse,
 };
 use quorate_replication::ConsistencyLevel;
 
 use super::watches::NodeWatch;
 use super::witness_polls::WitnessWatch;
-use crate::runtime::error::{ReadError, WriteError};
+use crate::runtime::error::read_result;
 use crate::runtime::inner::Inner;
 
-#[derive(Clone)]
-pub(super) struct Embedded {
+pub(crate) struct Embedded {
     pub(super) inner: Arc<Inner>,
 }
 
@@ -31,88 +29,53 @@ impl fmt::Debug for Embedded {
 }
 
 impl Embedded {
-    pub(super) fn new(inner: &Arc<Inner>) -> Self {
+    pub(crate) fn new(inner: &Arc<Inner>) -> Self {
         Self { inner: inner.clone() }
+    }
+
+    /// A new handle to the shared state of the node.
+    pub(crate) fn state(inner: &Arc<Inner>) -> State {
+        let link = Arc::new(Self::new(inner));
+        Backend::new(link.clone(), Some(link), inner.process.clone()).into_state()
+    }
+
+    fn check_enabled(&self) -> Result<(), Error> {
+        if self.inner.config.state.enabled { Ok(()) } else { Err(Failure::Disabled.into()) }
     }
 }
 
 impl Link for Embedded {
-    type WriteError = WriteError;
-    type ReadError = ReadError;
-    type Released = Result<bool, WriteError>;
-    type Watch = NodeWatch;
-
-    async fn write(
+    fn write(
         &self,
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<WriteResponse, WriteError> {
-        if !self.inner.config.state.enabled {
-            return Err(WriteError::Disabled);
-        }
-        let level = level.unwrap_or_else(|| self.inner.current_config.consistency());
-        let answer = self.inner.calls.request(Request::Write { command, level }, wait).await;
-        self.inner.calls.note_revision(&answer);
-        Ok(answer.into_write_response()?)
+    ) -> BoxFuture<'_, Result<WriteResponse, Error>> {
+        Box::pin(async move {
+            self.check_enabled()?;
+            check_write_wait(wait)?;
+            let level = level.unwrap_or_else(|| self.inner.current_config.consistency());
+            let answer = self.inner.calls.request(Request::Write { command, level }, wait).await;
+            Ok(answer.into_write_response()?)
+        })
     }
 
-    async fn read(
+    fn read(
         &self,
         query: Query,
         level: ReadLevel,
         wait: Duration,
-    ) -> Result<(Found, Revision), ReadError> {
-        if !self.inner.config.state.enabled {
-            return Err(ReadError::Disabled);
-        }
-        self.inner.waits.keys().prepare_for(&query);
-        let answer = self.inner.calls.read(query, level, wait).await;
-        // A dirty read may see writes that are rolled back.
-        if level != ReadLevel::Dirty {
-            self.inner.calls.note_revision(&answer);
-        }
-        let found = answer.result(|answer| match answer {
-            Answer::Found { found, revision } => Some((found, revision)),
-            _ => None,
-        })?;
-        Ok(found)
-    }
-
-    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        running::take_lock(self, call).await
-    }
-
-    fn sees_changes(&self) -> bool {
-        !self.inner.config.cluster.witness
-    }
-
-    fn watch(&self, prefix: Bytes, seen: Seen) -> NodeWatch {
-        NodeWatch::new(self.inner.clone(), prefix, seen)
-    }
-
-    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
-        self.inner.changed(prefix, seen, wait).await
-    }
-
-    fn seen(&self) -> Revision {
-        self.inner.calls.seen()
-    }
-
-    fn released(result: Result<bool, WriteError>) -> Result<bool, WriteError> {
-        result
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.inner.calls.runtime().spawn(task);
-    }
-
-    fn node_here(&self) -> Option<&NodeId> {
-        Some(&self.inner.me)
-    }
-
-    fn pools(&self) -> Option<&Pools> {
-        Some(&self.inner.pools)
+    ) -> BoxFuture<'_, Result<(Found, Revision), Error>> {
+        Box::pin(async move {
+            self.check_enabled()?;
+            check_read_wait(level, wait)?;
+            self.inner.waits.keys().prepare_for(&query);
+            let answer = self.inner.calls.read(query, level, wait).await;
+            read_result(answer, |answer| match answer {
+                Answer::Found { found, revision } => Some((found, revision)),
+                _ => None,
+            })
+        })
     }
 
     fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
@@ -123,52 +86,18 @@ impl Link for Embedded {
                 since,
             );
         }
-        if !self.sees_changes() {
+        if self.inner.config.cluster.witness {
             return Changes::new(WitnessWatch::new(self.inner.clone(), prefix, since), since);
         }
-        Changes::new(self.watch(prefix, since), since)
-    }
-}
-
-impl WriteFailure for WriteError {
-    fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
-        self.unknown_outcome()
+        Changes::new(NodeWatch::new(self.inner.clone(), prefix, since), since)
     }
 
-    fn failure(&self) -> Option<&Failure> {
-        if let Self::Failed(failure) = self { Some(failure) } else { None }
-    }
-}
-
-impl From<WriteError> for Error {
-    fn from(error: WriteError) -> Self {
-        Embedded::write_error(error)
-    }
-}
-
-impl From<ReadError> for Error {
-    fn from(error: ReadError) -> Self {
-        Embedded::read_error(error)
-    }
-}
-
-impl From<WriteError> for Unanswered {
-    fn from(error: WriteError) -> Self {
-        match error {
-            WriteError::Failed(failure) => Self::from(&failure),
-            WriteError::Unknown(outcome) => Self::Unknown(outcome.to_string()),
-            WriteError::Disabled => Self::Refused(error.to_string()),
-            WriteError::Unreachable(why) => why,
-        }
-    }
-}
-
-impl From<ReadError> for Unanswered {
-    fn from(error: ReadError) -> Self {
-        match error {
-            ReadError::Failed(failure) => Self::from(&failure),
-            ReadError::Disabled => Self::Refused(error.to_string()),
-            ReadError::Unreachable(why) => why,
-        }
+    fn changed<'a>(
+        &'a self,
+        prefix: &'a str,
+        seen: u64,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<u64, Error>> {
+        Box::pin(async move { Ok(self.inner.changed(prefix, seen, wait).await?) })
     }
 }

@@ -3,29 +3,34 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::{LockQueue, QueuePlace, TurnStatus, poll_turn};
-use quorate_kv::{Failure, LockError};
+use quorate_core::{BootClock, BoxFuture, Clock as _};
+use quorate_dist_state::internal::{LockQueue, QueuePlace, TurnStatus, poll_turn};
+use quorate_kv::LockError;
 use quorate_tokio::sleep_until;
 
 use super::embedded::Embedded;
-use crate::runtime::error::WriteError;
 
 impl LockQueue for Embedded {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
-        let inner = &self.inner;
-        let began = BootClock.now();
-        let turn = if inner.config.cluster.witness {
-            poll_turn(self, place, wait).await
-        } else {
-            tokio::select! {
-                biased;
-                turn = self.turn_here(place, wait) => turn,
-                turn = self.missed_turn(place) => turn,
-            }
-        };
-        inner.waits.locks().add_waited(BootClock.now().since(began));
-        Ok(turn)
+    fn turn<'a>(
+        &'a self,
+        place: &'a QueuePlace,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<TurnStatus, LockError>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            let began = BootClock.now();
+            let turn = if inner.config.cluster.witness {
+                poll_turn(self, place, wait).await
+            } else {
+                tokio::select! {
+                    biased;
+                    turn = self.turn_here(place, wait) => turn,
+                    turn = self.missed_turn(place) => turn,
+                }
+            };
+            inner.waits.locks().add_waited(BootClock.now().since(began));
+            Ok(turn)
+        })
     }
 
     fn seems_held_by_another(&self, name: &str, owner: &[u8]) -> bool {
@@ -33,15 +38,6 @@ impl LockQueue for Embedded {
         locks
             .owner_of(&Bytes::copy_from_slice(name.as_bytes()))
             .is_some_and(|holder| holder != owner)
-    }
-
-    fn lock_error(error: WriteError) -> LockError {
-        match error {
-            WriteError::Failed(failure) => LockError::Failed(failure),
-            WriteError::Unknown(_) => LockError::Unknown { waited: Duration::ZERO },
-            WriteError::Disabled => LockError::Disabled,
-            WriteError::Unreachable(why) => LockError::Failed(Failure::Store(why.to_string())),
-        }
     }
 }
 

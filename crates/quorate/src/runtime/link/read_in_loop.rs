@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::Link as _;
+use quorate_dist_state::{Error, Link as _};
 use quorate_kv::{Failure, Query, ReadLevel, Request, Revision};
 use quorate_machine::NodeMachine;
 use tokio::sync::oneshot;
 
 use super::embedded::Embedded;
-use crate::runtime::error::ReadError;
+use crate::runtime::error::read_result;
 
 impl Embedded {
     /// Runs `call` in the loop of the node when the state contains every write that was acknowledged
@@ -18,7 +18,7 @@ impl Embedded {
         &self,
         wait: Duration,
         mut call: impl FnMut(&NodeMachine) -> Option<T> + Send + 'static,
-    ) -> Result<(T, Revision), ReadError> {
+    ) -> Result<(T, Revision), Error> {
         let end = BootClock.now() + wait;
         let left = || end.since(BootClock.now());
         let (_, newest) = self.read(Query::Revision, ReadLevel::Linearizable, wait).await?;
@@ -34,21 +34,21 @@ impl Embedded {
             caller.as_ref().is_none_or(oneshot::Sender::is_closed)
         };
         if !self.inner.waits.revision_waiters().add(newest, Box::new(call)) {
-            return Err(ReadError::Failed(Failure::Overloaded));
+            return Err(Error::from(Failure::Overloaded));
         }
         // This read must go through the loop, because the call runs in the turn that answers it. The published view
         // would answer without waking the loop.
         let level = ReadLevel::Session { seen: newest };
         let reached =
             self.inner.calls.request(Request::Read { query: Query::Revision, level }, left()).await;
-        reached.result(|answer| answer.revision())?;
+        read_result(reached, |answer| answer.revision())?;
         tokio::select! {
             biased;
             found = result => match found {
                 Ok(found) => Ok((found, newest)),
-                Err(_) => Err(ReadError::Failed(Failure::Stopping)),
+                Err(_) => Err(Error::from(Failure::Stopping)),
             },
-            () = self.inner.calls.sleep(left()) => Err(ReadError::Failed(Failure::Behind)),
+            () = self.inner.calls.sleep(left()) => Err(Error::from(Failure::Behind)),
         }
     }
 }

@@ -9,18 +9,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_dist_state::internal::{
-    fence_off_predecessors, in_current_scope, open_command_session, under_lock,
+    fence_off_predecessors, in_current_scope, open_command_session, under_lock, unexpected,
 };
-use quorate_dist_state::{State, unexpected};
-use quorate_kv::{Command, Failure, Op, Rejection, Reply, StateMachineOp, UnknownOutcome};
+use quorate_dist_state::{Error, Lock, State};
+use quorate_kv::{Command, Failure, Op, Reply, StateMachineOp, UnknownOutcome};
 use quorate_machine::NodeMachine;
 use quorate_machine::internal::keep_decoded;
 use quorate_raft::internal::{encode_and_read_back, finalization, with_enough_stack};
 use quorate_raft::{StateMachine, decode};
 
-use super::Lock;
 use super::embedded::Embedded;
-use crate::runtime::error::{ReadError, WriteError};
 use crate::runtime::inner::Inner;
 use crate::runtime::upgrades;
 
@@ -43,29 +41,18 @@ pub enum ApplyError {
     UnreadableReply(String),
 }
 
-impl From<WriteError> for ApplyError {
-    fn from(error: WriteError) -> Self {
-        match error {
-            WriteError::Failed(failure) => Self::Failed(failure),
-            WriteError::Unknown(outcome) => Self::Unknown(outcome),
-            // A node with a state machine has the shared state enabled.
-            WriteError::Disabled => Self::Failed(Failure::Rejected(Rejection::NoStateMachine)),
-            WriteError::Unreachable(why) => Self::Failed(Failure::Store(why.to_string())),
-        }
-    }
-}
-
 /// A handle to the [`StateMachine`] of the program; cheap to clone.
 ///
 /// Any node accepts any call. Every call ends by its deadline. The methods are cancel safe unless they say otherwise.
 pub struct StateMachineHandle<S> {
-    state: State<Embedded>,
+    state: State,
+    node: Arc<Embedded>,
     of: PhantomData<fn() -> S>,
 }
 
 impl<S> Clone for StateMachineHandle<S> {
     fn clone(&self) -> Self {
-        Self { state: self.state.clone(), of: PhantomData }
+        self.with_state(self.state.clone())
     }
 }
 
@@ -77,42 +64,49 @@ impl<S> fmt::Debug for StateMachineHandle<S> {
 
 impl<S> StateMachineHandle<S> {
     pub(crate) fn new(inner: &Arc<Inner>) -> Self {
-        let state = State::over(Embedded::new(inner)).with_retries();
-        Self { state, of: PhantomData }
+        let state = Embedded::state(inner).with_retries();
+        Self { state, node: Arc::new(Embedded::new(inner)), of: PhantomData }
+    }
+
+    fn with_state(&self, state: State) -> Self {
+        Self { state, node: Arc::clone(&self.node), of: PhantomData }
     }
 
     /// The same handle with another timeout for its calls. Default 5 s.
     #[must_use]
     pub fn within(self, wait: Duration) -> Self {
-        Self { state: self.state.within(wait), of: PhantomData }
+        self.with_state(self.state.within(wait))
     }
 
     /// The same handle, but its commands fail once `lock` is no longer held. Use it with a bare guard, and in the tasks
     /// that work under the lock spawns.
     #[must_use]
     pub fn under(&self, lock: &Lock) -> Self {
-        Self { state: under_lock(&self.state, lock), of: PhantomData }
+        self.with_state(under_lock(&self.state, lock))
     }
 
     /// The same handle, for commands that don't depend on any lock, even if work under a lock applies them.
     #[must_use]
     pub fn unfenced(&self) -> Self {
-        Self { state: self.state.unfenced(), of: PhantomData }
+        self.with_state(self.state.unfenced())
     }
 
     fn name(&self) -> &str {
-        self.state.link().inner.dry_runs.as_ref().map_or("", |runs| runs.state_machine.name())
+        self.node.inner.dry_runs.as_ref().map_or("", |runs| runs.state_machine.name())
     }
 
     /// Without a leader, the calls that this one has waited behind were not the cause of its failure.
-    fn apply_error(&self, error: WriteError) -> ApplyError {
-        let has_leader = self.state.link().inner.published.status().leader.is_some();
-        match error {
-            WriteError::Failed(Failure::Overloaded) if !has_leader => {
-                ApplyError::Failed(Failure::NoQuorum)
-            }
-            error => error.into(),
+    fn apply_error(&self, error: &Error) -> ApplyError {
+        if let Some(outcome) = error.unknown_outcome() {
+            return ApplyError::Unknown(outcome.clone());
         }
+        let has_leader = self.node.inner.published.status().leader.is_some();
+        ApplyError::Failed(match error.failure() {
+            Some(Failure::Overloaded) if has_leader => Failure::Overloaded,
+            // Without a failure, the call had no time left.
+            Some(Failure::Overloaded) | None => Failure::NoQuorum,
+            Some(failure) => failure.clone(),
+        })
     }
 }
 
@@ -123,7 +117,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// their turn doesn't come in time.
     ///
     /// In the work of a job, of the primary or of a lock, the command is fenced like the write of a key. Once that lock is
-    /// lost, it fails with [`LockLost`](Rejection::LockLost).
+    /// lost, it fails with [`LockLost`](quorate_kv::Rejection::LockLost).
     ///
     /// # Cancel safety
     ///
@@ -131,7 +125,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     pub async fn apply(&self, command: S::Command) -> Result<S::Reply, ApplyError> {
         let state = in_current_scope(&self.state);
         let required = S::required_version(&command);
-        let inner = &*self.state.link().inner;
+        let inner = &*self.node.inner;
         let drop_fields = &inner.config.state_machine.drop_fields;
         let (encoded, decoded) = encode_and_read_back::<S>(&command, drop_fields)
             .map_err(|error| ApplyError::Encoding(error.0))?;
@@ -141,7 +135,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
         let end = BootClock.now() + self.state.timeout();
         if !inner.published.status().is_member() {
             // Opening the session waits for the join, or says why this node can't join.
-            open_command_session(&state).await.map_err(|error| self.apply_error(error))?;
+            open_command_session(&state).await.map_err(|error| self.apply_error(&error))?;
         }
         let agreed = upgrades::agree_on(inner, encoded, required, end).await;
         let reply = self.propose(&state, agreed.map_err(ApplyError::Failed)?, end).await?;
@@ -159,7 +153,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     ///
     /// If the future is dropped, the upgrade may or may not take effect.
     pub async fn finalize_upgrade(&self) -> Result<u32, ApplyError> {
-        let inner = &*self.state.link().inner;
+        let inner = &*self.node.inner;
         let end = BootClock.now() + self.state.timeout();
         let runs = match &inner.dry_runs {
             Some(runs) if S::VERSION > runs.active().max(1) => runs,
@@ -175,20 +169,20 @@ impl<S: StateMachine> StateMachineHandle<S> {
     /// Commits an encoded command exactly once, and returns the encoded reply.
     async fn propose(
         &self,
-        state: &State<Embedded>,
+        state: &State,
         command: Bytes,
         end: Instant,
     ) -> Result<Bytes, ApplyError> {
         let op = Op::StateMachine(StateMachineOp::Apply { name: self.name().to_owned(), command });
         let state = state.within(end.since(BootClock.now()));
         let ran = state.write(Command { tag: None, op }).await;
-        let ran = ran.map_err(|error| self.apply_error(error))?;
+        let ran = ran.map_err(|error| self.apply_error(&error))?;
         match ran.reply {
             Reply::StateMachine { answer, .. } => Ok(answer),
             Reply::Pending => Err(ApplyError::UnreadableReply(
                 "it is larger than 8 MiB, so only the leader could return it".to_owned(),
             )),
-            other => Err(unexpected::<WriteError>(&other).into()),
+            other => Err(self.apply_error(&unexpected(&other))),
         }
     }
 
@@ -197,7 +191,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     ///
     /// # Errors
     ///
-    /// [`ReadError`]; [`Behind`](Failure::Behind) if this node has no complete state in time.
+    /// [`Error`]; [`Behind`](Failure::Behind) if this node has no complete state in time.
     ///
     /// # Panics
     ///
@@ -205,7 +199,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
     pub async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&S) -> T + Send + 'static,
-    ) -> Result<T, ReadError> {
+    ) -> Result<T, Error> {
         let mut read = Some(read);
         let run = move |machine: &NodeMachine| {
             let state = machine.own_state()?.downcast_ref::<S>()?;
@@ -213,7 +207,7 @@ impl<S: StateMachine> StateMachineHandle<S> {
             Some(catch_unwind(AssertUnwindSafe(|| read(state))))
         };
         let wait = fence_off_predecessors(&self.state).await?;
-        let (found, _) = self.state.link().in_newest_state(wait, run).await?;
+        let (found, _) = self.node.in_newest_state(wait, run).await?;
         Ok(found.unwrap_or_else(|panic| resume_unwind(panic)))
     }
 }

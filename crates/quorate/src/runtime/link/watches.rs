@@ -8,7 +8,7 @@ use quorate_dist_state::internal::{Reading, change_size};
 use quorate_dist_state::{ChangeSource, Error};
 use quorate_kv::{Answer, Found, Query, ReadLevel, Revision, Seen, Watched};
 
-use super::local::Local;
+use super::embedded::Embedded;
 use crate::runtime::inner::Inner;
 
 /// The changes of all keys with one prefix, from the node in this process.
@@ -55,21 +55,17 @@ impl NodeWatch {
     }
 
     /// Returns the position of the reader, to continue the watch later.
-    pub(super) fn seen(&self) -> Seen {
+    fn seen(&self) -> Seen {
         self.reading.seen(self.seen)
     }
 
-    /// The next change; `None` once the node has stopped, and on a witness, which has no data. Each node keeps the
+    /// The next change; `None` once the node has stopped. Each node keeps the
     /// last 4,096 changes, up to 16 MiB, for its readers. A reader that falls further behind gets a [`Watched::Gap`].
     ///
     /// # Cancel safety
     ///
     /// Safe: no change is lost.
-    pub(super) async fn next(&mut self) -> Option<Watched> {
-        if self.inner.config.cluster.witness {
-            tracing::warn!("a witness sees no changes: watch on a data node");
-            return None;
-        }
+    async fn next(&mut self) -> Option<Watched> {
         let mut stopped = self.inner.stop.ended().subscribe();
         loop {
             if let Some(gap) = self.check_position().await {
@@ -104,7 +100,7 @@ impl NodeWatch {
             return None;
         }
         // This node may only be behind.
-        let state = Local::state(&self.inner);
+        let state = Embedded::state(&self.inner);
         let (_, to) = state.read_at(Query::Revision, ReadLevel::Linearizable).await.ok()?;
         self.is_reached = true;
         if to >= from {

@@ -4,11 +4,10 @@
 use quorate_dist_state::{Collection, ErrorKind, Event};
 use tokio::time::{sleep, timeout};
 
-use super::lossy::Lossy;
 use super::rows::{Row, SOON, TTL, call, key_of, rows};
-use super::{Mishap, TestLink, Trial};
+use super::{Mishap, Trial};
 
-pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
+pub(super) fn table() -> Vec<Row> {
     rows! { t:
         "Collection::get" => {
             let numbers = t.filled().await;
@@ -73,7 +72,7 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
                     Some(change) => change,
                     None => changes.next().await,
                 };
-                assert_eq!(key_of(change.map(Result::unwrap)), key);
+                assert_eq!(key_of(change), key);
             }
         },
         "Events::next" => {
@@ -106,13 +105,13 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
     }
 }
 
-impl<L: TestLink> Trial<L> {
+impl Trial {
     /// The key `""` of this collection is the key of the trial.
-    pub(super) fn numbers(&self) -> Collection<u64, Lossy<L>> {
+    pub(super) fn numbers(&self) -> Collection<u64> {
         self.state.collection(&self.key())
     }
 
-    pub(super) async fn filled(&self) -> Collection<u64, Lossy<L>> {
+    pub(super) async fn filled(&self) -> Collection<u64> {
         self.node.state().set(self.key(), "7").await.unwrap();
         self.numbers()
     }

@@ -4,27 +4,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
 
-use bytes::Bytes;
-use quorate_core::{ConsistencyLevel, Unanswered};
-use quorate_dist_state as running;
-use quorate_dist_state::{Link, LockQueue, QueuePlace, TakeLock, TakenLock, TurnStatus};
+use quorate_core::{BoxFuture, ConsistencyLevel};
+use quorate_dist_state::internal::{LockQueue, QueuePlace, TurnStatus};
+use quorate_dist_state::{Error, ErrorKind, Link, LinkWrapper, State};
 use quorate_kv::{
-    Command, Failure, Found, LockError, NotDone, Query, ReadLevel, Revision, Seen, UnknownOutcome,
-    WriteResponse,
+    Command, Failure, Found, LockError, Query, ReadLevel, Revision, UnknownOutcome, WriteResponse,
 };
 
-use crate::support::forward::forward;
+use crate::support::backends::lock_queue;
 
-#[derive(Debug, Clone)]
-pub(super) struct Lossy<L> {
-    link: L,
+#[derive(Clone)]
+pub(super) struct Lossy {
+    queue: Arc<dyn LockQueue>,
     /// How many responses arrive before one is lost. Negative if none will be lost.
     before_loss: Arc<AtomicI64>,
 }
 
-impl<L> Lossy<L> {
-    pub(super) fn new(link: L) -> Self {
-        Self { link, before_loss: Arc::new(AtomicI64::new(-1)) }
+impl Lossy {
+    pub(super) fn new(state: &State) -> Self {
+        Self { queue: lock_queue(state), before_loss: Arc::new(AtomicI64::new(-1)) }
     }
 
     pub(super) fn lose_after(&self, responses: i64) {
@@ -41,63 +39,50 @@ impl<L> Lossy<L> {
     }
 }
 
-impl<L: LockQueue> Link for Lossy<L> {
-    type WriteError = L::WriteError;
-    type ReadError = L::ReadError;
-    type Released = Result<bool, L::WriteError>;
-    type Watch = L::Watch;
-
-    forward!(watch, seen, spawn, pools);
-    forward!(fn changes(prefix: Bytes, since: Seen) -> running::Changes);
-
+impl LinkWrapper for Lossy {
     async fn write(
         &self,
+        link: &Arc<dyn Link>,
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<WriteResponse, L::WriteError> {
-        let response = self.link.write(command, level, wait).await;
-        if self.loses() {
-            Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into())
-        } else {
-            response
-        }
+    ) -> Result<WriteResponse, Error> {
+        let response = link.write(command, level, wait).await;
+        if self.loses() { Err(UnknownOutcome::ForwardLost.into()) } else { response }
     }
 
     async fn read(
         &self,
+        link: &Arc<dyn Link>,
         query: Query,
         level: ReadLevel,
         wait: Duration,
-    ) -> Result<(Found, Revision), L::ReadError> {
-        let response = self.link.read(query, level, wait).await;
-        if self.loses() { Err(NotDone::Failed(Failure::ForwardLost).into()) } else { response }
+    ) -> Result<(Found, Revision), Error> {
+        let response = link.read(query, level, wait).await;
+        if self.loses() { Err(Failure::ForwardLost.into()) } else { response }
     }
 
-    async fn take_lock(&self, call: TakeLock) -> Result<TakenLock, LockError> {
-        match self.before_loss.load(Relaxed) {
-            0.. => running::take_lock(self, call).await,
-            _ => self.link.take_lock(call).await,
-        }
-    }
-
-    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
-        let response = self.link.changed(prefix, seen, wait).await;
-        if self.loses() { Err(Unanswered::Unknown("lost".to_owned())) } else { response }
-    }
-
-    fn released(result: Result<bool, L::WriteError>) -> Self::Released {
-        result
+    async fn changed(
+        &self,
+        link: &Arc<dyn Link>,
+        prefix: &str,
+        seen: u64,
+        wait: Duration,
+    ) -> Result<u64, Error> {
+        let response = link.changed(prefix, seen, wait).await;
+        if self.loses() { Err(Error::new(ErrorKind::Unknown, "lost")) } else { response }
     }
 }
 
-impl<L: LockQueue> LockQueue for Lossy<L> {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
-        let response = self.link.turn(place, wait).await;
-        if self.loses() { Ok(TurnStatus::Interrupted) } else { response }
-    }
-
-    fn lock_error(error: L::WriteError) -> LockError {
-        L::lock_error(error)
+impl LockQueue for Lossy {
+    fn turn<'a>(
+        &'a self,
+        place: &'a QueuePlace,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<TurnStatus, LockError>> {
+        Box::pin(async move {
+            let response = self.queue.turn(place, wait).await;
+            if self.loses() { Ok(TurnStatus::Interrupted) } else { response }
+        })
     }
 }

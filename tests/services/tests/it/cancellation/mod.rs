@@ -14,15 +14,15 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::Poll;
 use std::time::Duration;
 
-use quorate::Node;
-use quorate::parts::Link as _;
-use quorate::state::Watched;
-use quorate_client::{Client, Remote};
-use quorate_dist_state::{LockQueue, State};
+use quorate::state::Changes;
+use quorate::{FencingToken, Node, State};
+use quorate_client::Client;
+use quorate_dist_state::internal::QueuePlace;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use self::lossy::Lossy;
+use crate::support::backends::{intercepted, lock_queue};
 use crate::support::scene::{self, client_of, note, play};
 
 /// What happens to the first attempt of a call.
@@ -39,8 +39,9 @@ enum Mishap {
 }
 
 /// One row of the table, with one mishap.
-struct Trial<L> {
-    state: State<Lossy<L>>,
+struct Trial {
+    state: State,
+    lossy: Lossy,
     /// The node of this process, for the other party and for checks.
     node: Node,
     client: Client,
@@ -52,7 +53,7 @@ struct Trial<L> {
     has_struck: Arc<AtomicBool>,
 }
 
-impl<L: LockQueue> Trial<L> {
+impl Trial {
     /// Runs `call` with the mishap. Returns `None` if the call was dropped.
     async fn attempt<T>(&self, call: impl Future<Output = T>) -> Option<T> {
         let mut call = pin!(call);
@@ -76,65 +77,40 @@ impl<L: LockQueue> Trial<L> {
                 timeout(Duration::from_millis(2) * steps, call).await.ok()
             }
             Mishap::ResponseLost(others) => {
-                self.state.link().lose_after(others.into());
+                self.lossy.lose_after(others.into());
                 let result = call.await;
-                self.has_struck.store(self.state.link().repair(), Relaxed);
+                self.has_struck.store(self.lossy.repair(), Relaxed);
                 return Some(result);
             }
         };
         self.has_struck.store(result.is_none(), Relaxed);
         result
     }
-}
 
-impl<L: TestLink> Trial<L> {
-    async fn watch(&self) -> L::Watch {
+    async fn watch(&self) -> Changes {
         let listing = self.state.list(self.key()).await.unwrap();
-        self.state.link().watch(self.key().into(), listing.revision.into())
-    }
-}
-
-/// The two links differ in the result of `Watch::next`.
-trait TestLink: LockQueue<Watch: Send> {
-    fn next(watch: &mut Self::Watch) -> impl Future<Output = Option<Watched>> + Send;
-    fn seen_by(watch: &Self::Watch) -> quorate::state::Seen;
-}
-
-impl TestLink for quorate::parts::Local {
-    fn next(watch: &mut Self::Watch) -> impl Future<Output = Option<Watched>> + Send {
-        watch.next()
-    }
-
-    fn seen_by(watch: &Self::Watch) -> quorate::state::Seen {
-        watch.seen()
-    }
-}
-
-impl TestLink for Remote {
-    async fn next(watch: &mut Self::Watch) -> Option<Watched> {
-        watch.next().await.ok()
-    }
-
-    fn seen_by(watch: &Self::Watch) -> quorate::state::Seen {
-        watch.seen()
+        self.state.changes(self.key(), listing.revision)
     }
 }
 
 /// Runs each row with each kind of mishap, later and later until the call ends before it.
-async fn run_table<L: TestLink>(link: L, node: &Node, client: &Client, address: &str) {
+async fn run_table(is_remote: bool, node: &Node, client: &Client, address: &str) {
+    let state = if is_remote { client.state() } else { node.state() };
     let kinds = [
         Mishap::DroppedAfterPoll,
         Mishap::DroppedWhenWoken,
         Mishap::DroppedLater,
         Mishap::ResponseLost,
     ];
-    for (row, run) in rows::table::<L>() {
+    for (row, run) in rows::table() {
         for kind in kinds {
             for mishap in (0..).map(kind) {
                 let name = format!("{row}/{mishap:?}");
                 let has_struck = Arc::default();
+                let lossy = Lossy::new(&state);
                 let trial = Trial {
-                    state: State::over(Lossy::new(link.clone())),
+                    state: intercepted(&state, lossy.clone()),
+                    lossy,
                     node: node.clone(),
                     client: client.clone(),
                     address: address.to_owned(),
@@ -153,21 +129,21 @@ async fn run_table<L: TestLink>(link: L, node: &Node, client: &Client, address: 
             }
         }
         // The rows that use the client directly also run with the remote link.
-        assert!(
-            link.node_here().is_some() || has_no_open_wait(client, node.status().revision).await,
-            "{row} left a wait at the node"
-        );
+        assert!(!is_remote || has_no_open_wait(client).await, "{row} left a wait at the node");
     }
 }
 
 /// A node accepts 768 waits of one client, so it refuses one of these if another is still open.
-async fn has_no_open_wait(client: &Client, now: quorate::state::Revision) -> bool {
-    let mut watches = JoinSet::new();
+async fn has_no_open_wait(client: &Client) -> bool {
+    let mut waits = JoinSet::new();
     for _ in 0..768 {
-        let mut watch = client.link().watch("quiet".into(), now.into());
-        watches.spawn(async move { timeout(Duration::from_millis(100), watch.next()).await });
+        let queue = lock_queue(client);
+        let place = QueuePlace { name: "quiet".into(), ticket: FencingToken(u64::MAX), call: 0 };
+        waits.spawn(async move {
+            timeout(Duration::from_millis(100), queue.turn(&place, rows::TTL)).await
+        });
     }
-    watches.join_all().await.iter().all(Result::is_err)
+    waits.join_all().await.iter().all(Result::is_err)
 }
 
 fn check(is_remote: bool) {
@@ -176,10 +152,7 @@ fn check(is_remote: bool) {
         if me.index() == 1 {
             let client = client_of(&me, 2).await?;
             let address = &me.seeds()[2];
-            match is_remote {
-                true => run_table(client.link().clone(), &node, &client, address).await,
-                false => run_table(node.state().link().clone(), &node, &client, address).await,
-            }
+            run_table(is_remote, &node, &client, address).await;
             note(&me, "done");
         }
         Ok(())
@@ -202,13 +175,13 @@ fn every_call_survives_cancellation_and_lost_responses_in_a_client() {
 #[test]
 fn the_table_has_a_row_for_every_public_async_fn() {
     let sources = [
-        ("State", "quorate-dist-state/src/state.rs"),
+        ("State", "quorate-dist-state/src/locks/lock_tokens.rs"),
         ("State", "quorate-dist-state/src/keys/reads.rs"),
         ("State", "quorate-dist-state/src/keys/writes.rs"),
         ("State", "quorate-dist-state/src/keys/compare_and_swap.rs"),
-        ("State", "quorate-dist-state/src/link/remote_client.rs"),
+        ("Client", "quorate-client/src/client.rs"),
         ("State", "quorate-dist-state/src/locks/mod.rs"),
-        ("Transaction", "quorate-kv/src/caller/transaction.rs"),
+        ("Transaction", "quorate-dist-state/src/keys/transaction.rs"),
         ("Session", "quorate-dist-state/src/keys/sessions/mod.rs"),
         ("Session", "quorate-dist-state/src/keys/sessions/ephemeral_keys.rs"),
         ("Collection", "quorate-dist-state/src/collections/mod.rs"),
@@ -220,12 +193,10 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         ("Mirror", "quorate-dist-state/src/collections/mirror.rs"),
         ("Changes", "quorate-dist-state/src/link/changes.rs"),
         ("Lock", "quorate-lock/src/guard.rs"),
-        ("Watch", "quorate/src/runtime/link/local.rs"),
-        ("Watch", "quorate-client/src/watch.rs"),
         ("Failover", "quorate-failover/src/running/mod.rs"),
         ("Failover", "quorate-failover/src/running/switchover.rs"),
     ];
-    let rows: Vec<&str> = rows::table::<Remote>().into_iter().map(|(row, _)| row).collect();
+    let rows: Vec<&str> = rows::table().into_iter().map(|(row, _)| row).collect();
     for (owner, file) in sources {
         let path = format!("{}/../../crates/{file}", env!("CARGO_MANIFEST_DIR"));
         let source = std::fs::read_to_string(path).expect("the source file exists");

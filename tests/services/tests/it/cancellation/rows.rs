@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use quorate::NodeId;
 use quorate::config::FailoverRole;
-use quorate::parts::Link as _;
 use quorate::parts::{Command, Found, LockOp, LockService, Query, ReadLevel};
 use quorate::state::{ConsistencyLevel, Expected, Op, Reply, Watched};
 use quorate::status::FailoverKind;
@@ -17,10 +16,9 @@ use quorate_failover::{Failover, FailoverOptions};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::lossy::Lossy;
-use super::{TestLink, Trial};
+use super::Trial;
 
-pub(super) type Row<L> = (&'static str, fn(Trial<L>) -> BoxFuture<'static, ()>);
+pub(super) type Row = (&'static str, fn(Trial) -> BoxFuture<'static, ()>);
 
 /// Nothing may be left to expire, so this is longer than any trial.
 pub(super) const TTL: Duration = Duration::from_secs(3_600);
@@ -46,7 +44,7 @@ macro_rules! rows {
 
 pub(super) use {call, rows};
 
-pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
+pub(super) fn table() -> Vec<Row> {
     [
         reads(),
         writes(),
@@ -61,7 +59,7 @@ pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
     .concat()
 }
 
-fn reads<L: TestLink>() -> Vec<Row<L>> {
+fn reads() -> Vec<Row> {
     macro_rules! finds {
         ($t:ident, $call:expr) => {{
             $t.put().await;
@@ -90,19 +88,16 @@ fn reads<L: TestLink>() -> Vec<Row<L>> {
             let (_, revision) = call!(t, t.state.read_at(Query::Revision, ReadLevel::Linearizable));
             assert_eq!(revision, t.node.state().seen());
         },
-        "State::backup" => {
-            let state = t.node.state();
-            call!(t, state.backup());
-        },
-        "State::connect" => {
+        "Node::backup" => drop(call!(t, t.node.backup(WAIT))),
+        "Client::connect" => {
             let client = call!(t, Client::connect([&t.address]));
             assert_eq!(client.node(), Some(id("n2")));
         },
-        "State::write_status" => {
+        "Client::write_status" => {
             let written = t.client.set(t.key(), "v").await.unwrap();
             assert_eq!(call!(t, t.client.write_status(written.log_id)).state, WriteState::Committed);
         },
-        "State::await_level" => {
+        "Client::await_level" => {
             let written = t.client.set(t.key(), "v").await.unwrap();
             let all = ConsistencyLevel::Strong;
             assert_eq!(call!(t, t.client.await_level(written.log_id, all, WAIT)).reached, Some(all));
@@ -110,7 +105,7 @@ fn reads<L: TestLink>() -> Vec<Row<L>> {
     }
 }
 
-fn writes<L: TestLink>() -> Vec<Row<L>> {
+fn writes() -> Vec<Row> {
     rows! { t:
         "State::set" => {
             call!(t, t.state.set(t.key(), "v"));
@@ -137,7 +132,7 @@ fn writes<L: TestLink>() -> Vec<Row<L>> {
     }
 }
 
-fn locks<L: TestLink>() -> Vec<Row<L>> {
+fn locks() -> Vec<Row> {
     rows! { t:
         "State::lock" => drop(call!(t, t.state.lock(t.key(), TTL))),
         "State::lock after a wait" => {
@@ -210,7 +205,7 @@ fn locks<L: TestLink>() -> Vec<Row<L>> {
     }
 }
 
-fn guards<L: TestLink>() -> Vec<Row<L>> {
+fn guards() -> Vec<Row> {
     macro_rules! reports_loss {
         ($t:ident, $method:ident) => {{
             let lock = $t.state.lock($t.key(), Duration::from_millis(300)).await.unwrap();
@@ -241,41 +236,41 @@ fn guards<L: TestLink>() -> Vec<Row<L>> {
     }
 }
 
-fn watches<L: TestLink>() -> Vec<Row<L>> {
+fn watches() -> Vec<Row> {
     rows! { t:
-        "Watch::next" => {
+        "Changes::next" => {
             let mut watch = t.watch().await;
             let keys = t.write_soon();
             for key in keys {
-                let change = match t.attempt(L::next(&mut watch)).await {
+                let change = match t.attempt(watch.next()).await {
                     Some(change) => change,
-                    None => L::next(&mut watch).await,
+                    None => watch.next().await,
                 };
                 assert_eq!(key_of(change), key);
             }
         },
-        "Watch::next of a watch that is replaced after each change" => {
+        "Changes::next of a watch that is replaced after each change" => {
             let mut watch = t.watch().await;
             let keys = t.write_soon();
-            let first = t.attempt(L::next(&mut watch)).await;
+            let first = t.attempt(watch.next()).await;
             let mut found: Vec<String> = first.map(key_of).into_iter().collect();
             sleep(SOON * 3).await;
             while found.len() < keys.len() {
-                watch = t.state.link().watch(t.key().into(), L::seen_by(&watch));
-                found.push(key_of(L::next(&mut watch).await));
+                watch = t.state.changes(t.key(), watch.seen());
+                found.push(key_of(watch.next().await));
             }
             assert_eq!(found, keys);
         },
-        "Watch::next of a quiet watch that is dropped" => {
+        "Changes::next of a quiet watch that is dropped" => {
             let mut watch = t.watch().await;
-            t.attempt(timeout(SOON, L::next(&mut watch))).await;
+            t.attempt(timeout(SOON, watch.next())).await;
         },
     }
 }
 
-fn sessions<L: TestLink>() -> Vec<Row<L>> {
+fn sessions() -> Vec<Row> {
     rows! { t:
-        "State::session" => call!(t, t.state.session(WAIT)).close().await.unwrap(),
+        "Session::session" => call!(t, t.state.session(WAIT)).close().await.unwrap(),
         "Session::run" => {
             let session = t.state.session(WAIT).await.unwrap();
             let key = t.key().into();
@@ -320,7 +315,7 @@ fn sessions<L: TestLink>() -> Vec<Row<L>> {
     }
 }
 
-fn failover<L: TestLink>() -> Vec<Row<L>> {
+fn failover() -> Vec<Row> {
     macro_rules! moves_to_b {
         ($t:ident, $a:ident, $call:expr) => {{
             let pair = $t.pair().await;
@@ -409,7 +404,7 @@ fn failover<L: TestLink>() -> Vec<Row<L>> {
     }
 }
 
-impl<L: TestLink> Trial<L> {
+impl Trial {
     pub(super) fn key(&self) -> String {
         self.name.clone()
     }
@@ -444,13 +439,13 @@ impl<L: TestLink> Trial<L> {
         keys
     }
 
-    fn failover(&self, node: &str, role: FailoverRole) -> Failover<State<Lossy<L>>> {
+    fn failover(&self, node: &str, role: FailoverRole) -> Failover<State> {
         let options = FailoverOptions { role, group: self.key(), ..FailoverOptions::default() };
         Failover::start(self.state.clone(), id(node), options).unwrap()
     }
 
     /// `a` is the primary, and `b` is ready.
-    async fn pair(&self) -> Pair<L> {
+    async fn pair(&self) -> Pair {
         let a = self.failover("a", FailoverRole::Primary);
         let b = self.failover("b", FailoverRole::Secondary);
         let programs = [a.clone(), b.clone()].map(|failover| {
@@ -466,13 +461,13 @@ impl<L: TestLink> Trial<L> {
     }
 }
 
-struct Pair<L> {
-    a: Failover<State<Lossy<L>>>,
-    b: Failover<State<Lossy<L>>>,
+struct Pair {
+    a: Failover<State>,
+    b: Failover<State>,
     programs: [JoinHandle<()>; 2],
 }
 
-impl<L: TestLink> Pair<L> {
+impl Pair {
     async fn until(&self, primary: &str, ready: &str) {
         loop {
             let status = self.b.status().await.unwrap();
@@ -499,7 +494,7 @@ fn id(name: &str) -> NodeId {
     NodeId::new(name).unwrap()
 }
 
-pub(super) fn key_of(change: Option<Watched>) -> String {
-    let Some(Watched::Changed(change)) = change else { panic!("{change:?}") };
+pub(super) fn key_of(change: Option<Result<Watched, quorate::Error>>) -> String {
+    let Some(Ok(Watched::Changed(change))) = change else { panic!("{change:?}") };
     String::from_utf8_lossy(&change.key).into_owned()
 }

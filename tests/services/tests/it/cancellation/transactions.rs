@@ -3,8 +3,8 @@
 
 use quorate_dist_state::{Error, ErrorKind};
 
+use super::Mishap;
 use super::rows::{Row, TTL, call, rows};
-use super::{Mishap, TestLink};
 
 /// Makes one call of `$tx` with the mishap, after a write that forces a check of the reads. The key had the value 7, and
 /// must end up as `$changed`, or unchanged if the call did not return.
@@ -34,7 +34,7 @@ macro_rules! in_transaction {
     }};
 }
 
-pub(super) fn table<L: TestLink>() -> Vec<Row<L>> {
+pub(super) fn table() -> Vec<Row> {
     rows! { t:
         "State::transact" => {
             let numbers = t.filled().await;

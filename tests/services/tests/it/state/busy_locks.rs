@@ -1,23 +1,25 @@
 //! A named owner that waits for a lock and gets only a token, as an HTTP client does.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::FencingToken;
 use quorate::errors::LockError;
 use quorate::parts::Command;
 use quorate::state::Op;
-use quorate_dist_state::{Link, LockQueue, State, TakeLock, TakenLock, take_lock};
+use quorate_dist_state::{Error, Link, LinkWrapper, State, TakeLock, TakenLock};
+use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
 use super::over_both_links;
 use crate::support::scene::{at, client_of, crash, node, note, now, play};
-use crate::support::tricky_link::{Trick, Tricky};
+use crate::support::tricky_link::{Trick, tricky};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TTL: Duration = Duration::from_secs(30);
 
-async fn next_index(state: &State<impl Link>) -> anyhow::Result<u64> {
+async fn next_index(state: &State) -> anyhow::Result<u64> {
     let op = Op::Set { key: "mark".into(), value: "".into() };
     Ok(state.write(Command { tag: None, op }).await?.log_id.index.0)
 }
@@ -29,7 +31,7 @@ struct CostOf80Turns {
     serial_writes: u64,
 }
 
-async fn pass_a_lock_around(state: State<impl Link>) -> anyhow::Result<CostOf80Turns> {
+async fn pass_a_lock_around(state: State) -> anyhow::Result<CostOf80Turns> {
     let began = now();
     for _ in 0..80 {
         next_index(&state).await?;
@@ -41,7 +43,7 @@ async fn pass_a_lock_around(state: State<impl Link>) -> anyhow::Result<CostOf80T
         async move {
             for _ in 0..10 {
                 let token = state.acquire_lock("x", TTL, TTL).await?.expect("its turn comes");
-                state.release_lock("x", token).await;
+                state.release_lock("x", token).await?;
             }
             anyhow::Ok(())
         }
@@ -76,7 +78,7 @@ fn a_turn_of_a_client_takes_the_time_of_three_writes() {
     let notes = play((2, 20), &[], |me| async move {
         let _node = node(&me).await?;
         if me.index() == 1 {
-            let cost = pass_a_lock_around(client_of(&me, 0).await?).await?;
+            let cost = pass_a_lock_around(client_of(&me, 0).await?.state()).await?;
             assert!(cost.serial_writes < 80 * 3 + 40, "{cost:?}");
             note(&me, "done");
         }
@@ -85,35 +87,49 @@ fn a_turn_of_a_client_takes_the_time_of_three_writes() {
     notes.time("done");
 }
 
+/// Sends the link's result, which says more than that of `acquire_lock`.
+struct Reporting(mpsc::Sender<Result<TakenLock, Error>>);
+
+impl LinkWrapper for Reporting {
+    async fn take_lock(&self, link: &Arc<dyn Link>, call: TakeLock) -> Result<TakenLock, Error> {
+        let taken = link.take_lock(call).await;
+        self.0.send(taken.clone()).await.expect("the test waits for it");
+        taken
+    }
+}
+
 /// The owner waits second in the queue, from 3 s on for `wait`. Its turn comes at 4 s, and its link plays `trick`.
 async fn wait_behind_another(
-    state: &State<impl LockQueue>,
+    state: &State,
     trick: Trick,
     wait: Duration,
-) -> anyhow::Result<JoinHandle<Result<TakenLock, LockError>>> {
+) -> anyhow::Result<JoinHandle<Result<TakenLock, Error>>> {
     let first = state.lock("x", TTL).await?;
     tokio::spawn(async move {
         at(4_000).await;
         first.release().await
     });
     at(3_000).await;
-    let link = Tricky::new(state.link().clone(), trick);
-    let call = TakeLock { name: "x".into(), owner: Some("me".into()), ttl: TTL, wait, call: 0 };
-    let owner = tokio::spawn(async move { take_lock(&link, call).await });
+    let (sender, mut result) = mpsc::channel(1);
+    let state = tricky(state, trick).wrap_link(Reporting(sender)).owner("me");
+    let owner = tokio::spawn(async move {
+        let _ = state.acquire_lock("x", TTL, wait).await;
+        result.recv().await.expect("the call has reached the link")
+    });
     at(3_500).await;
     Ok(owner)
 }
 
 /// Checks that `token` holds the lock, and that its release frees it.
-async fn assert_holds(state: &State<impl Link>, token: FencingToken) -> anyhow::Result<()> {
+async fn assert_holds(state: &State, token: FencingToken) -> anyhow::Result<()> {
     assert_eq!(state.acquire_lock("x", TTL, Duration::ZERO).await?, None);
-    state.release_lock("x", token).await;
+    state.release_lock("x", token).await?;
     assert!(state.acquire_lock("x", TTL, SECOND).await?.is_some(), "a stand-in remains");
     Ok(())
 }
 
 /// A third waiter gets the lock instead of the owner, and holds it for a second.
-async fn lose_the_turn(state: State<impl LockQueue>, trick: Trick) -> anyhow::Result<()> {
+async fn lose_the_turn(state: State, trick: Trick) -> anyhow::Result<()> {
     let owner = wait_behind_another(&state, trick, TTL).await?;
     let third = state.lock("x", TTL).await?;
     sleep(SECOND).await;
@@ -123,7 +139,7 @@ async fn lose_the_turn(state: State<impl LockQueue>, trick: Trick) -> anyhow::Re
 }
 
 /// Runs `check` on a follower's node. Only a node sends the join and the release together.
-fn on_a_node<F>(check: fn(quorate::State) -> F)
+fn on_a_node<F>(check: fn(State) -> F)
 where
     F: Future<Output = anyhow::Result<()>> + Send + 'static,
 {
@@ -173,9 +189,9 @@ fn a_client_keeps_its_turn_if_its_join_is_late_or_lost() {
 
 #[test]
 fn an_owner_whose_joins_are_all_lost_ends_as_unknown_and_blocks_nobody() {
-    async fn check(state: State<impl LockQueue>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let owner = wait_behind_another(&state, Trick::LoseEveryJoin, 3 * SECOND).await?;
-        assert!(matches!(owner.await?, Err(LockError::Unknown { .. })));
+        assert!(matches!(owner.await?.unwrap_err().lock_error(), Some(LockError::Unknown { .. })));
         assert!(state.acquire_lock("x", TTL, SECOND).await?.is_some(), "a stand-in remains");
         Ok(())
     }
@@ -185,7 +201,7 @@ fn an_owner_whose_joins_are_all_lost_ends_as_unknown_and_blocks_nobody() {
 /// The leader crashes at various moments of the first hand-over.
 #[test]
 fn owners_keep_their_order_through_an_election() {
-    async fn queue_up(state: State<impl LockQueue>) -> anyhow::Result<()> {
+    async fn queue_up(state: State) -> anyhow::Result<()> {
         let first = state.lock("x", TTL).await?;
         let take_turn = |number: u64| {
             let state = state.owner(format!("owner-{number}"));
@@ -195,7 +211,7 @@ fn owners_keep_their_order_through_an_election() {
                 let acquired_at = now();
                 // The crash may swallow a release.
                 while !matches!(state.extend_lock("x", token).await, Ok(false)) {
-                    state.release_lock("x", token).await;
+                    let _ = state.release_lock("x", token).await;
                 }
                 anyhow::Ok(acquired_at)
             }
@@ -217,14 +233,14 @@ fn owners_keep_their_order_through_an_election() {
 
 #[test]
 fn an_owner_gets_its_token_if_a_response_or_the_release_is_lost_as_its_wait_ends() {
-    async fn check(state: State<impl LockQueue>, trick: Trick) -> anyhow::Result<()> {
+    async fn check(state: State, trick: Trick) -> anyhow::Result<()> {
         let owner = wait_behind_another(&state, trick, Duration::from_millis(1_300)).await?;
         assert_holds(&state, owner.await??.ticket).await
     }
-    async fn lose_response(state: State<impl LockQueue>) -> anyhow::Result<()> {
+    async fn lose_response(state: State) -> anyhow::Result<()> {
         check(state, Trick::LoseResponseToJoin).await
     }
-    async fn lose_release(state: State<impl LockQueue>) -> anyhow::Result<()> {
+    async fn lose_release(state: State) -> anyhow::Result<()> {
         check(state, Trick::LoseRelease).await
     }
     over_both_links!(&[], lose_response);
@@ -234,16 +250,17 @@ fn an_owner_gets_its_token_if_a_response_or_the_release_is_lost_as_its_wait_ends
 /// A lost join may still arrive, and take the lock.
 #[test]
 fn a_wait_that_ends_after_a_lost_turn_is_unknown_only_if_the_join_was_lost() {
-    async fn error_after(state: State<impl LockQueue>, trick: Trick) -> anyhow::Result<LockError> {
+    async fn error_after(state: State, trick: Trick) -> anyhow::Result<LockError> {
         let owner = wait_behind_another(&state, trick, 3 * SECOND).await?;
         let _third = state.lock("x", TTL).await?;
-        Ok(owner.await?.expect_err("the third waiter keeps the lock"))
+        let error = owner.await?.expect_err("the third waiter keeps the lock");
+        Ok(error.lock_error().expect("it is about the lock").clone())
     }
-    async fn lost(state: State<impl LockQueue>) -> anyhow::Result<()> {
+    async fn lost(state: State) -> anyhow::Result<()> {
         assert!(matches!(error_after(state, Trick::LoseJoin).await?, LockError::Unknown { .. }));
         Ok(())
     }
-    async fn refused(state: State<impl LockQueue>) -> anyhow::Result<()> {
+    async fn refused(state: State) -> anyhow::Result<()> {
         assert!(matches!(error_after(state, Trick::DelayJoin).await?, LockError::Held { .. }));
         Ok(())
     }

@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use quorate::status::HealthDigest;
 use quorate::{ErrorKind, Event};
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
+use quorate_dist_state::internal::Backend;
 use quorate_sim::Direction;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::over_both_links;
+use crate::support::bare_link::Bare;
 use crate::support::scene::{at, crash, node, note, now, partition, play};
-use crate::support::tricky_link::{Trick, Tricky};
+use crate::support::tricky_link::{Trick, tricky};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -26,7 +28,7 @@ fn map(entries: &[(&str, u32)]) -> BTreeMap<String, u32> {
 
 #[test]
 fn values_are_plain_json_and_a_bad_one_is_named_and_can_be_repaired() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         numbers.create("a", &1).await?;
         assert_eq!(kind(numbers.create("a", &2).await), ErrorKind::AlreadyExists);
@@ -60,7 +62,7 @@ fn values_are_plain_json_and_a_bad_one_is_named_and_can_be_repaired() {
 
 #[test]
 fn a_collection_inherits_the_fence_of_its_lock() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let lock = state.lock("x", 10 * SECOND).await?;
         let fenced = lock.state().collection::<u32>("n/");
         assert_eq!(fenced.update_or_default("a", |n| *n += 1).await?, 1);
@@ -74,7 +76,7 @@ fn a_collection_inherits_the_fence_of_its_lock() {
 
 #[test]
 fn an_update_is_applied_once_whatever_happens_to_its_response_or_session() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         for (trick, result, stored) in [
             (Trick::LoseResponse, Ok(11), 11),
             // The other writer has restored the old value, so comparing values would add again.
@@ -84,8 +86,7 @@ fn an_update_is_applied_once_whatever_happens_to_its_response_or_session() {
             (Trick::LoseResponseAndExpire, Err(ErrorKind::Unknown), 11),
         ] {
             state.set("n/a", "10").await?;
-            let numbers =
-                State::over(Tricky::new(state.link().clone(), trick)).collection::<u32>("n/");
+            let numbers = tricky(&state, trick).collection::<u32>("n/");
             let updated = numbers.update("a", |n| *n += 1).await.map_err(|error| error.kind());
             assert_eq!((updated, numbers.get("a").await?), (result, Some(stored)), "{trick:?}");
         }
@@ -96,10 +97,10 @@ fn an_update_is_applied_once_whatever_happens_to_its_response_or_session() {
 
 #[test]
 fn only_an_embedded_node_knows_that_a_write_in_an_expired_session_had_no_effect() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let is_embedded = state.link().node_here().is_some();
-        let link = Tricky::new(state.link().clone(), Trick::ExpireFirst);
-        let created = State::over(link).collection::<u32>("n/").create("a", &1).await;
+    async fn check(state: State) -> anyhow::Result<()> {
+        let is_embedded = !Backend::of(&state).resends_writes();
+        let created =
+            tricky(&state, Trick::ExpireFirst).collection::<u32>("n/").create("a", &1).await;
         let expected = if is_embedded { Ok(()) } else { Err(ErrorKind::Unknown) };
         assert_eq!(created.map_err(|error| error.kind()), expected);
         Ok(())
@@ -109,7 +110,7 @@ fn only_an_embedded_node_knows_that_a_write_in_an_expired_session_had_no_effect(
 
 #[test]
 fn cancelled_and_panicking_updates_block_neither_the_key_nor_the_session() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let lists = state.collection::<Vec<u64>>("l/");
         // More than the 256 numbers of a session's window.
         for id in 0..300 {
@@ -170,7 +171,7 @@ fn sixty_buyers_get_exactly_fifty_items_with_few_writes_also_if_the_leader_crash
 
 #[test]
 fn a_watch_begins_with_the_contents_and_continues_after_a_bad_value() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         numbers.set("a", &1).await?;
         state.set("n/bad", "?").await?;
@@ -198,7 +199,7 @@ fn a_watch_begins_with_the_contents_and_continues_after_a_bad_value() {
 
 #[test]
 fn a_reader_that_falls_behind_gets_the_contents_again() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         let mut events = numbers.watch();
         assert_eq!(events.next().await.expect("the node runs")?, Event::Reset(map(&[])));
@@ -218,7 +219,7 @@ fn a_reader_that_falls_behind_gets_the_contents_again() {
 
 #[test]
 fn a_cold_mirror_fails_and_a_warm_one_serves_reads_through_an_outage() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         numbers.set("a", &1).await?;
         state.set("n/bad", "?").await?;
@@ -242,7 +243,7 @@ fn a_cold_mirror_fails_and_a_warm_one_serves_reads_through_an_outage() {
 
 #[test]
 fn a_registration_is_restored_outlasts_an_election_and_never_removes_a_successor() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let instances = state.collection::<u32>("service/");
         let first = tokio::spawn(instances.register("a", &1));
         at(3_000).await;
@@ -331,7 +332,7 @@ fn a_registration_that_returns_from_a_partition_leaves_the_key_to_its_successor(
 
 #[test]
 fn a_raw_stream_continues_from_its_position() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let state = state.with_retries();
         let mut keys = Vec::new();
         let mut seen = quorate::state::Seen::from(state.list("k/").await?.revision);
@@ -355,7 +356,7 @@ fn a_raw_stream_continues_from_its_position() {
 
 #[test]
 fn an_update_that_always_loses_is_contended_and_a_value_that_json_loses_is_refused() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.within(SECOND).collection::<f64>("n/");
         numbers.set("a", &1.0).await?;
         assert_eq!(kind(numbers.update("a", |n| *n = f64::NAN).await), ErrorKind::Rejected);
@@ -375,9 +376,8 @@ fn an_update_that_always_loses_is_contended_and_a_value_that_json_loses_is_refus
 /// As on a witness.
 #[test]
 fn a_mirror_and_a_registration_poll_over_a_link_that_cannot_watch() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let polling = State::over(Tricky::new(state.link().clone(), Trick::LoseResponse))
-            .collection::<u32>("n/");
+    async fn check(state: State) -> anyhow::Result<()> {
+        let polling = State::over(Bare::new(&state, Duration::ZERO)).collection::<u32>("n/");
         let mirror = polling.mirror();
         assert_eq!(mirror.get("a").await?, None);
         tokio::spawn(polling.register("a", &1));

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
 use quorate::{Error, ErrorKind};
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 use tokio::time::sleep;
 
 use super::over_both_links;
 use crate::support::scene::{Actor, Notes, at, client_of, crash, node, note, now, play};
 
 /// Increments `keys`, and pauses for `delay_ms` before the commit. Returns how often the closure has run.
-async fn increment(state: &State<impl Link>, keys: &[&str], delay_ms: u64) -> Result<u32, Error> {
+async fn increment(state: &State, keys: &[&str], delay_ms: u64) -> Result<u32, Error> {
     let numbers = state.collection::<u32>("n/");
     let attempts = AtomicU32::new(0);
     let added = state.transact(async |tx| {
@@ -27,7 +27,7 @@ async fn increment(state: &State<impl Link>, keys: &[&str], delay_ms: u64) -> Re
 }
 
 /// Keeps `tasks` busy with one key until `end`, and notes their attempts and commits. No call may fail.
-async fn compete(me: &Actor, state: &State<impl Link>, tasks: u32, end: u64) -> anyhow::Result<()> {
+async fn compete(me: &Actor, state: &State, tasks: u32, end: u64) -> anyhow::Result<()> {
     let work = |_| async {
         while now() < end {
             for _ in 0..increment(state, &["hot"], 0).await? {
@@ -124,7 +124,7 @@ fn opposite_orders_of_keys_do_not_deadlock() {
 
 #[test]
 fn an_overloaded_key_keeps_committing_and_gives_every_call_a_definite_outcome() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let state = &state.within(Duration::from_secs(1));
         let call = |number: u64| async move {
             sleep(Duration::from_millis(number * 5)).await;
@@ -144,7 +144,7 @@ fn an_overloaded_key_keeps_committing_and_gives_every_call_a_definite_outcome() 
 
 #[test]
 fn calls_in_the_queue_of_a_hot_key_do_not_block_their_other_keys() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let crowd = try_join_all((0..40).map(|_| increment(&state, &["hot"], 0)));
         let after = |millis, keys: &'static [&str]| {
             let state = &state;
@@ -164,7 +164,7 @@ fn calls_in_the_queue_of_a_hot_key_do_not_block_their_other_keys() {
 /// All first attempts want the same invoice, whose key sorts before that of the counter.
 #[test]
 fn a_key_that_is_derived_from_a_hot_one_starves_no_call() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         let work = |_| async {
             while now() < 8_000 {

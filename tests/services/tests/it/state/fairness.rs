@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use quorate::{Config, Error, ErrorKind};
+use quorate_dist_state::State;
 use quorate_dist_state::internal::update_bytes;
-use quorate_dist_state::{Link, State};
 use quorate_sim::service::SimDisk;
 use quorate_sim::{Fault, Latency, Seat, SeatSet};
 use tokio::task::JoinSet;
@@ -25,7 +25,7 @@ enum Writer {
 }
 
 impl Writer {
-    async fn increment(self, state: &State<impl Link>, key: &str) -> Result<u32, Error> {
+    async fn increment(self, state: &State, key: &str) -> Result<u32, Error> {
         let numbers = state.collection::<u32>("n/");
         match self {
             Self::Update => numbers.update_or_default(key, |n| *n += 1).await,
@@ -38,7 +38,7 @@ impl Writer {
     }
 
     /// Increments the hot key, and takes `millis` between its read and its write.
-    async fn increment_slowly(self, state: &State<impl Link>, millis: u64) -> Result<(), Error> {
+    async fn increment_slowly(self, state: &State, millis: u64) -> Result<(), Error> {
         let work = || sleep(Duration::from_millis(millis));
         let numbers = state.collection::<u32>("n/");
         let change = async |stored: Option<bytes::Bytes>| {
@@ -61,7 +61,7 @@ impl Writer {
 }
 
 /// Begins an update every 20 ms until `end`, each of the next of `keys`. None may fail.
-async fn update_steadily(state: &State<impl Link>, keys: &[String], end: u64) -> Result<(), Error> {
+async fn update_steadily(state: &State, keys: &[String], end: u64) -> Result<(), Error> {
     let mut updates = JoinSet::new();
     for key in keys.iter().cycle().take_while(|_| now() < end) {
         let key = key.clone();
@@ -189,7 +189,7 @@ fn a_transaction_reads_many_keys_that_others_keep_updating() {
 
 #[test]
 fn everyone_waits_for_a_live_claim_of_the_previous_release() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         for writer in [Writer::Update, Writer::Transact] {
             let claim = state.lock(CLAIM, Duration::from_secs(1)).await?;
             sleep(Duration::from_millis(100)).await;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::ErrorKind;
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 use quorate_sim::{Direction, Fault};
 
 use super::over_both_links;
@@ -12,13 +12,13 @@ use crate::support::tricky_link::{Trick, Tricky};
 
 const TTL: Duration = Duration::from_secs(3);
 
-async fn write(state: &State<impl Link>) -> Result<(), ErrorKind> {
+async fn write(state: &State) -> Result<(), ErrorKind> {
     state.collection::<u32>("n/").set("a", &1).await.map_err(|error| error.kind())
 }
 
 #[test]
 fn an_outer_lock_fences_until_its_holder_releases_it() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let first = state.lock("a", TTL).await?;
         let second = first.state().lock("b", TTL).await?;
         let third = second.state().lock("c", TTL).await?;
@@ -27,7 +27,7 @@ fn an_outer_lock_fences_until_its_holder_releases_it() {
         second.release().await?;
         assert_eq!(write(&fenced).await, Ok(()));
 
-        state.release_lock("a", first.token()).await;
+        state.release_lock("a", first.token()).await?;
         assert_eq!(write(&fenced).await, Err(ErrorKind::LockLost));
         first.lost().await;
         drop(first);
@@ -47,7 +47,7 @@ fn an_outer_lock_fences_until_its_holder_releases_it() {
 
 #[test]
 fn calls_in_an_outage_end_soon_after_their_lock() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let outer = state.within(TTL * 1_000).lock("a", TTL).await?;
         let inner = outer.state().lock("b", TTL * 100).await?;
         let numbers = inner.state().collection::<u32>("n/");
@@ -71,10 +71,10 @@ fn calls_in_an_outage_end_soon_after_their_lock() {
 
 #[test]
 fn a_block_fences_the_outer_handle() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let block = state.lock("a", TTL).await?.run(async |lock| {
             assert_eq!(write(&state).await, Ok(()));
-            state.release_lock("a", lock.token()).await;
+            state.release_lock("a", lock.token()).await?;
             assert_eq!(write(&state).await, Err(ErrorKind::LockLost));
             assert_eq!(write(&state.unfenced()).await, Ok(()));
         });
@@ -88,10 +88,10 @@ fn a_block_fences_the_outer_handle() {
 /// With other conditions, the store would take the resend for another command with the same number.
 #[test]
 fn a_resend_keeps_its_conditions_although_an_outer_lock_was_released_meanwhile() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let outer = state.lock("a", TTL).await?;
         let inner = outer.state().lock("b", TTL).await?;
-        let lossy = inner.state().map_link(|link| Tricky::new(link, Trick::LoseResponseLate));
+        let lossy = inner.state().wrap_link(Tricky::new(&inner.state(), Trick::LoseResponseLate));
         let numbers = lossy.collection::<u32>("n/");
         let add = lossy.transact(async |tx| tx.update_or_default(&numbers, "a", |n| *n += 1).await);
         let release = async {

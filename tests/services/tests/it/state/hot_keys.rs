@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate::{ErrorKind, Event};
-use quorate_dist_state::{Collection, Link, State};
+use quorate_dist_state::{Collection, State};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::over_both_links;
 use crate::support::scene::{at, client_of, crash, node, note, now, play};
-use crate::support::tricky_link::{Trick, Tricky};
+use crate::support::tricky_link::{Trick, tricky};
 
-async fn increment(counters: Collection<u32, impl Link>) -> Result<u32, quorate::Error> {
+async fn increment(counters: Collection<u32>) -> Result<u32, quorate::Error> {
     counters.update_or_default("a", |n| *n += 1).await
 }
 
-async fn attempts_to_increment(counters: &Collection<u32, impl Link>) -> u32 {
+async fn attempts_to_increment(counters: &Collection<u32>) -> u32 {
     let mut attempts = 0;
     let add = |n: &mut u32| {
         attempts += 1;
@@ -28,14 +28,14 @@ async fn attempts_to_increment(counters: &Collection<u32, impl Link>) -> u32 {
 }
 
 /// Takes one item from the stock, and returns whether there was one.
-async fn buy(stock: &Collection<u32, impl Link>) -> bool {
+async fn buy(stock: &Collection<u32>) -> bool {
     let take = |left: &mut u32| left.checked_sub(1).map(|less| *left = less).ok_or(());
     stock.try_update("tea", take).await.expect("a response").is_ok()
 }
 
 #[test]
 fn a_burst_of_5_000_succeeds_with_the_default_timeout_and_a_watch_sees_every_value() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let counters = state.collection::<u32>("n/");
         let mut events = counters.watch();
         events.next().await.transpose()?;
@@ -52,7 +52,7 @@ fn a_burst_of_5_000_succeeds_with_the_default_timeout_and_a_watch_sees_every_val
 
 #[test]
 fn callers_in_one_process_need_one_attempt_each_and_share_their_commits() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let counters = state.collection::<u32>("n/");
         let burst = || join_all((0..64).map(|_| attempts_to_increment(&counters)));
         // The first burst opens the sessions.
@@ -67,9 +67,9 @@ fn callers_in_one_process_need_one_attempt_each_and_share_their_commits() {
 }
 
 /// Returns the attempts of three callers in one round. The session of the first opens late.
-async fn attempts_behind_a_slow_session(state: State<impl Link>, delay_ms: u64) -> Vec<u32> {
+async fn attempts_behind_a_slow_session(state: State, delay_ms: u64) -> Vec<u32> {
     let trick = Trick::DelaySession(Duration::from_millis(delay_ms));
-    let counters = State::over(Tricky::new(state.link().clone(), trick)).collection::<u32>("n/");
+    let counters = tricky(&state, trick).collection::<u32>("n/");
     // The others arrive during the read of this caller, so they share the next round.
     let look = counters.try_update("a", |_| Err(()));
     let burst = join_all((0..3).map(|_| attempts_to_increment(&counters)));
@@ -78,7 +78,7 @@ async fn attempts_behind_a_slow_session(state: State<impl Link>, delay_ms: u64) 
 
 #[test]
 fn swaps_leave_in_order_even_if_their_sessions_open_out_of_order() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         assert_eq!(attempts_behind_a_slow_session(state, 200).await, [1, 1, 1]);
         Ok(())
     }
@@ -87,7 +87,7 @@ fn swaps_leave_in_order_even_if_their_sessions_open_out_of_order() {
 
 #[test]
 fn swaps_do_not_keep_their_sessions_for_long_behind_one_that_is_stuck() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         assert_eq!(attempts_behind_a_slow_session(state, 2_000).await, [1, 2, 2]);
         Ok(())
     }
@@ -96,7 +96,7 @@ fn swaps_do_not_keep_their_sessions_for_long_behind_one_that_is_stuck() {
 
 #[test]
 fn hot_keys_that_need_more_sessions_than_there_are_still_need_one_attempt_each() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let keys: Vec<_> = (0..5).map(|key| state.collection::<u32>(&format!("{key}/"))).collect();
         let bursts = keys.iter().map(|key| join_all((0..256).map(|_| attempts_to_increment(key))));
         assert_eq!(join_all(bursts).await, [[1; 256]; 5]);
@@ -125,10 +125,9 @@ fn a_burst_leaves_most_sessions_to_other_writes() {
 /// Another writer empties the page just before the first of two swaps.
 #[test]
 fn an_update_is_not_too_large_because_of_a_value_that_was_never_committed() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         state.collection("p/").set("a", &"x".repeat(600_000)).await?;
-        let link = Tricky::new(state.link().clone(), Trick::SetFirst("\"\""));
-        let pages = State::over(link).collection::<String>("p/");
+        let pages = tricky(&state, Trick::SetFirst("\"\"")).collection::<String>("p/");
         let append = |bytes| pages.update("a", move |page| page.push_str(&"x".repeat(bytes)));
         let look = pages.try_update("a", |_| Err(()));
         let (_, first, second) = tokio::join!(look, append(300_000), append(200_000));
@@ -145,10 +144,9 @@ fn an_update_is_not_too_large_because_of_a_value_that_was_never_committed() {
 
 #[test]
 fn a_full_state_lets_a_value_shrink_behind_an_update_that_would_grow_it() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         state.collection("p/").set("a", &"x".repeat(90)).await?;
-        let link = Tricky::new(state.link().clone(), Trick::RoomFor(100));
-        let pages = State::over(link).collection::<String>("p/");
+        let pages = tricky(&state, Trick::RoomFor(100)).collection::<String>("p/");
         let grow = || pages.update("a", |page| page.push_str(&"x".repeat(50)));
         let shrink = || pages.update("a", |page| page.truncate(page.len() - 10));
         let look = || pages.try_update("a", |_| Err(()));
@@ -166,9 +164,8 @@ fn a_full_state_lets_a_value_shrink_behind_an_update_that_would_grow_it() {
 
 #[test]
 fn a_full_state_rejects_a_burst_after_at_most_two_attempts_each() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let link = Tricky::new(state.link().clone(), Trick::RoomFor(0));
-        let counters = &State::over(link).collection::<u32>("n/");
+    async fn check(state: State) -> anyhow::Result<()> {
+        let counters = &tricky(&state, Trick::RoomFor(0)).collection::<u32>("n/");
         let try_to_add = |_| async move {
             let mut attempts = 0;
             let result = counters.update_or_default("a", |_| attempts += 1).await;
@@ -186,7 +183,7 @@ fn a_full_state_rejects_a_burst_after_at_most_two_attempts_each() {
 fn no_process_starves_another() {
     let notes = play((3, 10), &[], |me| async move {
         let counters = node(&me).await?.state().collection::<u32>("n/");
-        let keep_updating = |counters: Collection<u32, _>| async move {
+        let keep_updating = |counters: Collection<u32>| async move {
             let mut slowest = 0;
             while now() < 6_000 {
                 let began = now();
@@ -257,10 +254,9 @@ fn each_result_is_committed_once_under_cancellation_competition_and_a_crash() {
 /// Another writer gets in just before the first of two swaps.
 #[test]
 fn no_swap_of_a_round_overwrites_another_writer() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         state.set("n/a", "10").await?;
-        let link = Tricky::new(state.link().clone(), Trick::SetFirst("20"));
-        let counters = State::over(link).collection::<u32>("n/");
+        let counters = tricky(&state, Trick::SetFirst("20")).collection::<u32>("n/");
         // The others arrive during the read of this caller, so they share the next round.
         let look = counters.try_update("a", |_| Err(()));
         let (_, first, second) =
@@ -274,10 +270,9 @@ fn no_swap_of_a_round_overwrites_another_writer() {
 /// Another writer restocks just before the first buyer's swap, so the stock is never zero.
 #[test]
 fn a_refusal_of_a_value_that_was_never_committed_does_not_count() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         state.set("n/tea", "1").await?;
-        let link = Tricky::new(state.link().clone(), Trick::SetFirst("5"));
-        let stock = State::over(link).collection::<u32>("n/");
+        let stock = tricky(&state, Trick::SetFirst("5")).collection::<u32>("n/");
         // The buyers arrive during the read of this caller, so they share the next round.
         let look = stock.try_update("tea", |_| Err(()));
         let (_, first, second) = tokio::join!(look, buy(&stock), buy(&stock));
@@ -290,10 +285,9 @@ fn a_refusal_of_a_value_that_was_never_committed_does_not_count() {
 /// The second buyer comes after the restocking, but before the response to the first buyer's read.
 #[test]
 fn a_refusal_never_rests_on_a_read_from_before_the_call() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         state.set("n/tea", "0").await?;
-        let link = Tricky::new(state.link().clone(), Trick::DelayReadResponses);
-        let stock = State::over(link).collection::<u32>("n/");
+        let stock = tricky(&state, Trick::DelayReadResponses).collection::<u32>("n/");
         let restock_and_buy = async {
             sleep(Duration::from_millis(100)).await;
             state.set("n/tea", "1").await.expect("a response");
@@ -308,11 +302,11 @@ fn a_refusal_never_rests_on_a_read_from_before_the_call() {
 /// Their swaps are refused, and spoil all later ones of the same round.
 #[test]
 fn a_stream_of_updates_under_a_lost_lock_starves_no_other_caller() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let lock = state.lock("x", Duration::from_secs(30)).await?;
         let deposed = lock.state().collection::<u32>("n/");
         // The guard does not learn of this release, so its writes are still sent.
-        state.release_lock("x", lock.token()).await;
+        state.release_lock("x", lock.token()).await?;
         let mut requests = JoinSet::new();
         requests.spawn(async move {
             loop {
@@ -377,7 +371,7 @@ fn large_values_do_not_fill_the_queues_of_the_node() {
 /// It compiles only if the future does not keep a refusal across an await.
 #[test]
 fn an_update_can_be_spawned_even_if_its_refusal_cannot_be_sent() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         numbers.set("a", &1).await?;
         let refuse = |_: &mut u32| Err(std::rc::Rc::new(()));

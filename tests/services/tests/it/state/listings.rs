@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
 use quorate::Config;
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 use quorate_kv::{Item, Revision};
 use quorate_sim::service::SimDisk;
 use tokio::task::coop::unconstrained;
@@ -31,7 +31,7 @@ fn transaction(number: usize) -> (Vec<String>, Option<String>) {
     (vec![key(0), key(KEYS - 1), key(moving[number % 4])], Some(key(moving[(number + 1) % 4])))
 }
 
-async fn commit(state: &State<impl Link>, number: usize) -> anyhow::Result<()> {
+async fn commit(state: &State, number: usize) -> anyhow::Result<()> {
     let (set, deleted) = transaction(number);
     let all =
         set.into_iter().fold(state.transaction(), |all, key| all.set(key, number.to_string()));
@@ -61,7 +61,7 @@ fn model(start: Revision, revision: Revision) -> BTreeMap<String, Item> {
     items
 }
 
-async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+async fn check(state: State) -> anyhow::Result<()> {
     let start = state.list("k/").await?.revision;
     for number in 0..KEYS / 100 {
         commit(&state, number).await?;
@@ -106,7 +106,7 @@ fn a_witness_and_a_client_that_knows_only_the_witness_list_one_revision_too() {
             at(5_000).await;
             match me.index() {
                 2 if process == 2 => check(node.state()).await?,
-                1 if process == 1 => check(client_of(&me, 2).await?).await?,
+                1 if process == 1 => check(client_of(&me, 2).await?.state()).await?,
                 _ => return Ok(()),
             }
             note(&me, "done");
@@ -118,7 +118,7 @@ fn a_witness_and_a_client_that_knows_only_the_witness_list_one_revision_too() {
 
 #[test]
 fn a_listing_finishes_although_thousands_of_keys_change_in_each_round_trip() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         try_join_all((0..11).map(|number| commit(&state, number))).await?;
         let mut listing = pin!(state.list("k/"));
         // The first attempt may miss changes, because only its second page shows that it is a long one.

@@ -25,7 +25,9 @@ macro_rules! over_both_links {
                 let node = $crate::support::scene::node(&me).await?;
                 if me.index() == 1 {
                     match is_remote {
-                        true => $check($crate::support::scene::client_of(&me, 2).await?).await?,
+                        true => {
+                            $check($crate::support::scene::client_of(&me, 2).await?.state()).await?
+                        }
                         false => $check(node.state()).await?,
                     }
                     $crate::support::scene::note(&me, "done");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::stream::StreamExt as _;
 use quorate::{ErrorKind, Event};
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 use quorate_sim::{Direction, Fault};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
@@ -16,7 +16,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
 fn an_outage_is_reported_and_so_is_its_end() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         numbers.set("a", &1).await?;
         let mirror = numbers.mirror();
@@ -84,7 +84,7 @@ fn a_reader_with_a_backlog_lets_other_tasks_run() {
 
 #[test]
 fn an_election_is_no_outage() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let mut changes = state.changes("n/", state.seen());
         let item = timeout(25 * SECOND, changes.next()).await;
         assert!(item.is_err(), "{item:?}");
@@ -133,7 +133,7 @@ fn a_mirror_fails_once_its_node_has_stopped_or_its_task_has_panicked() {
 
 #[test]
 fn a_mirror_names_a_value_that_it_leaves_out() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         state.set("n/bad", "?").await?;
         let mut mirror = state.collection::<u32>("n/").mirror();
         mirror.changed().await?;
@@ -150,7 +150,7 @@ fn a_mirror_names_a_value_that_it_leaves_out() {
 /// The accounts span three pages of a listing, and the transfers several responses to a client.
 #[test]
 fn a_mirror_shows_whole_transactions_from_its_first_listing_on() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let account = |number: u32| format!("account/{number:04}");
         for first in (0..2_100).step_by(100) {
             let accounts = (first..first + 100).map(account);
@@ -189,7 +189,7 @@ fn a_mirror_shows_whole_transactions_from_its_first_listing_on() {
 
 #[test]
 fn a_thousand_mirrors_stay_current_and_leave_room_for_locks() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let tenant = |number: usize| state.collection::<u32>(&format!("tenant/{number}/"));
         let mirrors: Vec<_> = (0..1_000).map(|number| tenant(number).mirror()).collect();
         sleep(2 * SECOND).await;
@@ -225,7 +225,7 @@ fn an_update_keeps_the_fields_of_a_newer_program() {
         reserved: u32,
     }
 
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let new = state.collection::<New>("product/");
         new.set("tea", &New { stock: 5, reserved: 3 }).await?;
         state.collection::<Old>("product/").update("tea", |tea| tea.stock -= 1).await?;

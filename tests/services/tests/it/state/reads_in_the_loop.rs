@@ -4,6 +4,7 @@ use quorate::config::Timing;
 use quorate::state::Applied;
 use quorate::{Config, StateMachine};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 use crate::support::scene::{at, note, play};
 
@@ -30,7 +31,7 @@ fn they_do_not_wait_for_the_next_heartbeat() {
             at(30_000).await;
             for _ in 0..10 {
                 node.machine().read(|_| ()).await?;
-                node.state().backup().await?;
+                node.backup(Duration::from_secs(5)).await?;
             }
             note(&me, "done");
         }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate::{Error, ErrorKind};
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::over_both_links;
-use crate::support::tricky_link::{Trick, Tricky};
+use crate::support::tricky_link::{Trick, tricky};
 
 #[test]
 fn an_update_refuses_to_edit_a_nested_struct_with_an_unknown_field() {
@@ -19,7 +19,7 @@ fn an_update_refuses_to_edit_a_nested_struct_with_an_unknown_field() {
         row: u32,
         price: u32,
     }
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         state.set("seats/7", r#"[{"row":1,"price":5,"vip":true}]"#).await?;
         let seats = state.collection::<Vec<Seat>>("seats/");
         let error = seats.update("7", |all| all[0].price += 1).await.unwrap_err();
@@ -36,7 +36,7 @@ fn an_update_refuses_to_edit_a_nested_struct_with_an_unknown_field() {
 }
 
 /// The error that each kind of write gives for `value`.
-async fn errors_of_all_writes<T>(state: &State<impl Link>, value: &T) -> Vec<Error>
+async fn errors_of_all_writes<T>(state: &State, value: &T) -> Vec<Error>
 where
     T: Serialize + DeserializeOwned + Clone + Default + Send + Sync + 'static,
 {
@@ -61,7 +61,7 @@ fn every_write_refuses_a_value_that_could_not_be_read_back() {
         #[serde(skip_serializing, rename = "secret")]
         _secret: u32,
     }
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let ratings = |number: f32| BTreeMap::from([(1, vec![0.5, number])]);
         let deep: Value = serde_json::from_str(&("[".repeat(127) + &"]".repeat(127)))?;
         for (errors, reason) in [
@@ -84,10 +84,10 @@ fn every_write_refuses_a_value_that_could_not_be_read_back() {
 
 #[test]
 fn an_update_does_not_write_after_its_deadline() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         numbers.set("a", &1).await?;
-        let slow = State::over(Tricky::new(state.link().clone(), Trick::DelayReadResponses));
+        let slow = tricky(&state, Trick::DelayReadResponses);
         let late = slow.within(Duration::from_millis(400)).collection::<u32>("n/");
         let error = late.update("a", |n| *n += 1).await.unwrap_err();
         assert!(

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use quorate::{Error, ErrorKind};
 use quorate_core::ConsistencyLevel;
-use quorate_dist_state::{Link, State};
+use quorate_dist_state::State;
 use quorate_sim::{Direction, Fault};
 use tokio::time::{sleep, timeout};
 
@@ -17,8 +17,8 @@ use crate::support::scene::{at, crash, node, note, now, partition, play};
 use crate::support::tricky_link::{Trick, Tricky};
 
 /// Increments `n/a` with `trick` played on the commit. Returns the result, and how often the closure has run.
-async fn increment(state: &State<impl Link>, trick: Trick) -> (Result<u32, ErrorKind>, u32) {
-    let state = state.clone().map_link(|link| Tricky::new(link, trick));
+async fn increment(state: &State, trick: Trick) -> (Result<u32, ErrorKind>, u32) {
+    let state = state.wrap_link(Tricky::new(&state, trick));
     let numbers = state.collection::<u32>("n/");
     let attempts = AtomicU32::new(0);
     let added = state.transact(async |tx| {
@@ -30,7 +30,7 @@ async fn increment(state: &State<impl Link>, trick: Trick) -> (Result<u32, Error
 
 #[test]
 fn a_commit_without_a_response_is_resent_and_its_closure_never_runs_again() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         assert_eq!(increment(&state, Trick::LoseResponse).await, (Ok(1), 1));
         assert_eq!(increment(&state, Trick::LoseResponseAndSet("10")).await, (Ok(2), 1));
         let unknown = Err(ErrorKind::Unknown);
@@ -42,9 +42,9 @@ fn a_commit_without_a_response_is_resent_and_its_closure_never_runs_again() {
 }
 
 /// Reads two absent keys with a write in between, which needs a check. Returns how often the closure has run.
-async fn read_with_check(state: State<impl Link>) -> Result<u32, Error> {
+async fn read_with_check(state: State) -> Result<u32, Error> {
     let numbers = state.collection::<u32>("n/");
-    let other = state.clone().at_level(ConsistencyLevel::Quorum);
+    let other = state.at_level(ConsistencyLevel::Quorum);
     let attempts = AtomicU32::new(0);
     let read = state.transact(async |tx| {
         attempts.fetch_add(1, Relaxed);
@@ -57,8 +57,8 @@ async fn read_with_check(state: State<impl Link>) -> Result<u32, Error> {
 
 #[test]
 fn a_check_with_an_unknown_outcome_restarts_the_attempt() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let state = state.map_link(|link| Tricky::new(link, Trick::LoseResponseAndExpire));
+    async fn check(state: State) -> anyhow::Result<()> {
+        let state = state.wrap_link(Tricky::new(&state, Trick::LoseResponseAndExpire));
         assert_eq!(read_with_check(state).await?, 2);
         Ok(())
     }
@@ -68,8 +68,8 @@ fn a_check_with_an_unknown_outcome_restarts_the_attempt() {
 /// Each read takes 500 ms. The twins change before the first of them is read, and again before that read is checked.
 #[test]
 fn a_check_includes_the_read_that_caused_it() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
-        let slow = state.clone().map_link(|link| Tricky::new(link, Trick::DelayReadResponses));
+    async fn check(state: State) -> anyhow::Result<()> {
+        let slow = state.wrap_link(Tricky::new(&state, Trick::DelayReadResponses));
         let numbers = slow.collection::<u32>("n/");
         let read = slow.transact(async |tx| {
             tx.get(&numbers, "first").await?;
@@ -90,9 +90,9 @@ fn a_check_includes_the_read_that_caused_it() {
 
 #[test]
 fn only_the_commit_of_a_strong_transaction_needs_every_node() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         at(6_000).await;
-        let strong = state.clone().at_level(ConsistencyLevel::Strong);
+        let strong = state.at_level(ConsistencyLevel::Strong);
         assert_eq!(read_with_check(strong.clone()).await?, 1);
         let numbers = strong.collection::<u32>("n/");
         assert!(strong.transact(async |tx| tx.set(&numbers, "a", &1).await).await.is_err());
@@ -124,9 +124,9 @@ fn concurrent_reads_share_a_round_trip_and_write_nothing_to_the_log() {
 
 #[test]
 fn the_closure_has_nine_tenths_of_the_timeout() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u64>("n/");
-        let write_after = async |state: State<_>, millis: u64| {
+        let write_after = async |state: State, millis: u64| {
             let written = state.transact(async |tx| {
                 sleep(Duration::from_millis(millis)).await;
                 tx.set(&numbers, "a", &millis).await
@@ -150,7 +150,7 @@ fn the_closure_has_nine_tenths_of_the_timeout() {
 }
 
 /// Retries after a conflict, and then keeps the turn of `n/a` for as long as it is polled.
-async fn keep_turn(state: State<impl Link>) -> Result<(), Error> {
+async fn keep_turn(state: State) -> Result<(), Error> {
     let state = state.within(Duration::MAX);
     let numbers = state.collection::<u32>("n/");
     let stuck = state.transact(async |tx| {
@@ -163,7 +163,7 @@ async fn keep_turn(state: State<impl Link>) -> Result<(), Error> {
     stuck.await
 }
 
-async fn write_two_keys(state: &State<impl Link>) -> Result<(), Error> {
+async fn write_two_keys(state: &State) -> Result<(), Error> {
     let numbers = state.collection::<u32>("n/");
     let written = state.transact(async |tx| {
         tx.set(&numbers, "0", &2).await?;
@@ -174,7 +174,7 @@ async fn write_two_keys(state: &State<impl Link>) -> Result<(), Error> {
 
 #[test]
 fn a_wait_for_a_turn_ends_with_its_cause() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let holder = tokio::spawn(keep_turn(state.clone()));
         at(3_000).await;
         let error = write_two_keys(&state).await.expect_err("the turn is busy");
@@ -202,7 +202,7 @@ fn a_wait_for_a_turn_ends_with_its_cause() {
 
 #[test]
 fn a_transaction_that_plain_writes_starve_names_their_key() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         let starved = state.transact(async |tx| {
             for key in ["a", "hot", "z"] {
@@ -221,7 +221,7 @@ fn a_transaction_that_plain_writes_starve_names_their_key() {
 
 #[test]
 fn a_slow_closure_that_has_lost_once_names_the_key_that_changed() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         let slow = state.transact(async |tx| {
             tx.create(&numbers, "receipt", &1).await?;
@@ -239,7 +239,7 @@ fn a_slow_closure_that_has_lost_once_names_the_key_that_changed() {
 /// A buffered stream leaves its futures like this while the body of its loop runs.
 #[test]
 fn a_read_that_is_no_longer_polled_holds_up_no_other() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let numbers = state.collection::<u32>("n/");
         for polled_ms in (0..40).step_by(4) {
             let read = state.transact(async |tx| {
@@ -259,7 +259,7 @@ fn a_read_that_is_no_longer_polled_holds_up_no_other() {
 /// It compiles only if the future does not keep the closure's error across an await.
 #[test]
 fn a_transaction_can_be_spawned_even_if_its_error_cannot_be_sent() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let aborted = async move {
             let abort = |_| async { Err::<(), Box<dyn std::error::Error>>("sold out".into()) };
             state.transact(abort).await.is_err()

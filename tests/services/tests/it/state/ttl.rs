@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::status::Problem;
 use quorate_core::millis;
-use quorate_dist_state::{Event, Link, State};
+use quorate_dist_state::{Event, State};
 use quorate_sim::{Direction, Fault};
 use tokio::time::sleep;
 
@@ -151,7 +151,7 @@ fn a_read_of_an_overdue_key_is_found() {
 
 #[test]
 fn a_touched_key_survives_its_old_deadline_and_a_watch_sees_it_expire_on_time() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let logins = state.collection::<u32>("login/").with_ttl(Duration::from_secs(4));
         logins.set("7", &1).await?;
         at(5_000).await;
@@ -170,7 +170,7 @@ fn a_touched_key_survives_its_old_deadline_and_a_watch_sees_it_expire_on_time() 
 
 #[test]
 fn concurrent_touches_share_their_commits_and_undo_no_update() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let logins = state.collection::<u32>("login/").with_ttl(Duration::from_secs(60));
         logins.set("7", &0).await?;
         let began = now();
@@ -188,7 +188,7 @@ fn concurrent_touches_share_their_commits_and_undo_no_update() {
 
 #[test]
 fn of_concurrent_updates_only_the_one_that_creates_the_key_starts_its_ttl() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let lasting = state.collection::<u32>("count/");
         let expiring = lasting.clone().with_ttl(Duration::from_secs(60));
         for (key, first, second) in [("a", &lasting, &expiring), ("b", &expiring, &lasting)] {
@@ -208,7 +208,7 @@ fn of_concurrent_updates_only_the_one_that_creates_the_key_starts_its_ttl() {
 /// The key expires at every point of the update.
 #[test]
 fn an_update_that_races_the_deadline_never_leaves_a_permanent_key() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let counts = &state.collection::<u32>("count/").with_ttl(Duration::from_secs(60));
         let add = |count: &mut u32| *count += 1;
         let mut outcomes = BTreeSet::new();
@@ -236,7 +236,7 @@ fn an_update_that_races_the_deadline_never_leaves_a_permanent_key() {
 /// The sale keeps the value, and lands at every point of the touch.
 #[test]
 fn a_touch_that_races_the_sale_leaves_the_key_permanent() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let seats = state.collection::<u32>("seat/");
         let holds = seats.clone().with_ttl(Duration::from_secs(60));
         for step in 0..60_u64 {
@@ -260,7 +260,7 @@ fn a_touch_that_races_the_sale_leaves_the_key_permanent() {
 /// The key expires at every point of the touch.
 #[test]
 fn a_touch_that_returns_ok_has_kept_the_key() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let holds = state.collection::<u32>("seat/").with_ttl(Duration::from_secs(60));
         let mut outcomes = BTreeSet::new();
         for millis in 1..50 {
@@ -277,7 +277,7 @@ fn a_touch_that_returns_ok_has_kept_the_key() {
 
 #[test]
 fn a_listing_does_not_chase_a_steady_stream_of_deadlines() {
-    async fn check(state: State<impl Link>) -> anyhow::Result<()> {
+    async fn check(state: State) -> anyhow::Result<()> {
         let set = |ms| state.set_with_ttl(format!("k/{ms}"), "", Duration::from_millis(ms));
         futures_util::future::try_join_all((500..1_400).map(set)).await?;
         sleep(Duration::from_millis(550)).await;

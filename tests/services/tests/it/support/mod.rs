@@ -1,6 +1,6 @@
 //! Helpers that several tests share.
 
+pub(crate) mod backends;
 pub(crate) mod bare_link;
-pub(crate) mod forward;
 pub(crate) mod scene;
 pub(crate) mod tricky_link;

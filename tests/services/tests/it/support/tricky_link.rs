@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BoxFuture, ConsistencyLevel};
-use quorate_dist_state::internal::{LifecycleHooks, ShutdownSteps, new_pools};
-use quorate_dist_state::{Link, LockQueue, Pools, QueuePlace, TurnStatus};
+use quorate_dist_state::internal::{LockQueue, QueuePlace, TurnStatus};
+use quorate_dist_state::{Error, Link, LinkWrapper, State};
 use quorate_kv::{
-    Command, Condition, Failure, Found, LockError, LockOp, NotDone, Op, Query, ReadLevel,
-    Rejection, Revision, UnknownOutcome, WriteResponse,
+    Command, Condition, Failure, Found, LockError, LockOp, Op, Query, ReadLevel, Rejection,
+    Revision, UnknownOutcome, WriteResponse,
 };
 use tokio::time::sleep;
 
-use crate::support::forward::forward;
+use super::backends::{intercepted, lock_queue};
 
 const DELAY: Duration = Duration::from_millis(500);
 
@@ -44,34 +44,25 @@ pub(crate) enum Trick {
     LoseRelease,
 }
 
-#[derive(Debug, Clone)]
-pub(crate) struct Tricky<L> {
-    link: L,
+#[derive(Clone)]
+pub(crate) struct Tricky {
+    queue: Arc<dyn LockQueue>,
     trick: Arc<Mutex<Option<Trick>>>,
     has_had_turn: Arc<AtomicBool>,
-    pools: Option<Pools>,
 }
 
-impl<L> Tricky<L> {
-    pub(crate) fn new(link: L, trick: Trick) -> Self {
+/// A handle with the default options to the keys of `state`, whose link plays `trick`.
+pub(crate) fn tricky(state: &State, trick: Trick) -> State {
+    intercepted(state, Tricky::new(state, trick))
+}
+
+impl Tricky {
+    pub(crate) fn new(state: &State, trick: Trick) -> Self {
         Self {
-            link,
+            queue: lock_queue(state),
             trick: Arc::new(Mutex::new(Some(trick))),
             has_had_turn: Arc::default(),
-            pools: None,
         }
-    }
-
-    /// A link whose process gets a signal every two seconds.
-    pub(crate) fn with_signals(link: L) -> Self {
-        struct Signals;
-        impl LifecycleHooks for Signals {
-            fn stop_signal(&self) -> std::io::Result<BoxFuture<'static, ()>> {
-                Ok(Box::pin(sleep(Duration::from_secs(2))))
-            }
-        }
-        let pools = new_pools(ShutdownSteps::default(), Arc::new(Signals), None);
-        Self { link, trick: Arc::default(), has_had_turn: Arc::default(), pools: Some(pools) }
     }
 
     fn take_trick(&self) -> Option<Trick> {
@@ -87,32 +78,29 @@ impl<L> Tricky<L> {
     }
 }
 
-impl<L: LockQueue> LockQueue for Tricky<L> {
-    async fn turn(&self, place: &QueuePlace, wait: Duration) -> Result<TurnStatus, LockError> {
-        let turn = self.link.turn(place, wait).await?;
-        self.has_had_turn.fetch_or(matches!(turn, TurnStatus::Holds { .. }), Ordering::Relaxed);
-        Ok(turn)
-    }
-
-    fn lock_error(error: L::WriteError) -> LockError {
-        L::lock_error(error)
+impl LockQueue for Tricky {
+    fn turn<'a>(
+        &'a self,
+        place: &'a QueuePlace,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<TurnStatus, LockError>> {
+        Box::pin(async move {
+            let turn = self.queue.turn(place, wait).await?;
+            self.has_had_turn.fetch_or(matches!(turn, TurnStatus::Holds { .. }), Ordering::Relaxed);
+            Ok(turn)
+        })
     }
 }
 
-impl<L: Link> Link for Tricky<L> {
-    forward!(types, take_lock, watch, changed, seen, spawn, node_here);
-
-    fn pools(&self) -> Option<&Pools> {
-        self.pools.as_ref().or_else(|| self.link.pools())
-    }
-
+impl LinkWrapper for Tricky {
     async fn write(
         &self,
+        link: &Arc<dyn Link>,
         command: Command,
         level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<WriteResponse, L::WriteError> {
-        let write = |command| self.link.write(command, level, wait);
+    ) -> Result<WriteResponse, Error> {
+        let write = |command| link.write(command, level, wait);
         if let Op::Lock(op) = &command.op
             && self.has_had_turn.load(Ordering::Relaxed)
         {
@@ -124,13 +112,13 @@ impl<L: Link> Link for Tricky<L> {
                 Some(Trick::LoseResponseToJoin) => {
                     write(command).await?;
                     sleep(DELAY).await;
-                    return Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into());
+                    return Err(UnknownOutcome::ForwardLost.into());
                 }
                 Some(trick) => {
                     if matches!(trick, Trick::LoseEveryJoin) {
                         self.play_again(trick);
                     }
-                    return Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into());
+                    return Err(UnknownOutcome::ForwardLost.into());
                 }
             }
         }
@@ -150,7 +138,7 @@ impl<L: Link> Link for Tricky<L> {
             self.play_again(trick);
             if new.is_some_and(|new| new.len() > bytes) {
                 let full = Rejection::Full { limit: bytes as u64 };
-                return Err(NotDone::Failed(Failure::Rejected(full)).into());
+                return Err(Failure::Rejected(full).into());
             }
         }
         let set = |value: &str| {
@@ -179,16 +167,17 @@ impl<L: Link> Link for Tricky<L> {
         if matches!(trick, Trick::LoseResponseLate) {
             sleep(DELAY).await;
         }
-        Err(NotDone::Unknown(UnknownOutcome::ForwardLost).into())
+        Err(UnknownOutcome::ForwardLost.into())
     }
 
     async fn read(
         &self,
+        link: &Arc<dyn Link>,
         query: Query,
         level: ReadLevel,
         wait: Duration,
-    ) -> Result<(Found, Revision), L::ReadError> {
-        let found = self.link.read(query, level, wait).await;
+    ) -> Result<(Found, Revision), Error> {
+        let found = link.read(query, level, wait).await;
         let trick = *self.trick.lock().expect("no panic");
         if matches!(trick, Some(Trick::DelayReadResponses)) {
             sleep(DELAY).await;

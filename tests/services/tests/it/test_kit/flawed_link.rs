@@ -1,23 +1,20 @@
 //! [`Flawed`]: a link that breaks one promise of the trait.
 
-use std::fmt;
-use std::marker::PhantomData;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate::errors::Unanswered;
-use quorate::parts::{Link, NotDone, Pools, TicketState, WriteFailure};
-use quorate::{Error, ErrorKind};
+use quorate::parts::{ChangeSource, Link, LinkWrapper, TakeLock, TakenLock};
+use quorate::state::Changes;
+use quorate::{Error, State};
 use quorate_core::ConsistencyLevel;
-use quorate_dist_state::{ChangeSource, Changes, State, TakeLock, TakenLock};
+use quorate_dist_state::internal::LifecycleHooks;
 use quorate_kv::{
-    Command, Condition, Expected, Failure, Found, LockError, Op, Query, ReadLevel, Revision, Seen,
-    Tag, UnknownOutcome, Watched, WriteResponse,
+    Command, Condition, Expected, Failure, Found, Op, Query, ReadLevel, Revision, Seen, Tag,
+    TicketState, Watched, WriteResponse,
 };
 
-use crate::support::forward::forward;
+use crate::support::backends::other_process;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Defect {
@@ -29,11 +26,9 @@ pub(super) enum Defect {
     DeletesNeverReturn,
     WatchesRepeatTransactions,
     StaleRevisionsMatch,
-    SeenIgnoresWrites,
     ReadsReportNoRevision,
     DroppedWaitsKeepTheirPlace,
     LockWaitsIgnoreTheDeadline,
-    SpawnDropsTheTask,
     LevelsAreIgnored,
     LocksLastTenSeconds,
     WritesIgnoreTheDeadline,
@@ -47,19 +42,15 @@ pub(super) enum Defect {
     GetsReportALaterRevision,
     RangesIgnoreTheirLimit,
     TicketsAlwaysHold,
-    SeenIsAhead,
     SessionsLastAnHour,
     SessionKeysArePermanent,
     OwnersAreIgnored,
     CallNumbersAreIgnored,
     LocksBeginLater,
     LockCallsNeverWait,
-    SpawnNeedsARuntime,
-    ClonesGetNewPools,
     AcknowledgementsAreDropped,
     ShortSessionsLastAnHour,
     ValuesAreTruncated,
-    SeesNoChanges,
     WatchesIgnoreThePrefix,
     ChangedNeverNotices,
     ChangedIgnoresTheDeadline,
@@ -80,75 +71,35 @@ pub(super) enum Defect {
     FailuresAreNotExplained,
 }
 
-/// How a link converts its errors. `Link::write_error` has no `self`, so this can't be a [`Defect`].
-pub(super) trait Conversion: Clone + fmt::Debug + Send + Sync + 'static {
-    /// The kind of all errors; `None` keeps the correct one.
-    const KIND: Option<ErrorKind>;
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Correct;
-#[derive(Debug, Clone)]
-pub(super) struct AllFailed;
-#[derive(Debug, Clone)]
-pub(super) struct AllUnknown;
-
-impl Conversion for Correct {
-    const KIND: Option<ErrorKind> = None;
-}
-
-impl Conversion for AllFailed {
-    const KIND: Option<ErrorKind> = Some(ErrorKind::Unavailable);
-}
-
-impl Conversion for AllUnknown {
-    const KIND: Option<ErrorKind> = Some(ErrorKind::Unknown);
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Flawed<L, C = Correct> {
-    link: L,
+pub(super) struct Flawed {
+    /// The handle without the defect.
+    correct: State,
     defect: Defect,
-    last_read: Arc<AtomicU64>,
-    pools: UnsharedPools,
-    conversion: PhantomData<C>,
 }
 
-#[derive(Debug, Default)]
-struct UnsharedPools(OnceLock<Pools>);
+struct NoHooks;
 
-impl Clone for UnsharedPools {
-    fn clone(&self) -> Self {
-        Self::default()
+impl LifecycleHooks for NoHooks {}
+
+impl Flawed {
+    /// A handle of a process of its own, so that the defect affects no other.
+    pub(super) fn state(correct: &State, defect: Defect) -> State {
+        other_process(correct, NoHooks).wrap_link(Self::new(correct, defect))
     }
-}
 
-impl<L: Link> Flawed<L> {
-    pub(super) fn state(link: &L, defect: Defect) -> State<Self> {
-        Self::converting(link, defect)
-    }
-}
-
-impl<L: Link, C: Conversion> Flawed<L, C> {
-    pub(super) fn converting(link: &L, defect: Defect) -> State<Self> {
-        State::over(Self {
-            link: link.clone(),
-            defect,
-            last_read: Arc::default(),
-            pools: UnsharedPools::default(),
-            conversion: PhantomData,
-        })
+    pub(super) fn new(correct: &State, defect: Defect) -> Self {
+        Self { correct: correct.clone(), defect }
     }
 
     async fn has_ttl(&self, key: &Bytes) -> bool {
-        matches!(State::over(self.link.clone()).ttl(key).await, Ok(Some(_)))
+        matches!(self.correct.ttl(key).await, Ok(Some(_)))
     }
 
     async fn drop_timeout_if(&self, defect: Defect, wait: Duration) -> Duration {
         if self.defect == defect || self.defect == Defect::Latency {
             tokio::time::sleep(Duration::from_millis(3)).await;
         }
-        if self.defect == defect { MINUTE } else { wait }
+        if self.defect == defect && !wait.is_zero() { MINUTE } else { wait }
     }
 }
 
@@ -171,23 +122,16 @@ impl ChangeSource for WithoutGaps {
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-impl<L: Link, C: Conversion> Link for Flawed<L, C> {
-    type WriteError = FlawedError<L::WriteError>;
-    type ReadError = L::ReadError;
-    type Released = L::Released;
-    type Watch = L::Watch;
-
-    forward!(watch);
-
+impl LinkWrapper for Flawed {
     async fn write(
         &self,
+        link: &Arc<dyn Link>,
         mut command: Command,
         mut level: Option<ConsistencyLevel>,
         wait: Duration,
-    ) -> Result<WriteResponse, Self::WriteError> {
+    ) -> Result<WriteResponse, Error> {
         let wait = self.drop_timeout_if(Defect::WritesHaveNoTimeout, wait).await;
-        let is_explained = self.defect != Defect::FailuresAreNotExplained;
-        let flawed = |error| FlawedError { error, is_explained };
+
         match (self.defect, &mut command.op) {
             (Defect::NoSessions, _) => command.tag = None,
             (Defect::LevelsAreIgnored, _) => level = None,
@@ -198,7 +142,7 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
                 let delete = Command { tag: None, op: Op::Delete { key: key.clone() } };
                 // The caller that is slower overwrites the winner.
                 tokio::time::sleep(Duration::from_millis(quorate_core::entropy() % 200)).await;
-                self.link.write(delete, level, wait).await.map_err(flawed)?;
+                link.write(delete, level, wait).await?;
             }
             (Defect::StaleRevisionsMatch, Op::Txn { conditions, .. }) => {
                 conditions.retain(|it| {
@@ -213,7 +157,7 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
                 level = Some(ConsistencyLevel::Eventual);
             }
             (Defect::WritesAreSentTwice, _) => {
-                self.link.write(command.clone(), level, wait).await.map_err(flawed)?;
+                link.write(command.clone(), level, wait).await?;
             }
             (Defect::AcknowledgementsAreDropped, _) => {
                 command.tag = command.tag.map(|tag| Tag { acked: 0, ..tag });
@@ -222,7 +166,7 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
             (Defect::ShortSessionsLastAnHour, Op::OpenSession { ttl_ms: ttl_ms @ ..10_000 })
             | (Defect::SessionsLastAnHour, Op::OpenSession { ttl_ms }) => *ttl_ms = 3_600_000,
             (Defect::TtlsAreRefused, op) if op.has_ttl() => {
-                return Err(NotDone::Failed(Failure::Unsupported("a TTL".to_owned())).into());
+                return Err(Failure::Unsupported("a TTL".to_owned()).into());
             }
             (Defect::KeysExpireLate, Op::SetWithTtl { ttl_ms, .. }) => *ttl_ms += 1_000,
             (
@@ -230,7 +174,7 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
                 Op::CompareAndSwap { key, expected, new: Some(value) },
             ) if self.has_ttl(key).await => {
                 let op = Op::SetWithTtl { key: key.clone(), value: value.clone(), ttl_ms: 60_000 };
-                self.link.write(Command { tag: None, op }, level, wait).await.map_err(flawed)?;
+                link.write(Command { tag: None, op }, level, wait).await?;
                 *expected = Expected::Value(value.clone());
             }
             (Defect::TtlsAreIgnored, Op::SetWithTtl { key, value, .. })
@@ -239,20 +183,22 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
             }
             _ => {}
         }
-        match self.link.write(command, level, wait).await {
-            Err(_) if self.defect == Defect::UnknownBecomesFailed => {
-                Err(NotDone::Failed(Failure::NoQuorum).into())
+        match link.write(command, level, wait).await {
+            Err(_) if self.defect == Defect::UnknownBecomesFailed => Err(Failure::NoQuorum.into()),
+            Err(error) if self.defect == Defect::FailuresAreNotExplained => {
+                Err(Error::new(error.kind(), error.to_string()))
             }
-            response => response.map_err(flawed),
+            response => response,
         }
     }
 
     async fn read(
         &self,
+        link: &Arc<dyn Link>,
         mut query: Query,
         level: ReadLevel,
         wait: Duration,
-    ) -> Result<(Found, Revision), L::ReadError> {
+    ) -> Result<(Found, Revision), Error> {
         let level = match (self.defect, level) {
             (Defect::StaleReads, _)
             | (Defect::LeaseReadsAreLocal, ReadLevel::Lease)
@@ -269,8 +215,8 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
         {
             *limit = u32::MAX;
         }
-        let (found, revision) = self.link.read(query, level, wait).await?;
-        self.last_read.fetch_max(revision.0, Ordering::Relaxed);
+        let (found, revision) = link.read(query, level, wait).await?;
+
         match (self.defect, &found) {
             (Defect::ReadsReportNoRevision, _) => Ok((found, Revision::ZERO)),
             (Defect::GetsReportALaterRevision, Found::Item(_)) => {
@@ -283,10 +229,14 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
         }
     }
 
-    async fn take_lock(&self, mut call: TakeLock) -> Result<TakenLock, LockError> {
+    async fn take_lock(
+        &self,
+        link: &Arc<dyn Link>,
+        mut call: TakeLock,
+    ) -> Result<TakenLock, Error> {
         match self.defect {
             Defect::DroppedWaitsKeepTheirPlace => {
-                let link = self.link.clone();
+                let link = link.clone();
                 return tokio::spawn(async move { link.take_lock(call).await })
                     .await
                     .expect("no panic");
@@ -296,102 +246,40 @@ impl<L: Link, C: Conversion> Link for Flawed<L, C> {
             Defect::OwnersAreIgnored => call.owner = None,
             Defect::CallNumbersAreIgnored if call.owner.is_some() => call.call = 0,
             Defect::LocksBeginLater => {
-                let taken = self.link.take_lock(call).await?;
+                let taken = link.take_lock(call).await?;
                 return Ok(TakenLock { since: taken.since + MINUTE, ..taken });
             }
             Defect::LocksLastTenSeconds => call.ttl = Duration::from_secs(10),
             _ => {}
         }
-        self.link.take_lock(call).await
+        link.take_lock(call).await
     }
 
-    fn changes(&self, prefix: Bytes, since: Seen) -> Changes {
+    fn changes(&self, link: &Arc<dyn Link>, prefix: Bytes, since: Seen) -> Changes {
         if self.defect == Defect::GapsAreSwallowed {
-            return Changes::new(WithoutGaps(self.link.changes(prefix, since)), since);
+            return Changes::new(WithoutGaps(link.changes(prefix, since)), since);
         }
         let prefix =
             if self.defect == Defect::WatchesIgnoreThePrefix { Bytes::new() } else { prefix };
         let part = if self.defect == Defect::WatchesRepeatTransactions { 0 } else { since.part };
         let skipped = u64::from(self.defect == Defect::WatchesBeginNow);
-        self.link.changes(prefix, Seen { revision: Revision(since.revision.0 + skipped), part })
+        link.changes(prefix, Seen { revision: Revision(since.revision.0 + skipped), part })
     }
 
-    async fn changed(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Unanswered> {
+    async fn changed(
+        &self,
+        link: &Arc<dyn Link>,
+        prefix: &str,
+        seen: u64,
+        wait: Duration,
+    ) -> Result<u64, Error> {
         match self.defect {
             Defect::ChangedNeverNotices if seen != 0 => {
                 tokio::time::sleep(wait).await;
                 Ok(seen)
             }
-            Defect::ChangedIgnoresTheDeadline => self.link.changed(prefix, seen, 60 * MINUTE).await,
-            _ => self.link.changed(prefix, seen, wait).await,
+            Defect::ChangedIgnoresTheDeadline => link.changed(prefix, seen, 60 * MINUTE).await,
+            _ => link.changed(prefix, seen, wait).await,
         }
-    }
-
-    fn seen(&self) -> Revision {
-        match self.defect {
-            Defect::SeenIgnoresWrites => Revision(self.last_read.load(Ordering::Relaxed)),
-            Defect::SeenIsAhead => Revision(self.link.seen().0 + 1_000),
-            _ => self.link.seen(),
-        }
-    }
-
-    fn released(result: Result<bool, Self::WriteError>) -> L::Released {
-        L::released(result.map_err(|flawed| flawed.error))
-    }
-
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        match self.defect {
-            Defect::SpawnDropsTheTask => {}
-            Defect::SpawnNeedsARuntime => drop(tokio::spawn(task)),
-            _ => self.link.spawn(task),
-        }
-    }
-
-    fn sees_changes(&self) -> bool {
-        self.defect != Defect::SeesNoChanges
-    }
-
-    fn pools(&self) -> Option<&Pools> {
-        (self.defect == Defect::ClonesGetNewPools).then(|| self.pools.0.get_or_init(Pools::default))
-    }
-
-    fn write_error(flawed: Self::WriteError) -> Error {
-        C::KIND.map_or_else(|| L::write_error(flawed.error), Error::from)
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct FlawedError<E> {
-    error: E,
-    is_explained: bool,
-}
-
-impl<E: WriteFailure> WriteFailure for FlawedError<E> {
-    fn unknown_outcome(&self) -> Option<&UnknownOutcome> {
-        self.error.unknown_outcome()
-    }
-
-    fn failure(&self) -> Option<&Failure> {
-        self.error.failure().filter(|_| self.is_explained)
-    }
-}
-
-impl<E: WriteFailure> fmt::Display for FlawedError<E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.error, f)
-    }
-}
-
-impl<E: WriteFailure> std::error::Error for FlawedError<E> {}
-
-impl<E: WriteFailure> From<NotDone> for FlawedError<E> {
-    fn from(error: NotDone) -> Self {
-        Self { error: error.into(), is_explained: false }
-    }
-}
-
-impl<E: WriteFailure> From<FlawedError<E>> for Unanswered {
-    fn from(flawed: FlawedError<E>) -> Self {
-        flawed.error.into()
     }
 }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use quorate::parts::{State, check_link};
+use quorate::State;
+use quorate::parts::check_link;
 
-use super::flawed_link::{AllFailed, AllUnknown, Conversion, Defect, Flawed};
+use super::flawed_link::{Defect, Flawed};
 use crate::support::bare_link::Bare;
 use crate::support::scene::{client_of, node, note, now, play};
 
@@ -14,7 +15,7 @@ fn the_node_and_the_client_pass() {
         let node = node(&me).await?;
         match me.index() {
             0 => assert_eq!(
-                check_link(&client_of(&me, 1).await?, &client_of(&me, 2).await?, "client").await,
+                check_link(&*client_of(&me, 1).await?, &*client_of(&me, 2).await?, "client").await,
                 Ok(())
             ),
             1 => assert_eq!(check_link(&node.state(), &node.state(), "node").await, Ok(())),
@@ -31,9 +32,9 @@ fn a_link_with_only_the_required_methods_passes() {
     let notes = play((1, 60), &[], |me| async move {
         let node = node(&me).await?;
         if me.index() == 0 && now() < 5_000 {
-            let terse = Flawed::state(node.state().link(), Defect::FailuresAreNotExplained);
-            let terse = Flawed::state(terse.link(), Defect::TtlsAreRefused);
-            let bare = || State::over(Bare::new(terse.link().clone(), Duration::ZERO));
+            let terse = Flawed::state(&node.state(), Defect::FailuresAreNotExplained);
+            let terse = terse.wrap_link(Flawed::new(&terse, Defect::TtlsAreRefused));
+            let bare = || State::over(Bare::new(&terse, Duration::ZERO));
             assert_eq!(check_link(&bare(), &bare(), "bare").await, Ok(()));
             note(&me, "passed");
         }
@@ -52,11 +53,9 @@ const RULES: &[(Defect, &str)] = &[
     (Defect::StaleRevisionsMatch, "as a `Store` does"),
     (Defect::WatchesRepeatTransactions, "a resumed watch"),
     (Defect::DeletesNeverReturn, "does not return"),
-    (Defect::SeenIgnoresWrites, "`seen` must include"),
     (Defect::ReadsReportNoRevision, "the revision of the state"),
     (Defect::DroppedWaitsKeepTheirPlace, "must give its place back"),
     (Defect::LockWaitsIgnoreTheDeadline, "by its deadline"),
-    (Defect::SpawnDropsTheTask, "`spawn` must run"),
     (Defect::LevelsAreIgnored, "must reach its level"),
     (Defect::LocksLastTenSeconds, "the TTL of its call"),
     (Defect::WritesIgnoreTheDeadline, "a write must end by its deadline"),
@@ -70,19 +69,15 @@ const RULES: &[(Defect, &str)] = &[
     (Defect::GetsReportALaterRevision, "the revision of the state"),
     (Defect::RangesIgnoreTheirLimit, "pages of keys"),
     (Defect::TicketsAlwaysHold, "a query for a ticket"),
-    (Defect::SeenIsAhead, "`seen` must not exceed"),
     (Defect::SessionsLastAnHour, "a session must get the TTL"),
     (Defect::SessionKeysArePermanent, "the key of a session"),
     (Defect::OwnersAreIgnored, "the owner of its call"),
     (Defect::CallNumbersAreIgnored, "independently"),
     (Defect::LocksBeginLater, "`TakenLock::since`"),
     (Defect::LockCallsNeverWait, "must wait"),
-    (Defect::SpawnNeedsARuntime, "outside of a runtime"),
-    (Defect::ClonesGetNewPools, "share their `pools`"),
     (Defect::AcknowledgementsAreDropped, "must forget the numbers"),
     (Defect::ShortSessionsLastAnHour, "its keys must expire"),
     (Defect::ValuesAreTruncated, "must see every write"),
-    (Defect::SeesNoChanges, "`sees_changes`"),
     (Defect::WatchesIgnoreThePrefix, "under its prefix"),
     (Defect::ChangedNeverNotices, "change"),
     (Defect::ChangedIgnoresTheDeadline, "`changed` returns after its `wait`"),
@@ -105,8 +100,7 @@ fn each_planted_defect_is_named() {
         let clients = [client_of(&me, 1).await?, client_of(&me, 2).await?];
         let mut checks = Vec::new();
         for (defect, rule) in RULES.iter().copied() {
-            let [one, other] =
-                clients.each_ref().map(|client| Flawed::state(client.link(), defect));
+            let [one, other] = clients.each_ref().map(|client| Flawed::state(client, defect));
             let check = async move { check_link(&one, &other, &format!("{defect:?}")).await };
             checks.push((defect, rule, tokio::spawn(check)));
         }
@@ -129,27 +123,11 @@ fn a_slow_link_that_passes_its_deadlines_on_is_accepted() {
     let notes = play((1, 120), &[], |me| async move {
         let node = node(&me).await?;
         if me.index() == 0 && now() < 5_000 {
-            let state = Flawed::state(node.state().link(), Defect::Latency);
+            let state = Flawed::state(&node.state(), Defect::Latency);
             assert_eq!(check_link(&state, &state, "slow").await, Ok(()));
             note(&me, "accepted");
         }
         Ok(())
     });
     notes.time("accepted");
-}
-
-#[test]
-fn a_conversion_that_changes_the_outcome_of_an_error_is_named() {
-    async fn check<C: Conversion>(link: &quorate::parts::Local) -> Option<String> {
-        let state = Flawed::<_, C>::converting(link, Defect::FailuresAreNotExplained);
-        check_link(&state, &state, "errors").await.err()
-    }
-    let notes = play((1, 10), &[], |me| async move {
-        let state = node(&me).await?.state();
-        assert!(check::<AllFailed>(state.link()).await.unwrap().contains("must stay unknown"));
-        assert!(check::<AllUnknown>(state.link()).await.unwrap().contains("must keep its meaning"));
-        note(&me, "named");
-        Ok(())
-    });
-    assert_eq!(notes.all("named").len(), 3);
 }

@@ -154,7 +154,9 @@ async fn take_backup(operator: &mut Operator) {
     let pod = operator.shuffled_replicas()[0];
     // A rare branch may refuse any request.
     for _ in 0..10 {
-        let backup = operator.exec(pod, |node| async move { node.state().backup().await }).await;
+        let backup = operator
+            .exec(pod, |node| async move { node.backup(Duration::from_secs(5)).await })
+            .await;
         if let Some(Ok(backup)) = backup {
             operator.backup = Some((backup, totals));
             return;

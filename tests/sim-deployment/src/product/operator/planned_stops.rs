@@ -49,7 +49,7 @@ async fn stop_approved(operator: &mut Operator) -> Result<usize, FailedCheck> {
             |node: Node| async move { node.cluster().stop_guards(&name, seconds(2)).await };
         let guards = operator.exec(asked, guards).await;
         operator.note(format_args!("can-stop {} returns {guards:?}", operator.name_of(pod)));
-        if guards == Some(Ok(Vec::new())) {
+        if matches!(&guards, Some(Ok(guards)) if guards.is_empty()) {
             operator.stop(&[pod]).await;
             stopped += 1;
             ensure(soon_serves(operator).await, "a stop that `can-stop` approves stops nothing")?;

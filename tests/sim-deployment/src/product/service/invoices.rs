@@ -56,7 +56,7 @@ async fn issue(service: &Service, series: Series) -> Result<(), Error> {
         let detail = format_args!("the {} reads {last} after {floor}", series.issuer);
         world.violate(Invariant::OneWriter, NO_LOST_UPDATE, detail);
     }
-    let queued = service.state.clone().map_link(Queued).collection::<u64>("invoice/");
+    let queued = service.state.wrap_link(Queued).collection::<u64>("invoice/");
     queued.set(series.issuer, &(last + 1)).await?;
     world.count(Action::IssueInvoice);
     let World { invoices, findings, .. } = &mut *world.lock();

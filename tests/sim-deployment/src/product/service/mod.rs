@@ -108,7 +108,7 @@ async fn connect(me: &Me<Outside>, world: &Shared) -> (State, ClusterId) {
             && let Some(cluster) =
                 client.node().and_then(|node| cluster_of_ready_node(world, &node))
         {
-            return (quorate::parts::adopt(client), cluster);
+            return (client.state(), cluster);
         }
         sleep(millis(200)).await;
     }

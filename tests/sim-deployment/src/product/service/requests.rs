@@ -94,8 +94,11 @@ impl Server {
                     self.fail(began, "the lock `cart` was lost");
                 }
             }
-            Err(LockError::Held { .. } | LockError::TimedOut)
-                if self.service.world().lock().conditions.may_have_dead_waiters(began) => {}
+            Err(error)
+                if matches!(
+                    error.lock_error(),
+                    Some(LockError::Held { .. } | LockError::TimedOut)
+                ) && self.service.world().lock().conditions.may_have_dead_waiters(began) => {}
             Err(error) => self.fail(began, format_args!("the lock `cart`: {error}")),
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use quorate_config::Config;
 use quorate_core::{BootClock, Clock as _, Durability, Instant, MasterSource, PeerSource};
-use quorate_dist_state::internal::new_pools;
+use quorate_dist_state::internal::{LinkProfile, Process};
 use quorate_machine::{Effect, NodeInput, NodeMachine};
 use quorate_storage::Journal;
 use quorate_tokio::internal::{supervisor_of, sync_durations};
@@ -89,6 +89,12 @@ impl WiredNode {
         let stop = Arc::new(Stop::new());
         let health = Arc::new(NodeHealth::default());
         let hooks = NodeHooks::new(&config, health.clone(), stop.clone());
+        let profile = LinkProfile {
+            node: Some(identity.node.clone()),
+            sends_once: true,
+            ends_lock_waits: true,
+            ..LinkProfile::default()
+        };
         let tasks = Tasks::new(
             identity.node.clone(),
             replayed.symptoms.clone(),
@@ -100,7 +106,7 @@ impl WiredNode {
             config,
             me: identity.node,
             calls,
-            pools: new_pools(stop.steps().clone(), Arc::new(hooks), None),
+            process: Process::new(stop.steps().clone(), Arc::new(hooks), profile),
             dry_runs: replayed.dry_runs,
             published: Published::new(BootClock.now(), replayed.machine.status()),
             waits: Waits::default(),

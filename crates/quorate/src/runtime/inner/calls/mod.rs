@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::Clock as _;
-use quorate_kv::{Answer, Failure, Request, Revision, UnknownOutcome};
+use quorate_kv::{Answer, Failure, Request, UnknownOutcome};
 use quorate_machine::{NodeInput, RequestId};
 use quorate_tokio::internal::DurationHistogram;
 use quorate_tokio::{BootClock, WithPermit};
@@ -30,8 +30,7 @@ pub(crate) struct Calls {
     inputs: mpsc::Sender<WithPermit<NodeInput>>,
     callers: Mutex<BTreeMap<RequestId, Caller>>,
     next: AtomicU64,
-    /// The highest revision in any answer to a handle.
-    seen: AtomicU64,
+
     operations: OperationCounts,
     direct: DirectReads,
     /// The node's runtime, for callers outside of any runtime.
@@ -44,7 +43,7 @@ impl Calls {
             inputs,
             callers: Mutex::default(),
             next: AtomicU64::new(1),
-            seen: AtomicU64::new(0),
+
             operations: OperationCounts::default(),
             direct: DirectReads::default(),
             runtime,
@@ -130,20 +129,6 @@ impl Calls {
     pub(crate) fn end(&self) {
         self.direct.end();
         self.callers.lock().clear();
-    }
-
-    /// Records the revision that a caller has seen.
-    pub(crate) fn note_revision(&self, answer: &Answer) {
-        // Most reads find the same revision, and need not write to memory that all threads share.
-        if let Some(revision) = answer.revision()
-            && revision > self.seen()
-        {
-            self.seen.fetch_max(revision.0, Ordering::Relaxed);
-        }
-    }
-
-    pub(crate) fn seen(&self) -> Revision {
-        Revision(self.seen.load(Ordering::Relaxed))
     }
 
     pub(crate) fn stats(&self) -> OperationStats {

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
-use quorate_client::{Client, ReadError};
+use quorate_client::Client;
 use quorate_dist_state::{Error, ErrorKind};
 
 /// It has no `Debug`, because the token is a secret.
@@ -49,7 +49,7 @@ impl ClusterUrl {
             }
             builder = builder.tls_ca(file);
         }
-        Ok(builder.connect(self.addresses).await.map_err(ReadError::Unreachable)?)
+        Ok(builder.connect(self.addresses).await?)
     }
 }
 

@@ -5,10 +5,7 @@ mod cluster_url;
 
 use std::time::Duration;
 
-use quorate_dist_state::{Error, ErrorKind, MemoryStore};
-
-use super::State;
-use super::local::adopt;
+use quorate_dist_state::{Error, ErrorKind, MemoryStore, State};
 
 /// Connects to the shared state in a remote cluster, a PostgreSQL database or memory. The result has the same type as
 /// [`Node::state`](crate::Node::state), so a service can choose its backend at run time:
@@ -50,7 +47,7 @@ pub async fn connect_within(url: &str, wait: Option<Duration>) -> Result<State, 
     match url.split_once("://") {
         Some(("quorate", rest)) => connect_to_cluster(rest, wait).await,
         Some(("postgres" | "postgresql", _)) => connect_to_postgres(url).await,
-        Some(("memory", "")) => Ok(adopt(MemoryStore::new().connect())),
+        Some(("memory", "")) => Ok(MemoryStore::new().connect()),
         Some(("memory", _)) => {
             Err(rejected("`memory://` takes no name or options: clone the state to share it"))
         }
@@ -63,7 +60,7 @@ pub async fn connect_within(url: &str, wait: Option<Duration>) -> Result<State, 
 #[cfg(feature = "client")]
 async fn connect_to_cluster(after_scheme: &str, wait: Option<Duration>) -> Result<State, Error> {
     let url = cluster_url::ClusterUrl::parse(after_scheme).map_err(rejected)?;
-    Ok(adopt(url.connect(wait).await?))
+    Ok(url.connect(wait).await?.state())
 }
 
 #[cfg(not(feature = "client"))]
@@ -75,7 +72,7 @@ async fn connect_to_cluster(_: &str, _: Option<Duration>) -> Result<State, Error
 async fn connect_to_postgres(url: &str) -> Result<State, Error> {
     // Like a read, a failed connection has no effect on the state, so its outcome is never unknown.
     let state = quorate_postgres::connect(url).await;
-    Ok(adopt(state.map_err(crate::runtime::error::ReadError::Unreachable)?))
+    state.map_err(|error| quorate_dist_state::internal::without_effect(error.into()))
 }
 
 #[cfg(not(feature = "postgres"))]

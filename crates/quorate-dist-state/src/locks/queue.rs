@@ -1,31 +1,29 @@
-//! Taking a lock over any link: [`take_lock`], and what it needs from the link.
+//! Waiting in the queue of a lock, and what a link can do to shorten that.
 
 use std::time::Duration;
 
-use quorate_core::{BootClock, Clock as _, FencingToken, Instant};
-use quorate_kv::{Failure, Found, LockError, Query, ReadLevel, TicketState, is_reserved};
+use quorate_core::{BootClock, BoxFuture, Clock as _, FencingToken, Instant};
+use quorate_kv::{Failure, Found, LockError, Query, ReadLevel, TicketState};
 use tokio::sync::oneshot;
 
 use super::waiter::Waiter;
+use crate::error::Error;
 use crate::link::{Link, TakeLock, TakenLock};
 
-/// A [`Link`] that tells a waiter when its turn has come.
-pub trait LockQueue: Link {
+/// Tells a waiter when its turn has come. Without one, the waiter [polls](poll_turn).
+pub trait LockQueue: Send + Sync {
     /// Waits until `place` holds its lock or is gone, for about `wait` at most.
-    fn turn(
-        &self,
-        place: &QueuePlace,
+    fn turn<'a>(
+        &'a self,
+        place: &'a QueuePlace,
         wait: Duration,
-    ) -> impl Future<Output = Result<TurnStatus, LockError>> + Send;
+    ) -> BoxFuture<'a, Result<TurnStatus, LockError>>;
 
     /// Whether another owner seems to hold the lock `name`, if the link can tell without a request. A wrong answer
     /// only costs time.
     fn seems_held_by_another(&self, _name: &str, _owner: &[u8]) -> bool {
         false
     }
-
-    /// The error of [`State::lock`](crate::State::lock) for a write that certainly had no effect.
-    fn lock_error(error: Self::WriteError) -> LockError;
 }
 
 /// The place of one call in the queue of a lock.
@@ -54,40 +52,36 @@ pub enum TurnStatus {
     Interrupted,
 }
 
-/// Implements [`Link::take_lock`].
-///
-/// The caller's own process keeps its place in the queue alive and claims its turn. A waiter that dies therefore
-/// loses its place, while one that moves to another node keeps it.
-///
-/// # Cancel safety
-///
-/// Dropping the future gives the place in the queue back, or the lock if it was just acquired.
-pub async fn take_lock<L: LockQueue>(link: &L, call: TakeLock) -> Result<TakenLock, LockError> {
-    if is_reserved(call.name.as_bytes()) {
-        return Err(LockError::Reserved);
+impl TakeLock {
+    /// The default of [`Link::take_lock`].
+    ///
+    /// The caller's own process keeps its place in the queue alive and claims its turn. A waiter that dies therefore
+    /// loses its place, while one that moves to another node keeps it.
+    pub(crate) async fn wait_in_queue(self) -> Result<TakenLock, Error> {
+        let (mut caller, result) = oneshot::channel();
+        let (receipt, received) = oneshot::channel();
+        let state = self.state.clone();
+        let mut waiter = Waiter::new(self);
+        // A task outlives this future, so it learns the outcome of every command and can undo it.
+        state.spawn(async move {
+            let taken = waiter.take(&mut caller).await;
+            // An error means that the caller has gone. Then no receipt arrives.
+            let _ = caller.send(taken);
+            if received.await.is_ok() {
+                return waiter.hand_over().await;
+            }
+            waiter.clean_up().await;
+        });
+        let taken = result.await.unwrap_or(Err(LockError::Failed(Failure::Stopping)))?;
+        // An error means that the runtime of the task has ended.
+        let _ = receipt.send(());
+        Ok(taken)
     }
-    let (mut caller, result) = oneshot::channel();
-    let (receipt, received) = oneshot::channel();
-    let mut waiter = Waiter::new(link, call);
-    // A task outlives this future, so it learns the outcome of every command and can undo it.
-    link.spawn(async move {
-        let taken = waiter.take(&mut caller).await;
-        // An error means that the caller has gone. Then no receipt arrives.
-        let _ = caller.send(taken);
-        if received.await.is_ok() {
-            return waiter.hand_over().await;
-        }
-        waiter.clean_up().await;
-    });
-    let taken = result.await.unwrap_or(Err(LockError::Failed(Failure::Stopping)))?;
-    // An error means that the runtime of the task has ended.
-    let _ = receipt.send(());
-    Ok(taken)
 }
 
-/// Implements [`LockQueue::turn`] by querying the leader, for a link that cannot report a turn, such as a witness.
+/// Waits for a turn by querying the leader, for a link that cannot report a turn, such as a witness.
 /// It is cancel safe.
-pub async fn poll_turn(link: &impl Link, place: &QueuePlace, wait: Duration) -> TurnStatus {
+pub async fn poll_turn(link: &dyn Link, place: &QueuePlace, wait: Duration) -> TurnStatus {
     let end = BootClock.now() + wait;
     let mut seen = 0;
     loop {

@@ -1,18 +1,19 @@
 //! Sequence numbers of the writes in a session.
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::protocol::failure::UnknownOutcome;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use quorate_kv::UnknownOutcome;
+
+use crate::error::Error;
 
 /// Assigns sequence numbers to the writes of one session, and tracks their attempts. Once any attempt of a write may
 /// have taken effect, the failure of another attempt no longer means that the write failed.
-///
-/// For clients that write with [`Tag`](crate::Tag)s of their own.
+
 #[derive(Debug, Default)]
-pub struct SequenceNumbers {
+pub(super) struct SequenceNumbers {
     given: AtomicU64,
     tried: Mutex<BTreeMap<u64, Tried>>,
 }
@@ -27,42 +28,33 @@ struct Tried {
 
 impl SequenceNumbers {
     /// The next unused number, from 1.
-    pub fn next(&self) -> u64 {
+    pub(super) fn next(&self) -> u64 {
         self.given.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Runs `attempt`, an attempt of write `seq`, and forgets all writes up to `acked`. `reason_of`
-    /// returns why an error leaves the outcome unknown; `unknown` makes such an error.
-    ///
-    /// # Errors
-    ///
-    /// The error of the attempt, or `unknown` if another attempt may have taken effect.
-    ///
-    /// # Cancel safety
-    ///
-    /// Safe: the outcome of the number counts as unknown.
-    pub async fn run<T, E>(
+    /// Runs `attempt`, an attempt of write `seq`, and forgets all writes up to `acked`. Its error becomes unknown if
+    /// another attempt may have taken effect. If the future is dropped, the outcome of the number counts as unknown.
+    pub(super) async fn run<T>(
         &self,
-        (seq, acked): (u64, u64),
-        attempt: impl Future<Output = Result<T, E>>,
-        reason_of: impl FnOnce(&E) -> Option<&UnknownOutcome>,
-        unknown: impl FnOnce(UnknownOutcome) -> E,
-    ) -> Result<T, E> {
+        seq: u64,
+        acked: u64,
+        attempt: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
         self.begin(seq, acked);
         let ended = attempt.await;
         // After a success, a later failed attempt must not count as a failure of the write either.
         let reason = match &ended {
             Ok(_) => Some(UnknownOutcome::Deadline),
-            Err(error) => reason_of(error).cloned(),
+            Err(error) => error.unknown_outcome().cloned(),
         };
         match (ended, self.end(seq, reason)) {
-            (Err(_), Some(reason)) => Err(unknown(reason)),
+            (Err(_), Some(reason)) => Err(reason.into()),
             (ended, _) => ended,
         }
     }
 
     fn begin(&self, seq: u64, acked: u64) {
-        let mut tried = self.tried();
+        let mut tried = self.tried.lock();
         *tried = tried.split_off(&acked.saturating_add(1));
         tried.entry(seq).or_default().open += 1;
     }
@@ -70,7 +62,7 @@ impl SequenceNumbers {
     /// Ends an attempt that may have taken effect because of `reason`. Returns why any attempt of
     /// this number may have.
     fn end(&self, seq: u64, reason: Option<UnknownOutcome>) -> Option<UnknownOutcome> {
-        let mut all = self.tried();
+        let mut all = self.tried.lock();
         let tried = all.get_mut(&seq)?;
         tried.open -= 1;
         if reason.is_some() {
@@ -82,11 +74,6 @@ impl SequenceNumbers {
             all.remove(&seq);
         }
         why
-    }
-
-    fn tried(&self) -> MutexGuard<'_, BTreeMap<u64, Tried>> {
-        // No code panics while it holds the lock.
-        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -117,6 +104,6 @@ mod tests {
         assert_eq!(numbers.end(2, None), late);
 
         numbers.begin(3, 2);
-        assert_eq!(numbers.tried().len(), 1, "the others were acknowledged");
+        assert_eq!(numbers.tried.lock().len(), 1, "the others were acknowledged");
     }
 }

@@ -4,19 +4,17 @@
 use std::time::Duration;
 
 use quorate_core::{FencingToken, Unanswered, millis};
+use quorate_kv::{
+    Command, Expected, Found, LockOp, LockReply, Op, Query, ReadLevel, Reply, Revision, TicketState,
+};
 
-use super::Commands;
-use super::numbered_calls::{bytes, extend_call, release_call, run};
-use crate::protocol::answer::{Found, TicketState};
-use crate::protocol::command::{Expected, Op};
-use crate::protocol::item::Revision;
-use crate::protocol::lock_op::{DEFAULT_CALL, LockOp};
-use crate::protocol::reply::{LockReply, Reply};
-use crate::protocol::request::Query;
+use super::bytes;
+use crate::error::unexpected;
+use crate::state::State;
 
 /// As [`LockService::try_lock`](quorate_core::LockService::try_lock).
-pub async fn try_lock(
-    state: &impl Commands,
+pub(super) async fn try_lock(
+    state: &State,
     name: &str,
     owner: &str,
     ttl: Duration,
@@ -32,7 +30,7 @@ pub async fn try_lock(
             _ => return Ok(None),
         };
         // The owner has this ticket since an earlier call.
-        match state.find(Query::Ticket { name, ticket }).await? {
+        match find(state, Query::Ticket { name, ticket }).await? {
             Found::Ticket(TicketState::Holds) => return Ok(Some(ticket)),
             // It has expired meanwhile.
             Found::Ticket(TicketState::Gone) => {}
@@ -41,54 +39,76 @@ pub async fn try_lock(
     }
 }
 
-/// As [`LockService::extend`](quorate_core::LockService::extend).
-pub async fn extend(
-    state: &impl Commands,
+/// As [`LockService::extend`](quorate_core::LockService::extend), for one call of the holder.
+pub(super) async fn extend(
+    state: &State,
     name: &str,
     ticket: FencingToken,
+    call: u64,
 ) -> Result<bool, Unanswered> {
-    extend_call(state, name, ticket, DEFAULT_CALL).await
+    let reply = run(state, LockOp::extend(bytes(name), ticket, call)).await?;
+    Ok(reply == LockReply::Extended { extended: true })
 }
 
-/// As [`LockService::release`](quorate_core::LockService::release).
-pub async fn release(
-    state: &impl Commands,
+/// As [`LockService::release`](quorate_core::LockService::release), for one call of the holder.
+pub(super) async fn release(
+    state: &State,
     name: &str,
     ticket: FencingToken,
+    call: u64,
 ) -> Result<(), Unanswered> {
-    release_call(state, name, ticket, DEFAULT_CALL).await
+    run(state, LockOp::release(bytes(name), ticket, call)).await.map(drop)
 }
 
 /// As [`LockService::holder`](quorate_core::LockService::holder).
-pub async fn holder(
-    state: &impl Commands,
+pub(super) async fn holder(
+    state: &State,
     name: &str,
 ) -> Result<Option<(String, FencingToken)>, Unanswered> {
     let query = Query::Locks { prefix: bytes(name), after: None };
-    let Found::Locks { locks, .. } = state.find(query).await? else { return Ok(None) };
+    let Found::Locks { locks, .. } = find(state, query).await? else { return Ok(None) };
     let lock = locks.first().filter(|lock| lock.name == name.as_bytes());
     Ok(lock.map(|lock| (String::from_utf8_lossy(&lock.owner).into_owned(), lock.ticket)))
 }
 
 /// As [`LockService::get`](quorate_core::LockService::get).
-pub async fn get(state: &impl Commands, key: &str) -> Result<Option<(Vec<u8>, u64)>, Unanswered> {
-    match state.find(Query::Get { key: bytes(key) }).await? {
+pub(super) async fn get(state: &State, key: &str) -> Result<Option<(Vec<u8>, u64)>, Unanswered> {
+    match find(state, Query::Get { key: bytes(key) }).await? {
         Found::Item(item) => Ok(item.map(|item| (item.value.into(), item.mod_revision.0))),
         _ => Ok(None),
     }
 }
 
 /// As [`LockService::compare_and_swap`](quorate_core::LockService::compare_and_swap).
-pub async fn compare_and_swap<S: Commands>(
-    state: &S,
+pub(super) async fn compare_and_swap(
+    state: &State,
     key: &str,
     version: u64,
     value: Vec<u8>,
 ) -> Result<bool, Unanswered> {
     let expected = Expected::Revision(Revision(version));
     let op = Op::CompareAndSwap { key: bytes(key), expected, new: Some(value.into()) };
-    match state.execute(op).await.map_err(Into::into)? {
+    match execute(state, op).await? {
         Reply::Swapped { swapped, .. } => Ok(swapped),
-        other => Err(S::unexpected(&other).into()),
+        other => Err(unexpected(&other).into()),
     }
+}
+
+async fn run(state: &State, op: LockOp) -> Result<LockReply, Unanswered> {
+    match execute(state, Op::Lock(op)).await? {
+        Reply::Lock(reply) => Ok(reply),
+        other => Err(unexpected(&other).into()),
+    }
+}
+
+/// Jobs and failover use reserved names.
+async fn execute(state: &State, op: Op) -> Result<Reply, Unanswered> {
+    Ok(state.write_any(Command { tag: None, op }).await?.reply)
+}
+
+async fn find(state: &State, query: Query) -> Result<Found, Unanswered> {
+    let level = if state.finds_locally { ReadLevel::Local } else { ReadLevel::Linearizable };
+    // These are quorate's own reads, so they take no scope.
+    let (found, _) = state.read_under(state.own_fence(), query, level).await?;
+    Ok(found)
 }

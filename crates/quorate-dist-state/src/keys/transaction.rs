@@ -4,55 +4,59 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::FencingToken;
+use quorate_kv::internal::set_op;
+use quorate_kv::{Condition, Expected, Op, Reply, Revision};
 
-use super::Commands;
-use super::into_key::IntoKey;
-use crate::protocol::command::{Condition, Expected, Op, set_op};
-use crate::protocol::item::Revision;
-use crate::protocol::reply::Reply;
+use super::into_bytes::IntoBytes;
+use crate::error::{Error, unexpected};
+use crate::state::State;
 
-/// Several changes that take effect together or not at all. [`commit`](Self::commit) executes it.
-#[derive(Debug)]
-#[must_use = "a transaction does nothing until `commit` is called"]
-pub struct Transaction<S> {
-    state: S,
-    conditions: Vec<Condition>,
-    then: Vec<Op>,
-    otherwise: Vec<Op>,
-    is_otherwise: bool,
-}
-
-impl<S: Commands> Transaction<S> {
-    /// An empty transaction on `state`.
-    pub const fn new(state: S) -> Self {
-        Self {
-            state,
+/// # Transactions on raw keys
+impl State {
+    /// Begins a transaction on raw keys: up to 128 conditions and changes, 2 MiB in all, and each key changed at most
+    /// once. All changes have one revision. For the values of collections, use [`transact`](Self::transact).
+    pub fn transaction(&self) -> Transaction {
+        Transaction {
+            state: self.clone(),
             conditions: Vec::new(),
             then: Vec::new(),
             otherwise: Vec::new(),
             is_otherwise: false,
         }
     }
+}
 
+/// Several changes that take effect together or not at all. [`commit`](Self::commit) executes it.
+#[derive(Debug)]
+#[must_use = "a transaction does nothing until `commit` is called"]
+pub struct Transaction {
+    state: State,
+    conditions: Vec<Condition>,
+    then: Vec<Op>,
+    otherwise: Vec<Op>,
+    is_otherwise: bool,
+}
+
+impl Transaction {
     /// Requires that `key` holds `value`.
-    pub fn expect<M>(self, key: impl IntoKey<M>, value: impl Into<Bytes>) -> Self {
-        self.condition(key.into_key(), Expected::Value(value.into()))
+    pub fn expect(self, key: impl IntoBytes, value: impl IntoBytes) -> Self {
+        self.condition(key.into_bytes(), Expected::Value(value.into_bytes()))
     }
 
     /// Requires that `key` does not exist.
-    pub fn expect_absent<M>(self, key: impl IntoKey<M>) -> Self {
-        self.condition(key.into_key(), Expected::Absent)
+    pub fn expect_absent(self, key: impl IntoBytes) -> Self {
+        self.condition(key.into_bytes(), Expected::Absent)
     }
 
     /// Requires that the last change of `key` was `revision`.
-    pub fn expect_revision<M>(self, key: impl IntoKey<M>, revision: Revision) -> Self {
-        self.condition(key.into_key(), Expected::Revision(revision))
+    pub fn expect_revision(self, key: impl IntoBytes, revision: Revision) -> Self {
+        self.condition(key.into_bytes(), Expected::Revision(revision))
     }
 
     /// Requires that `ticket` holds the lock `name`. Otherwise the whole transaction is refused with
     /// [`LockLost`](crate::Rejection::LockLost).
-    pub fn held(mut self, name: impl Into<Bytes>, ticket: FencingToken) -> Self {
-        self.conditions.push(Condition::Lock { name: name.into(), ticket });
+    pub fn held(mut self, name: impl IntoBytes, ticket: FencingToken) -> Self {
+        self.conditions.push(Condition::Lock { name: name.into_bytes(), ticket });
         self
     }
 
@@ -62,23 +66,18 @@ impl<S: Commands> Transaction<S> {
     }
 
     /// Sets `key` to `value`.
-    pub fn set<M>(self, key: impl IntoKey<M>, value: impl Into<Bytes>) -> Self {
-        self.op(Op::Set { key: key.into_key(), value: value.into() })
+    pub fn set(self, key: impl IntoBytes, value: impl IntoBytes) -> Self {
+        self.op(Op::Set { key: key.into_bytes(), value: value.into_bytes() })
     }
 
     /// Sets `key` to `value`, and lets it expire after `ttl`, which must be between 1 ms and ten years.
-    pub fn set_with_ttl<M>(
-        self,
-        key: impl IntoKey<M>,
-        value: impl Into<Bytes>,
-        ttl: Duration,
-    ) -> Self {
-        self.op(set_op(key.into_key(), value.into(), Some(ttl)))
+    pub fn set_with_ttl(self, key: impl IntoBytes, value: impl IntoBytes, ttl: Duration) -> Self {
+        self.op(set_op(key.into_bytes(), value.into_bytes(), Some(ttl)))
     }
 
     /// Deletes `key`, if it exists.
-    pub fn delete<M>(self, key: impl IntoKey<M>) -> Self {
-        self.op(Op::Delete { key: key.into_key() })
+    pub fn delete(self, key: impl IntoBytes) -> Self {
+        self.op(Op::Delete { key: key.into_bytes() })
     }
 
     /// The changes after this call take effect if a condition is false.
@@ -97,16 +96,16 @@ impl<S: Commands> Transaction<S> {
     ///
     /// # Errors
     ///
-    /// As the writes of `S`: `Failed` guarantees that nothing was changed, `Unknown` does not.
+    /// As [`State::set`].
     ///
     /// # Cancel safety
     ///
     /// If the future is dropped, the transaction may or may not take effect.
-    pub async fn commit(self) -> Result<Committed, S::Error> {
+    pub async fn commit(self) -> Result<Committed, Error> {
         let Self { state, conditions, then, otherwise, .. } = self;
-        match state.execute(Op::Txn { conditions, then, otherwise }).await? {
+        match state.run(Op::Txn { conditions, then, otherwise }).await? {
             Reply::Txn { succeeded, .. } => Ok(Committed { succeeded }),
-            other => Err(S::unexpected(&other)),
+            other => Err(unexpected(&other)),
         }
     }
 }
