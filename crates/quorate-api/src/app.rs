@@ -4,14 +4,15 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use quorate::Node;
-use quorate::config::{ApiConfig, Secret};
+use quorate::config::Secret;
 use quorate::internal::{request_bytes_max, set_api_served};
+use quorate_config::ApiConfig;
 use tokio::sync::Semaphore;
 
 use crate::http::meta::Meta;
 use crate::http::responder::Responder;
 use crate::memory_budget::MemoryBudget;
-use crate::metrics::Metrics;
+use crate::metrics::Recorder;
 use crate::metrics::event_buffer::Events;
 use crate::metrics::load_history::History;
 
@@ -21,7 +22,7 @@ pub(crate) struct App(Arc<Shared>);
 
 pub(crate) struct Shared {
     pub(crate) node: Node,
-    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) metrics: Arc<Recorder>,
     pub(crate) events: Arc<Events>,
     pub(crate) history: Arc<History>,
     /// The address of this API, as `host:port` with an optional path. Empty if it is unknown.
@@ -63,8 +64,7 @@ impl App {
     /// Must be called on a tokio runtime: it starts tasks that record the events and the load of the node.
     pub(crate) fn new(node: Node, address: String, waits_max: usize) -> Self {
         set_api_served(&node);
-        let metrics = Arc::new(Metrics::new(&node));
-        tokio::spawn(metrics.clone().count_leaders(node.events()));
+        let metrics = Recorder::of(&node);
         let events = Arc::new(Events::new(&node));
         tokio::spawn(events.clone().keep(node.events()));
         let history = Arc::new(History::default());

@@ -39,10 +39,13 @@
 //! # }
 //! ```
 //!
+//! To add only the metrics to your own `/metrics`, call [`metrics()`].
+//!
 //! Set `api.advertise` to the server's address including that path, such as `10.0.0.1:3000/cluster`, so that other
 //! nodes can link to it. `quoratectl` takes the same address: `quoratectl --api 10.0.0.1:3000/cluster status`.
 //!
-//! `docs/reference/http.md` describes the routes, and `docs/reference/options.md` the options. The API also serves
+//! [`http.md`](REPOSITORY/blob/HEAD/docs/reference/http.md) describes the routes, and
+//! [`options.md`](REPOSITORY/blob/HEAD/docs/reference/options.md) the options. The API also serves
 //! its own description at `/openapi.json`.
 
 /// Compiles the examples in the manual.
@@ -66,6 +69,7 @@ use axum::Router;
 use axum::extract::Request;
 use quorate::Node;
 
+pub use self::metrics::{Metrics, metrics};
 pub use self::server::error::{ApiStartError, NoToken};
 pub use self::server::job_server::{JobServer, serve_jobs};
 pub use self::server::{Server, start};

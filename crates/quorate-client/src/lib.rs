@@ -42,7 +42,7 @@
 //! - [`Runner`] runs your servers and background tasks, and shuts them down gracefully.
 //! - Every call fails with an [`Error`], whose kind says whether a write may have taken effect.
 //!
-//! `docs/guides/clients.md` has more examples.
+//! [`clients.md`](REPOSITORY/blob/HEAD/docs/guides/clients.md) has more examples.
 //!
 //! # Invariants
 //!

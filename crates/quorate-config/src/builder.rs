@@ -212,7 +212,8 @@ impl ConfigBuilder {
     /// Makes this node ephemeral, like a pod of a Kubernetes Deployment: it starts with an empty directory, and hands over
     /// its vote and leaves the cluster when it stops. Needs [`seeds`](Self::seeds) or peer discovery.
     ///
-    /// The data lives only as long as some node runs. `docs/operations/ephemeral.md` lists the limits.
+    /// The data lives only as long as some node runs.
+    /// [`ephemeral.md`](REPOSITORY/blob/HEAD/docs/operations/ephemeral.md) lists the limits.
     pub fn ephemeral(self) -> Self {
         self.with("cluster.ephemeral", Value::Boolean(true))
     }
@@ -229,7 +230,8 @@ impl ConfigBuilder {
     }
 
     /// Sets any option by its full name, as in `.option("cluster.stabilisation", "1s")`. Like the other setters, it
-    /// yields to the [file](Self::file) and the [environment](Self::environment). `docs/reference/options.md` lists
+    /// yields to the [file](Self::file) and the [environment](Self::environment).
+    /// [`options.md`](REPOSITORY/blob/HEAD/docs/reference/options.md) lists
     /// the options.
     pub fn option(mut self, name: &str, text: &str) -> Self {
         let result = self.layers.set_by_flag(name, text, Origin::Builder);

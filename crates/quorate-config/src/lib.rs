@@ -1,7 +1,8 @@
 //! Configuration for a quorate node, from code, a TOML file, environment variables and command-line flags.
 //!
 //! [`ConfigBuilder`] layers these sources, with each one overriding those before it, and returns a validated
-//! [`Config`]. An error names the option at fault and says how to fix it. `docs/reference/options.md` lists all
+//! [`Config`]. An error names the option at fault and says how to fix it.
+//! [`options.md`](REPOSITORY/blob/HEAD/docs/reference/options.md) lists all
 //! options.
 //!
 //! Services use this crate through `quorate::config`. Depend on it directly only to validate a configuration without

@@ -237,15 +237,41 @@ impl axum_core::response::IntoResponse for Error {
     }
 }
 
-#[cfg(all(test, feature = "axum"))]
+#[cfg(test)]
 mod tests {
-    use axum_core::response::IntoResponse as _;
-
-    use super::*;
+    use quorate_core::LogId;
     use quorate_kv::Rejection;
 
+    use super::*;
+
+    #[test]
+    fn an_outcome_is_unknown_exactly_if_the_kind_says_so() {
+        let deposed = UnknownOutcome::Deposed { at: Some(LogId::new(3, 7)) };
+        assert_eq!(Error::from(deposed.clone()).unknown_outcome(), Some(&deposed));
+        for error in [deposed.into(), Error::new(ErrorKind::Unknown, "the error of a custom link")]
+        {
+            assert!(error.unknown_outcome().is_some() && error.failure().is_none());
+            assert!(matches!(error.clone().into(), Unanswered::Unknown(_)));
+            assert_eq!(without_effect(error).unknown_outcome(), None);
+        }
+    }
+
+    #[test]
+    fn a_lock_service_gets_its_own_error_back() {
+        for error in
+            [Unanswered::Stopped, Unanswered::Refused("a".into()), Unanswered::Unknown("b".into())]
+        {
+            assert_eq!(Unanswered::from(Error::from(error.clone())), error);
+        }
+        let refused = Error::new(ErrorKind::Rejected, "wrong token");
+        assert_eq!(Unanswered::from(refused), Unanswered::Refused("wrong token".into()));
+    }
+
+    #[cfg(feature = "axum")]
     #[test]
     fn each_error_has_its_http_status_and_only_an_outage_asks_for_a_retry() {
+        use axum_core::response::IntoResponse as _;
+
         let rejected = |why| Error::from(NotDone::Failed(Failure::Rejected(why)));
         for (error, status) in [
             (Error::from(ErrorKind::NotFound), 404),

@@ -33,6 +33,9 @@ use crate::runner::shutdown_steps::{InUse, ShutdownSteps};
 /// | change the timeout or the level | [`within`](Self::within), [`at_level`](Self::at_level) |
 /// | store bytes, without a collection | [`get`](Self::get), [`set`](Self::set), [`list`](Self::list), [`changes`](Self::changes), [`transaction`](Self::transaction) |
 ///
+/// The guides to the [shared state](REPOSITORY/blob/HEAD/docs/guides/state.md),
+/// [locks](REPOSITORY/blob/HEAD/docs/guides/locks.md) and [jobs](REPOSITORY/blob/HEAD/docs/guides/jobs.md) have examples.
+///
 /// Any node accepts any call and forwards it to the leader. Every call ends by its deadline, and fails with an
 /// [`Error`](crate::Error).
 ///

@@ -39,7 +39,8 @@
 //! }
 //! ```
 //!
-//! `examples/examples/elect_a_leader.rs` runs three voters and shows a new leader taking over.
+//! [`elect_a_leader.rs`](REPOSITORY/blob/HEAD/examples/examples/elect_a_leader.rs) runs three voters and shows a new
+//! leader taking over.
 //!
 //! # Using your own transport
 //!

@@ -37,7 +37,8 @@
 //! }
 //! ```
 //!
-//! `examples/examples/primary.rs` does the same with the locks of a quorate cluster. Without the `tokio` feature, the
+//! [`primary.rs`](REPOSITORY/blob/HEAD/examples/examples/primary.rs) does the same with the locks of a quorate cluster.
+//! Without the `tokio` feature, the
 //! crate provides only the sans-I/O state machine, which you drive yourself:
 //!
 //! ```

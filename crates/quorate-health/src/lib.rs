@@ -35,7 +35,8 @@
 //! }
 //! ```
 //!
-//! `examples/examples/restart_a_child.rs` restarts a child process when it crashes.
+//! [`restart_a_child.rs`](REPOSITORY/blob/HEAD/examples/examples/restart_a_child.rs) restarts a child process when it
+//! crashes.
 //!
 //! # Invariants
 //!

@@ -44,7 +44,7 @@
 //! }
 //! ```
 //!
-//! `examples/examples/nightly_job.rs` runs a job on one of three nodes.
+//! [`nightly_job.rs`](REPOSITORY/blob/HEAD/examples/examples/nightly_job.rs) runs a job on one of three nodes.
 //!
 //! # Invariants
 //!

@@ -24,7 +24,8 @@
 //!
 //! # Sources
 //!
-//! Ongaro 2014 describes how election and log replication fit together. `docs/internals/architecture.md` covers the
+//! Ongaro 2014 describes how election and log replication fit together.
+//! [`architecture.md`](REPOSITORY/blob/HEAD/docs/internals/architecture.md) covers the
 //! rest of the node.
 
 mod applier;

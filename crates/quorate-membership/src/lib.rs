@@ -33,7 +33,8 @@
 //! }
 //! ```
 //!
-//! `examples/examples/membership_two_processes.rs` does the same across two processes.
+//! [`membership_two_processes.rs`](REPOSITORY/blob/HEAD/examples/examples/membership_two_processes.rs) does the same
+//! across two processes.
 //!
 //! # How it works
 //!

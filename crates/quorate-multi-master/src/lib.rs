@@ -47,7 +47,8 @@
 //! }
 //! ```
 //!
-//! `crates/quorate-multi-master/examples/two_regions.rs` runs five masters in two regions and partitions them.
+//! [`two_regions.rs`](REPOSITORY/blob/HEAD/crates/quorate-multi-master/examples/two_regions.rs) runs five masters in
+//! two regions and partitions them.
 //!
 //! # How it works
 //!

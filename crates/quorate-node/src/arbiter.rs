@@ -1,16 +1,15 @@
 //! An arbiter: a witness that stores its state in one key of another quorate cluster.
 
-use std::io;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use bytes::Bytes;
-use quorate::config::{ArbiterConfig, StorageConfig};
-use quorate::parts::DiskLease;
+use quorate::internal::DiskLease;
 use quorate_client::{
     Client, Command, ConsistencyLevel, DialError, Expected, Op, Reply, Revision, Unreachable,
 };
+use quorate_config::{ArbiterConfig, StorageConfig};
 use quorate_core::internal::with_causes;
 use quorate_core::{Clock as _, Disk, Instant};
 use quorate_storage::{Cell, CellDisk, CellError};

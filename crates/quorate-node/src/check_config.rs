@@ -2,9 +2,9 @@
 
 use std::io::Write as _;
 
-use quorate::config::ConfigOption;
 use quorate::internal::with_supervised_command;
 use quorate::{Node, NodeBuilder};
+use quorate_config::ConfigOption;
 use quorate_core::internal::with_causes;
 
 use crate::exit::{End, Exit, Failure};

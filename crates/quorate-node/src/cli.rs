@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
 use quorate::Config;
-use quorate::config::{ConfigError, ConfigFlag, text_of_file};
+use quorate::config::ConfigError;
 use quorate::internal::FILE_BYTES_MAX;
+use quorate_config::{ConfigFlag, text_of_file};
 
 use crate::logging::LogForm;
 

@@ -3,9 +3,10 @@
 use std::io::ErrorKind;
 use std::process::ExitCode;
 
-use quorate::errors::{DataDirError, KeyringError, OpenError, StartError, StopReason};
-use quorate::machine::NodeError;
+use quorate::errors::{DataDirError, OpenError, StartError, StopReason};
+use quorate::internal::KeyringError;
 use quorate::merged;
+use quorate_machine::NodeError;
 
 /// Why a node stopped without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

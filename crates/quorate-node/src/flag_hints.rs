@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate::Config;
-use quorate::config::ConfigOption;
+use quorate_config::ConfigOption;
 
 /// `text`, followed by the flags and variables of the options that it names.
 pub(crate) fn named_in(text: &str) -> String {

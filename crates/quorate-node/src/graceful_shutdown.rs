@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::Node;
 use quorate::errors::StopReason;
-use quorate::internal::{failover_stop_max, stop_without_drain};
+use quorate::internal::{failover_stop_max, stop_now, stop_without_drain};
 use quorate_tokio::StopSignals;
 
 use crate::exit::{End, Exit, Failure};
@@ -87,7 +87,7 @@ async fn shut_down(
         tokio::select! {
             biased;
             reason = graceful => return reason,
-            () = signals.next() => node.stop_now(),
+            () = signals.next() => stop_now(&node),
         }
     }
     stopped_within(node, waits.disk).await

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use clap::Parser as _;
 use quorate::Node;
+use quorate::internal::{boot, with_disk_lease};
 use quorate_api::Server;
 use quorate_core::internal::with_causes;
 use quorate_tokio::StopSignals;
@@ -145,7 +146,7 @@ async fn serve(config: quorate::Config, drain: Duration, api: &Handle) -> Result
         cluster = node.config().cluster.name,
         cluster_address = %node.address(),
         %api,
-        boot = node.boot(),
+        boot = boot(&node),
         // The default level of writes.
         writes = %node.config().replication.consistency,
         "started"
@@ -172,7 +173,7 @@ async fn start(server: Server, mut config: quorate::Config) -> Result<Node, Fail
     }
     let mut node = checked_builder(config, Purpose::Start).await?;
     if let Some((disk, lease)) = disk {
-        node = node.disk(disk).disk_lease(lease);
+        node = with_disk_lease(node.disk(disk), lease);
     }
     server.start(node).await.map_err(|error| (Exit::of_api(&error), with_causes(&error)))
 }

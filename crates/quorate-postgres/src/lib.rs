@@ -12,7 +12,8 @@
 //! To choose between PostgreSQL and a cluster at run time, use `quorate::connect` instead; this crate is the lighter
 //! dependency.
 //!
-//! It needs PostgreSQL 12 or later, and works through PgBouncer in transaction mode. `docs/guides/postgres.md` is the
+//! It needs PostgreSQL 12 or later, and works through PgBouncer in transaction mode.
+//! [`postgres.md`](REPOSITORY/blob/HEAD/docs/guides/postgres.md) is the
 //! manual.
 //!
 //! # Example

@@ -8,8 +8,8 @@ use pyo3::prelude::*;
 use quorate::ErrorKind;
 use quorate::errors::LockError;
 use quorate_core::LockService as _;
+use quorate_dist_state::internal::{in_scope_of, read_with_revision, swap_with_ttl};
 
-use quorate_dist_state::internal::{in_scope_of, swap_with_ttl};
 use quorate_kv::{Found, Query, ReadLevel};
 use quorate_lock::internal::Scope;
 use tokio::sync::Notify;
@@ -223,7 +223,8 @@ impl State {
             if connection.is_witness() {
                 return Err(Raise("Failed", "a witness has no keys to watch".to_owned()));
             }
-            let (_, now) = state.read_at(Query::Revision, ReadLevel::Linearizable).await?;
+            let (_, now) =
+                read_with_revision(&state, Query::Revision, ReadLevel::Linearizable).await?;
             Ok(Value::object(Watch::new(connection, state.changes(prefix, now))))
         }))
     }

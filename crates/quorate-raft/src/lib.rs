@@ -53,7 +53,7 @@
 //! }
 //! ```
 //!
-//! `examples/examples/raft.rs` runs three nodes and shows a new leader taking over.
+//! [`raft.rs`](REPOSITORY/blob/HEAD/examples/examples/raft.rs) runs three nodes and shows a new leader taking over.
 //!
 //! # How it works
 //!

@@ -25,7 +25,8 @@ use crate::watched_encoding::{DEPTH_MAX, encode_watched};
 /// State, commands and replies are stored as `MessagePack`, with the names of their fields and variants. As in JSON,
 /// `Some(())` and `Some(None)` can't be told from `None`, so avoid them. A later version
 /// of the program can add variants, and fields with `#[serde(default)]`. To change what `apply` does, raise
-/// [`VERSION`](Self::VERSION). `docs/guides/state-machine.md` describes rolling upgrades.
+/// [`VERSION`](Self::VERSION). [`state-machine.md`](REPOSITORY/blob/HEAD/docs/guides/state-machine.md) describes
+/// rolling upgrades.
 ///
 /// # Example
 ///

@@ -63,7 +63,8 @@
 //! }
 //! ```
 //!
-//! `examples/examples/replicate_under_a_named_master.rs` also moves the role of the master.
+//! [`replicate_under_a_named_master.rs`](REPOSITORY/blob/HEAD/examples/examples/replicate_under_a_named_master.rs) also
+//! moves the role of the master.
 //!
 //! # Invariants
 //!

@@ -16,7 +16,9 @@
 //!
 //! # Examples
 //!
-//! `examples/simulator/examples/simulate_machine.rs` finds a bug in a protocol, and `examples/simulator/examples/simulate_state_machine.rs`
+//! [`simulate_machine.rs`](REPOSITORY/blob/HEAD/examples/simulator/examples/simulate_machine.rs) finds a bug in a
+//! protocol, and
+//! [`simulate_state_machine.rs`](REPOSITORY/blob/HEAD/examples/simulator/examples/simulate_state_machine.rs)
 //! finds one in a replicated state machine.
 //!
 //! # Invariants

@@ -32,8 +32,11 @@
 //! }
 //! ```
 //!
-//! `docs/guides/testing.md` shows how to test a service. `examples/simulator/examples/simulate_machine.rs` finds a bug in a
-//! protocol, and `examples/simulator/examples/simulate_state_machine.rs` finds one in a replicated state machine.
+//! [`testing.md`](REPOSITORY/blob/HEAD/docs/guides/testing.md) shows how to test a service.
+//! [`simulate_machine.rs`](REPOSITORY/blob/HEAD/examples/simulator/examples/simulate_machine.rs) finds a bug in a
+//! protocol, and
+//! [`simulate_state_machine.rs`](REPOSITORY/blob/HEAD/examples/simulator/examples/simulate_state_machine.rs) finds one
+//! in a replicated state machine.
 //!
 //! # A tour of the API
 //!

@@ -36,7 +36,8 @@ pub enum OpenError {
     #[error("a backup was not restored to its end: restore it again, or empty the data directory")]
     RestoreUnfinished,
     /// The journal is damaged, and no other node can replace the lost records. Nothing was changed.
-    /// Find the data directory of the cluster with the newest records (`docs/operations/recovery.md`).
+    /// Find the data directory of the cluster with the newest records
+    /// ([`recovery.md`](REPOSITORY/blob/HEAD/docs/operations/recovery.md)).
     #[error(
         "the journal is damaged, and {why}; nothing was changed: keep the data directory and see \
          docs/operations/recovery.md"
@@ -137,7 +138,8 @@ pub enum WriteError {
     #[error("the disk failed earlier; stop the node and check the disk")]
     Poisoned,
     /// The record was not accepted: the limit of 2 journals that were put aside is reached, so this
-    /// journal stays in use. Their cause still exists and needs an operator (`docs/operations/recovery.md`).
+    /// journal stays in use. Their cause still exists and needs an operator
+    /// ([`recovery.md`](REPOSITORY/blob/HEAD/docs/operations/recovery.md)).
     #[error(
         "2 journals were put aside already, and a third would only fill the disk: test memory and disk \
          of this machine, then remove the files `aside-*`"

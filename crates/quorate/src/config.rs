@@ -1,6 +1,9 @@
-//! Configuration from code, a file, the environment and flags.
+//! The values of a [`Config`](crate::Config)'s options, and its errors.
 
-pub use quorate_config::*;
+pub use quorate_config::{
+    ConfigError, GossipTiming, PlainGossip, Preset, ReplicationMode, Secret, StoreUse, Strategy,
+    Timing,
+};
 pub use quorate_core::Durability;
 #[cfg(feature = "tokio")]
 pub use quorate_failover::FailoverOptions;

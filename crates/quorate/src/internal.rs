@@ -9,11 +9,16 @@ pub use quorate_failover::internal::{prolong_handover, record_failed_stop, role_
 #[cfg(feature = "health")]
 pub use quorate_health::internal::passes_primary_check;
 pub use quorate_offline::internal::{BackupFile, backup_file};
+pub use quorate_tokio::KeyringError as RingError;
 pub use quorate_tokio::internal::DurationHistogram;
 
 pub use crate::runtime::diagnosis::service_work::failing_jobs;
 pub use crate::runtime::diagnosis::unserved_api::set_api_served;
-pub use crate::runtime::driver::builder::{with_load_progress, with_supervised_command};
+pub use crate::runtime::diagnosis::{cluster_advice, stop_guards, verdict_within};
+pub use crate::runtime::driver::builder::{
+    with_api_address, with_disk_lease, with_initial_members, with_load_progress,
+    with_supervised_command,
+};
 pub use crate::runtime::driver::start::memory_limit::{connection_bytes_max, request_bytes_max};
 pub use crate::runtime::driver::start::new_node::check_data_dir;
 pub use crate::runtime::driver::start::reconfigure::reconfigure;
@@ -21,9 +26,15 @@ pub use crate::runtime::handles::failover::{
     failover_stop_max, report_program_failure, report_stop_failure, set_primary_optional,
 };
 pub use crate::runtime::handles::node::{
-    current_config, expiry_lag, leaderless_for, request_durations, set_api_certificate,
-    sync_durations, time_stalled,
+    api_part, boot, certificates, current_config, expiry_lag, keyring, leaderless_for, request,
+    request_durations, set_api_certificate, sync_durations, time_stalled,
 };
-pub use crate::runtime::handles::shutdown::{claim_drain_grace, hold_port, stop_without_drain};
+pub use crate::runtime::handles::replication::rolled_back_writes;
+pub use crate::runtime::handles::shutdown::{
+    claim_drain_grace, hold_port, stop_now, stop_without_drain,
+};
 pub use crate::runtime::link::connect::connect_within;
-pub use crate::runtime::{LoadProgress, is_primary_failing};
+pub use crate::runtime::{
+    DiskLease, KeyStatus, Keyring, KeyringError, LoadProgress, Resubmitted, RolledBackBatch,
+    RolledBackWrite, RolledBackWrites, StopGuard, is_primary_failing,
+};

@@ -37,8 +37,9 @@
 //! }
 //! ```
 //!
-//! This runs a single node. `README.md` starts a cluster of three, `docs/tutorial.md` builds a service step by step,
-//! and `examples/examples/` has complete programs to copy.
+//! This runs a single node. The [README](REPOSITORY#readme) starts a cluster of three,
+//! [`tutorial.md`](REPOSITORY/blob/HEAD/docs/tutorial.md) builds a service step by step,
+//! and [`examples`](REPOSITORY/tree/HEAD/examples/examples) has complete programs to copy.
 //!
 //! # A tour of the API
 //!
@@ -60,7 +61,7 @@
 //! [`StateMachine`], and `cluster()`, which lists and changes the members.
 //!
 //! Every write ends in one of three ways: it succeeded, it failed and had no effect, or its outcome is *unknown*, for
-//! example because it timed out during a network partition. Collections report the last case as `ErrorKind::Unknown`.
+//! example because it timed out during a network partition. Every call reports the last case as `ErrorKind::Unknown`.
 //!
 //! This page lists what an ordinary service names. All other types are in the module of their topic.
 //!
@@ -68,7 +69,7 @@
 //!
 //! | Feature | Enables |
 //! |---|---|
-//! | `tokio` (default) | `Node` and its handles. Without it, you get only the configuration and the sans-I/O node. |
+//! | `tokio` (default) | `Node` and its handles. Without it, you get only the configuration and the plain types. |
 //! | `client` | `connect` to a remote cluster |
 //! | `postgres` | `connect` to a PostgreSQL database |
 //! | `cron` | `Job::cron`: jobs on a cron schedule |
@@ -76,13 +77,6 @@
 //! | `multi-master` | `Node::merged`: CRDTs that stay writable during a network partition |
 //! | `axum` | returning `Error` from an axum handler |
 //! | `srv` | DNS SRV names as seeds |
-//!
-//! # Invariants
-//!
-//! - **X22** A node sends nothing after its disk lease (`DiskLease`) has expired, because another node may use the disk
-//!   from then on.
-//!
-//! The invariants of each protocol are listed in the crate that implements it.
 //!
 #![cfg_attr(
     not(feature = "tokio"),
@@ -97,6 +91,11 @@
 [`State`]: #cargo-features
 [`Tx`]: #cargo-features"
 )]
+
+// The invariants of each protocol are listed in the crate that implements it. This crate adds one:
+//
+// - **X22** A node sends nothing after its disk lease (`DiskLease`) has expired, because another node may use the disk
+//   from then on.
 
 /// Compiles the examples in the manual and on the pages of the crates.
 #[cfg(all(doctest, feature = "tokio"))]
@@ -150,7 +149,6 @@ pub mod health {
         HealthStatus, InvalidCheck, Overall, Probe, Recovery,
     };
 }
-pub mod machine;
 /// The types of [jobs](Job): their runs, and the commands and status for operators.
 #[cfg(feature = "tokio")]
 pub mod jobs {

@@ -1,7 +1,8 @@
 //! Offline tools for the data directory of a stopped node: inspect it, recover a cluster without a
 //! quorum, restore a backup, abort a bootstrap.
 //!
-//! `quoratectl` offers them on the command line, and `docs/operations/recovery.md` says when to use them.
+//! `quoratectl` offers them on the command line, and [`recovery.md`](REPOSITORY/blob/HEAD/docs/operations/recovery.md)
+//! says when to use them.
 //! They read and write with the same journal, log and state machine as a node.
 //!
 //! # Example

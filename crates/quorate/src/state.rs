@@ -4,7 +4,6 @@ pub use quorate_core::{Applied, ConsistencyLevel};
 #[cfg(feature = "tokio")]
 pub use quorate_dist_state::{Changes, Committed, Entry, IntoBytes, Session};
 pub use quorate_kv::{
-    Condition, Expected, Item, KeyChange, Listing, LockInfo, Op, Page, Reply, Revision, Seen,
-    Staleness, Swapped, Watched, Written,
+    Condition, Expected, Item, KeyChange, Listing, Op, Page, Reply, Revision, Seen, Staleness,
+    Swapped, Watched, Written,
 };
-pub use quorate_raft::EncodedStateMachine;

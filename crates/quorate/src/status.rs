@@ -1,25 +1,19 @@
 //! The members of a cluster and the status of its nodes, for monitoring and operators.
 
 pub use quorate_core::{Change, ClusterId, Configuration, LogId, Member, MemberKind, Term};
-pub use quorate_election::{BootstrapStatus, Role};
+pub use quorate_election::Role;
 pub use quorate_failover::{
     Change as FailoverChange, ChangeKind as FailoverKind, FailoverState, FailoverStatus,
     PrimaryFailure,
 };
-pub use quorate_machine::{LimitUsage, NodeEvent, NodeState, NodeStatus, PeerStatus, Remedy};
-pub use quorate_membership::{
-    Counters as GossipCounters, Event as MemberEvent, HealthDigest, State as GossipState,
-};
-pub use quorate_replication::{
-    Distrust, Lag, PeerState, Position, Replica, WriteState, WriteStatus,
-};
+pub use quorate_machine::{LimitUsage, NodeEvent, NodeState, NodeStatus, PeerStatus};
+pub use quorate_membership::{Event as MemberEvent, HealthDigest, State as GossipState};
+pub use quorate_replication::{Replica, WriteState, WriteStatus};
 #[cfg(feature = "tokio")]
 pub use quorate_tokio::TransportStats;
 
 #[cfg(feature = "tokio")]
 pub use crate::runtime::{
-    ClusterInfo, KeyStatus, Keyring, LeaderNode, Leadership, Level, LockStats, NodeLag,
-    OperationKindStats, OperationStats, Problem, Replication, ReplicationStatus, ReportedProblem,
-    Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites, StopGuard, Transferred,
-    Verdict,
+    ClusterInfo, LeaderNode, Leadership, Level, LockStats, NodeLag, NodeStats, OperationKindStats,
+    OperationStats, Problem, Replication, ReplicationStatus, ReportedProblem, Transferred, Verdict,
 };

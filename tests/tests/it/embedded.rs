@@ -54,6 +54,29 @@ async fn a_started_node_has_status_metrics_and_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_metrics_are_available_as_text_with_and_without_a_server() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let config = config(&directory).flag("api.insecure", "true").build().expect("valid");
+    let node = Node::builder(config).start().await.expect("it starts");
+    let metrics = quorate_api::metrics(&node);
+    node.state().within(PATIENCE).set("color", "blue").await.expect("written");
+    let text = metrics.text().await;
+    let writes = r#"quorate_state_operations_total{kind="write",outcome="ok"} 1"#;
+    assert!(text.lines().any(|line| line == writes) && !text.contains("# EOF"), "{text}");
+
+    // A server counts in the same metrics.
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let client = Client::new(&listener.local_addr().expect("it is bound").to_string());
+    tokio::spawn(
+        axum::serve(listener, quorate_api::router(&node).expect("insecure")).into_future(),
+    );
+    assert!(wait_until(PATIENCE, || client.probe("/livez").then_some(())).is_some());
+    let text = metrics.text().await;
+    assert!(text.contains(r#"quorate_http_answers_total{status="200"}"#), "{text}");
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_web_server_has_the_same_below_a_path() {
     let directory = tempfile::tempdir().expect("a directory");
     let plain = config(&directory).build().expect("valid");

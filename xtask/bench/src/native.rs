@@ -44,7 +44,7 @@ impl Connection for NativeConnection {
         let wait = Duration::from_secs(30);
         let acquired = self.client.acquire_lock(name, LOCK_TTL, wait).await;
         let ticket = acquired.map_err(|error| error.to_string())?.ok_or("the lock stays taken")?;
-        self.client.release_lock(name, ticket).await.map_err(|error| error.to_string())
+        self.client.release_lock(name, ticket).await.map(drop).map_err(|error| error.to_string())
     }
 
     async fn increment(&mut self, key: &str) -> Result<(), String> {

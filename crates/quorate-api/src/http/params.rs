@@ -9,7 +9,7 @@ use axum::extract::{Path, Query};
 use axum::http::header::HeaderName;
 use axum::http::{HeaderMap, HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
-use quorate::machine::{SessionId, Tag};
+use quorate_kv::{SessionId, Tag};
 use serde::de::DeserializeOwned;
 
 use super::body;

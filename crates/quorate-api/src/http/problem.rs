@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use quorate::errors::{Failure, KeyringError, LockError, RingError, UnknownOutcome};
-use quorate::machine::ChangeRefused;
+use quorate::errors::{ChangeRefused, Failure, LockError, UnknownOutcome};
+use quorate::internal::{KeyringError, RingError};
 use quorate::state::ConsistencyLevel;
 use quorate::status::LogId;
 use quorate::{Error, ErrorKind, NodeId, merged};

@@ -1,6 +1,7 @@
 //! [`Responder`]: what the checks and error responses need to know about their server.
 
-use quorate::config::{ApiConfig, Secret};
+use quorate::config::Secret;
+use quorate_config::ApiConfig;
 
 use super::meta::Meta;
 use crate::memory_budget::MemoryBudget;

@@ -5,6 +5,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use quorate::Node;
+use quorate::internal::certificates;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct File {
@@ -25,7 +26,7 @@ impl CertificateMetrics {
 
     /// Updates the gauges.
     pub(super) fn observe(&self, node: &Node) {
-        for (option, validity) in node.certificates() {
+        for (option, validity) in certificates(&node) {
             let until = validity.until.as_secs().try_into().unwrap_or(i64::MAX);
             self.0.get_or_create(&File { option }).set(until);
         }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use axum::response::sse::Event;
 use parking_lot::Mutex;
 use quorate::Node;
-use quorate::machine::TransferReason;
+use quorate::internal::boot;
 use quorate::status::{MemberEvent, NodeEvent};
 use quorate_core::{millis, since_1970};
+use quorate_machine::TransferReason;
 use serde_json::{Value, json};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -31,7 +32,7 @@ const BUFFERED_EVENTS_MAX: usize = 1_024;
 
 impl Events {
     pub(crate) fn new(node: &Node) -> Self {
-        let boot_prefix = format!("{}-{}-", node.id(), node.boot());
+        let boot_prefix = format!("{}-{}-", node.id(), boot(&node));
         Self { boot_prefix, buffer: Mutex::default(), newest: watch::Sender::new(0) }
     }
 

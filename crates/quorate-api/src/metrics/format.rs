@@ -22,14 +22,20 @@ impl Format {
         }
     }
 
-    pub(crate) fn response(self, registry: &Registry) -> Response {
+    pub(crate) fn encode(self, registry: &Registry) -> String {
         let mut page = String::new();
         // Writing to a `String` cannot fail.
-        let (_, content_type) = match self {
-            Self::OpenMetrics => (text::encode(&mut page, registry), OPEN_METRICS),
-            Self::Prometheus => {
-                (prometheus_text::encode(&mut page, registry), prometheus_text::CONTENT_TYPE)
-            }
+        let _ = match self {
+            Self::OpenMetrics => text::encode(&mut page, registry),
+            Self::Prometheus => prometheus_text::encode(&mut page, registry),
+        };
+        page
+    }
+
+    pub(crate) fn response(self, page: String) -> Response {
+        let content_type = match self {
+            Self::OpenMetrics => OPEN_METRICS,
+            Self::Prometheus => prometheus_text::CONTENT_TYPE,
         };
         ([(header::CONTENT_TYPE, content_type)], page).into_response()
     }

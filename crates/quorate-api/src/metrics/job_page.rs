@@ -35,7 +35,7 @@ impl JobPage {
         // If the queue is full, a listing is due anyway.
         let _ = self.scrapes.try_send(());
         let _ = timeout(LISTING_WITHIN, registry.changed()).await;
-        format.response(&registry.borrow())
+        format.response(format.encode(&registry.borrow()))
     }
 }
 

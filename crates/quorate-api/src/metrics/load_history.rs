@@ -8,8 +8,7 @@ use parking_lot::Mutex;
 use quorate::state::Revision;
 use quorate::status::OperationStats;
 use quorate::{Node, NodeId};
-use quorate_core::Instant;
-use quorate_core::{BootClock, Clock as _};
+use quorate_core::{BootClock, Clock as _, Instant};
 use serde::Serialize;
 use tokio::time::sleep;
 
@@ -46,7 +45,7 @@ struct Counters {
 
 impl Counters {
     fn of(node: &Node) -> Self {
-        let operations = node.operation_stats();
+        let operations = node.stats().operations;
         let status = node.status();
         let revision = (status.applied.index.0 > 0).then_some(status.revision);
         let merged_writes = node.merged().map(|data| data.writes());

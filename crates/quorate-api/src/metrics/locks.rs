@@ -21,7 +21,7 @@ metric_set! {
 impl LockMetrics {
     /// Updates the gauges.
     pub(super) fn observe(&self, node: &Node) {
-        let locks = node.lock_stats();
+        let locks = node.stats().locks;
         self.held.set(locks.held.try_into().unwrap_or(i64::MAX));
         self.waiters.set(locks.waiters.try_into().unwrap_or(i64::MAX));
         self.waited.set(locks.waited.as_secs_f64());

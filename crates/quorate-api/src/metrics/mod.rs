@@ -22,7 +22,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use axum::response::Response;
+use quorate::internal::{
+    api_part, expiry_lag, failing_jobs, request, time_stalled, verdict_within,
+};
+
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -30,11 +33,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use quorate::Node;
-use quorate::internal::{expiry_lag, failing_jobs, time_stalled};
-use quorate::machine::{Answer, Request};
 use quorate::status::{Level, NodeEvent, OperationKindStats, OperationStats, Replica};
 use quorate_core::{BootClock, Clock as _};
 use quorate_dist_state::internal::jobs_as_known_here;
+use quorate_kv::{Answer, Request};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -129,9 +131,37 @@ metric_set! {
     }
 }
 
-/// The metrics of one node.
+/// The metrics of a node, for a service's own `/metrics`: see [`metrics`]. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Metrics {
+    node: Node,
+    recorder: Arc<Recorder>,
+}
+
+/// Returns the metrics that the API serves at `/metrics`, without a server. Call it right after the node has started,
+/// because events such as elections are counted from the first call on.
+///
+/// # Panics
+///
+/// Panics if called outside a tokio runtime.
+#[must_use]
+pub fn metrics<S>(node: &Node<S>) -> Metrics {
+    let node = node.untyped();
+    Metrics { recorder: Recorder::of(&node), node }
+}
+
+impl Metrics {
+    /// The current values in Prometheus's text format, which you can append to your own. All names begin with `quorate_`.
+    ///
+    /// Without a leader, this can take a few seconds. It is cancel safe.
+    pub async fn text(&self) -> String {
+        self.recorder.page(&self.node, Format::Prometheus).await
+    }
+}
+
+/// Keeps the metrics of one node, for all its servers and [`Metrics`].
 #[derive(Debug, Default)]
-pub(crate) struct Metrics {
+pub(crate) struct Recorder {
     registry: Mutex<Registry>,
     own: NodeMetrics,
     gossip: GossipMetrics,
@@ -145,15 +175,18 @@ pub(crate) struct Metrics {
     counted_term: AtomicU64,
 }
 
-impl Metrics {
+impl Recorder {
     pub(crate) const fn failover(&self) -> &FailoverMetrics {
         &self.failover
     }
 
-    pub(crate) fn new(node: &Node) -> Self {
-        let metrics = Self::default();
-        metrics.register(node);
-        metrics
+    pub(crate) fn of(node: &Node) -> Arc<Self> {
+        api_part(node, || {
+            let recorder = Arc::<Self>::default();
+            recorder.register(node);
+            tokio::spawn(Arc::clone(&recorder).count_leaders(node.events()));
+            recorder
+        })
     }
 
     fn register(&self, node: &Node) {
@@ -185,7 +218,7 @@ impl Metrics {
 
     /// Counts the leaders that the node reports, until the node has stopped. Comparing two scrapes
     /// would miss leaders between them.
-    pub(crate) async fn count_leaders(self: Arc<Self>, mut events: Receiver<NodeEvent>) {
+    async fn count_leaders(self: Arc<Self>, mut events: Receiver<NodeEvent>) {
         loop {
             match events.recv().await {
                 Ok(
@@ -250,7 +283,7 @@ impl Metrics {
             let component = Component { component };
             self.own.health_check_failures.get_or_create(&component).inc_by(health.failures);
         }
-        let OperationStats { reads, writes, .. } = node.operation_stats();
+        let OperationStats { reads, writes, .. } = node.stats().operations;
         for (kind, counts) in [("read", reads), ("write", writes)] {
             let OperationKindStats { ok, failed, unknown, .. } = counts;
             for (outcome, count) in [("ok", ok), ("failed", failed), ("unknown", unknown)] {
@@ -262,14 +295,14 @@ impl Metrics {
         self.locks.observe(node);
         self.certificates.observe(node);
         self.merged.observe(node);
-        for (reason, count) in node.transport_stats().rejected_frames {
+        for (reason, count) in node.stats().transport.rejected_frames {
             gauge(&self.own.rejected.get_or_create(&Reason { reason }), count);
         }
     }
 
     /// All metrics of `node`.
-    pub(crate) async fn page(&self, node: &Node, format: Format) -> Response {
-        let summary = node.cluster().verdict_within(Duration::from_secs(1)).await;
+    pub(crate) async fn page(&self, node: &Node, format: Format) -> String {
+        let summary = verdict_within(&node.cluster(), Duration::from_secs(1)).await;
         self.own.status_level.set(match summary.level {
             Level::Good => 0,
             Level::Warning => 1,
@@ -289,12 +322,12 @@ impl Metrics {
             Err(_) if !node.config().state.enabled || node.config().cluster.witness => {}
             Err(_) => self.jobs.listing_failed(),
         }
-        self.limits.observe(&node.limits());
+        self.limits.observe(&node.stats().limits);
         match &failover {
             Ok(failover) => self.failover.observe(node.id(), failover),
             Err(_) => self.failover.not_running(),
         }
-        format.response(&registry)
+        format.encode(&registry)
     }
 }
 
@@ -304,7 +337,7 @@ async fn replicas(node: &Node) -> Vec<Replica> {
     if status.leader.as_ref() != Some(&status.node) {
         return Vec::new();
     }
-    match node.request(Request::Replicas, Duration::from_secs(1)).await {
+    match request(&node, Request::Replicas, Duration::from_secs(1)).await {
         Answer::Replicas { leader, replicas } if leader == status.node => replicas,
         _ => Vec::new(),
     }

@@ -23,7 +23,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use quorate::internal::{
-    LoadProgress, claim_drain_grace, hold_port, set_api_certificate, with_load_progress,
+    LoadProgress, claim_drain_grace, hold_port, set_api_certificate, with_api_address,
+    with_load_progress,
 };
 use quorate::{Config, Node, NodeBuilder};
 use quorate_tls::ServerTls;
@@ -125,7 +126,7 @@ impl Server {
     /// [`ApiStartError::Node`].
     pub async fn start<S>(self, node: NodeBuilder<S>) -> Result<Node<S>, ApiStartError> {
         let published = node.config().api_address(self.address);
-        let node = with_load_progress(node.api_address(published), self.progress.clone());
+        let node = with_load_progress(with_api_address(node, published), self.progress.clone());
         let node = match node.start().await {
             Ok(node) => node,
             Err(error) => {

@@ -27,7 +27,7 @@ async fn a5_a_client_without_the_token_learns_nothing() {
     }
     // The node's thread counts a refusal after it has sent it.
     crate::within_limit(async {
-        while node.transport_stats().rejected_frames.get("client_wrong_token") != Some(&3) {
+        while node.stats().transport.rejected_frames.get("client_wrong_token") != Some(&3) {
             tokio::task::yield_now().await;
         }
     })

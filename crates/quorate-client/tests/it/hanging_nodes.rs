@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorate::machine::{Answer, ClientRequest, NodeMessage};
 use quorate::parts::Found;
 use quorate::state::{Revision, Written};
 use quorate_client::{Client, Failure};
+use quorate_kv::{Answer, ClientRequest, NodeMessage};
 use quorate_wire::ClientRefusal;
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;

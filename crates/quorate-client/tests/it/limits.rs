@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use quorate::errors::{Failure, Rejection};
-use quorate::machine::{Answer, ClientCall, ClientRequest, NodeMessage, WaitCall};
+use quorate::internal::cluster_advice;
 use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
 use quorate::state::{ConsistencyLevel, Expected, Op, Reply, Revision};
 use quorate_core::{ClusterTime, LogId};
 use quorate_dist_state::internal::{Backend, QueuePlace};
+use quorate_kv::{Answer, ClientCall, ClientRequest, NodeMessage, WaitCall};
 
 use crate::real_nodes::{client, node};
 use crate::scripted::connect_raw;
@@ -69,9 +70,9 @@ async fn a7_invalid_bytes_cost_one_connection_and_are_counted() {
         connection.send_raw(body).await;
         assert_eq!(connection.receive::<NodeMessage>().await, None, "{body:?}");
     }
-    assert_eq!(node.transport_stats().rejected_frames.get("bad_body"), Some(&5));
+    assert_eq!(node.stats().transport.rejected_frames.get("bad_body"), Some(&5));
     client.set("k", "v").await.expect("the node still serves clients");
-    assert_eq!(node.transport_stats().clients, 1);
+    assert_eq!(node.stats().transport.clients, 1);
     node.shutdown().await;
 }
 
@@ -85,7 +86,7 @@ async fn a9_operations_reserved_for_nodes_are_refused() {
     let mut connection = connect_raw(node.address()).await;
     connection.send(&ask(1, ClientCall::Write { command, level: None })).await;
     assert_eq!(connection.receive::<NodeMessage>().await, None);
-    assert_eq!(node.transport_stats().rejected_frames.get("client_forbidden"), Some(&1));
+    assert_eq!(node.stats().transport.rejected_frames.get("client_forbidden"), Some(&1));
     session.keep_alive().await.expect("the session still exists");
     node.shutdown().await;
 }
@@ -161,7 +162,7 @@ async fn the_error_and_the_health_summary_name_the_limit_of_watches() {
         refused,
         Err(quorate_client::LockError::Failed(Failure::TooManyWaits { limit: 768 }))
     );
-    let advice = node.cluster().advice();
+    let advice = cluster_advice(&node.cluster());
     assert!(advice.iter().any(|advice| advice.contains("768 watches")), "{advice:?}");
     drop(watches);
     node.shutdown().await;

@@ -3,12 +3,11 @@
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use quorate::machine::{ClientCall, ClientRequest, NodeMessage};
-use quorate::parts::{LockOp, LockReply};
 use quorate::state::{Op, Reply};
 use quorate_client::{
     Client, Failure, FencingToken, Found, LockError, Query, ReadLevel, Rejection, Revision, Watched,
 };
+use quorate_kv::{ClientCall, ClientRequest, LockOp, LockReply, NodeMessage};
 
 use crate::clocks::without_stalls;
 use crate::real_nodes::{client, node};
@@ -54,7 +53,7 @@ async fn a_waiting_client_gets_the_lock_when_its_holder_releases_it() {
     let first = lock.token();
     let waiting = tokio::spawn(async move { waiting.lock("x", TTL).await });
     // The waiter has its place in the queue.
-    until(|| node.lock_stats().waiters > 0).await;
+    until(|| node.stats().locks.waiters > 0).await;
     lock.release().await.expect("released");
     let second = waiting.await.expect("no panic").expect("its turn came");
     assert!(second.token() > first);
@@ -78,9 +77,9 @@ fn the_turn_of_a_client_that_died_is_not_extended() {
         let client = Client::connect([address]).await.expect("the node accepts the client");
         client.within(WAIT_MAX).lock("x", WAIT_MAX * 60).await
     });
-    main.block_on(until(|| node.lock_stats().waiters == 1));
+    main.block_on(until(|| node.stats().locks.waiters == 1));
     dying.shutdown_background();
-    main.block_on(until(|| node.transport_stats().clients == 1));
+    main.block_on(until(|| node.stats().transport.clients == 1));
     main.block_on(held.release()).expect("released");
     main.block_on(async {
         // A call that still waited at the node would extend the lock meanwhile.
@@ -106,7 +105,7 @@ async fn a_lock_that_was_tried_without_waiting_is_used_and_released() {
         lock.lost().await;
         Ok(())
     }));
-    until(|| node.lock_stats().held > 0).await;
+    until(|| node.stats().locks.held > 0).await;
     job.abort();
 }
 
@@ -122,7 +121,7 @@ async fn each_call_of_a_client_holds_the_lock_for_its_own_time_to_live() {
     client.release_lock("x", id).await.expect("released");
     lock.state().set("k", "held").await.expect("the guard still holds the lock");
     lock.release().await.expect("released");
-    assert_eq!(node.lock_stats().held, 0);
+    assert_eq!(node.stats().locks.held, 0);
 }
 
 #[tokio::test]
@@ -135,10 +134,10 @@ async fn clients_that_died_leave_the_queue_of_a_lock_soon() {
         let dead = Client::connect([address]).await.expect("it is accepted").within(WAIT_MAX);
         let _ = tokio::join!(dead.lock("x", TTL), dead.acquire_lock("x", TTL, WAIT_MAX));
     });
-    until(|| node.lock_stats().waiters >= 2).await;
+    until(|| node.stats().locks.waiters >= 2).await;
     // Ends the tasks of the client, and with them its connection.
     runtime.shutdown_background();
-    until(|| node.lock_stats().waiters == 0).await;
+    until(|| node.stats().locks.waiters == 0).await;
     holder.release().await.expect("released");
 }
 
@@ -151,7 +150,7 @@ async fn a_cancelled_call_leaves_its_lock_to_the_next_call_of_its_owner() {
     let first = owner.acquire_lock("x", TTL * 5, WAIT_MAX);
     assert!(tokio::time::timeout(Duration::from_millis(300), first).await.is_err());
     let next = tokio::spawn(async move { owner.acquire_lock("x", TTL * 5, WAIT_MAX).await });
-    until(|| node.lock_stats().waiters > 0).await;
+    until(|| node.stats().locks.waiters > 0).await;
     holder.release().await.expect("released");
     assert!(next.await.expect("no panic").expect("an answer").is_some());
     assert_eq!(
@@ -168,11 +167,11 @@ async fn a_lock_that_its_caller_does_not_receive_is_given_back() {
     let mut lock = Box::pin(client.lock("x", Duration::from_secs(60 * 60)));
     // Exactly one poll: even a timeout of zero lasts until the next tick, and the node may answer before that.
     assert!(lock.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-    until(|| node.lock_stats().held > 0).await;
+    until(|| node.stats().locks.held > 0).await;
     // By this answer, the client has that of its lock.
     client.get("k").await.expect("an answer");
     drop(lock);
-    until(|| node.lock_stats().held == 0).await;
+    until(|| node.stats().locks.held == 0).await;
 }
 
 /// Receives a command on a lock, responds with `reply`, and returns the command.

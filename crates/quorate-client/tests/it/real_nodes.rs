@@ -104,7 +104,7 @@ async fn oversized_keys_and_values_are_rejected() {
         written.as_ref().is_err_and(|error| matches!(error.failure(), Some(Failure::Rejected(_))))
     );
     client.set("k", "v").await.expect("written");
-    assert_eq!(node.transport_stats().clients, 1);
+    assert_eq!(node.stats().transport.clients, 1);
     node.shutdown().await;
 }
 

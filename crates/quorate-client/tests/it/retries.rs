@@ -4,11 +4,10 @@ use std::error::Error as _;
 use std::time::Duration;
 
 use quorate::errors::{Failure, UnknownOutcome};
-use quorate::machine::{Answer, ClientCall, ClientRequest, NodeMessage};
 use quorate::parts::{Found, Query, ReadLevel};
 use quorate::state::{Reply, Revision};
 use quorate_client::{Client, Command, Op, SessionId};
-use quorate_kv::Tag;
+use quorate_kv::{Answer, ClientCall, ClientRequest, NodeMessage, Tag};
 
 use crate::clocks::without_stalls;
 use crate::scripted::{CLUSTER, Node, RawConnection, set, written};

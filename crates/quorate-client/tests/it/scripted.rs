@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use quorate::machine::{Answer, CLIENT_VERSIONS, ClientCall, ClientRequest, NodeMessage};
 use quorate::state::{ConsistencyLevel, Reply, Revision};
 use quorate_core::{ClusterId, LogId, NodeId};
+use quorate_kv::{Answer, ClientCall, ClientRequest, NodeMessage};
 use quorate_wire::{
-    ClientGreeting, ClientHello, ClientRefusal, ClientToken, ClientWelcome, FrameDecoder,
-    FrameHeader, FrameKind,
+    CLIENT_VERSIONS, ClientGreeting, ClientHello, ClientRefusal, ClientToken, ClientWelcome,
+    FrameDecoder, FrameHeader, FrameKind,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -9,7 +9,8 @@ use toml::Value;
 use crate::sources::lenient_parsing::{parse_duration, parse_size, plain_error};
 use crate::sources::values::text_of;
 
-/// `docs/guides/health.md` describes the keys. Durations and sizes are written as in any other option.
+/// [`health.md`](REPOSITORY/blob/HEAD/docs/guides/health.md) describes the keys. Durations and sizes are written as in
+/// any other option.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct CheckTable {

@@ -50,7 +50,7 @@ pub struct ClusterConfig {
     /// node joins.
     pub observer: bool,
     /// Whether this node never returns once it has stopped, like a pod of a Deployment. Default off. See
-    /// `docs/operations/ephemeral.md`.
+    /// [`ephemeral.md`](REPOSITORY/blob/HEAD/docs/operations/ephemeral.md).
     pub ephemeral: bool,
     /// How long an ephemeral node that stops waits until it has handed over its vote and is removed. Default 20 s.
     #[serde(with = "humantime_serde")]

@@ -10,7 +10,7 @@ pub struct StateConfig {
     pub enabled: bool,
 }
 
-/// The program's own state machine. See `docs/guides/state-machine.md`.
+/// The program's own state machine. See [`state-machine.md`](REPOSITORY/blob/HEAD/docs/guides/state-machine.md).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::secret::Secret;
 
-/// An outside store. `docs/guides/swapping.md` explains its uses.
+/// An outside store. [`swapping.md`](REPOSITORY/blob/HEAD/docs/guides/swapping.md) explains its uses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]

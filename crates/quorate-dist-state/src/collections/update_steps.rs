@@ -1,4 +1,20 @@
 //! [`Update`]: runs a change on the bytes of one key until exactly one of its results is committed.
+//!
+//! An update can wait in five queues, in this order:
+//!
+//! | queue | who waits | for what | see |
+//! |---|---|---|---|
+//! | 1. newcomers | a first attempt | the earlier first attempts, so that retries get ahead of all but one | `update_queue` |
+//! | 2. rounds | every attempt | its predecessor's new value, or the end of a round that it can't join | `update_queue` |
+//! | 3. the key's turn | the attempt that begins a round | the transactions of this process on the key | `contention::turns` |
+//! | 4. the claim | the same attempt, if the key is contended | other processes | `contention::claims` |
+//! | 5. the session pool | every attempt that writes | a free session | `keys::sessions::pool` |
+//!
+//! It then waits until its predecessor's swap is sent, and for the response to its own. Each wait ends at a deadline.
+//!
+//! No two of the queues can be one. The first two give retries their priority, which a single FIFO queue can't. The third is
+//! held for a whole round, while the second passes from caller to caller. The last two are shared with other processes and
+//! with other keys.
 
 use std::future::poll_fn;
 use std::pin::pin;

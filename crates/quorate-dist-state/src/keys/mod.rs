@@ -1,7 +1,7 @@
 //! The calls on raw keys, and the path that every read and write takes to the link.
 
 // rustdoc lists the methods of `State` in the order of these modules.
-mod reads;
+pub(crate) mod reads;
 pub(crate) mod writes;
 
 pub(crate) mod compare_and_swap;

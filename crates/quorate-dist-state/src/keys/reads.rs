@@ -89,7 +89,7 @@ impl State {
     }
 
     /// As [`read`](Self::read), with the revision of the state that was read.
-    pub async fn read_at(
+    pub(crate) async fn read_at(
         &self,
         query: Query,
         level: ReadLevel,
@@ -189,6 +189,15 @@ impl State {
     ) -> Result<Option<Item>, Error> {
         self.item(key.into_bytes(), ReadLevel::Session { seen }).await
     }
+}
+
+/// As [`State::read`], with the revision of the state that was read.
+pub fn read_with_revision(
+    state: &State,
+    query: Query,
+    level: ReadLevel,
+) -> impl Future<Output = Result<(Found, Revision), Error>> + Send {
+    state.read_at(query, level)
 }
 
 /// The error for a read that got the response to another request, which is a bug.

@@ -37,21 +37,6 @@ impl State {
         Ok(lasts_long_enough.then_some(taken.ticket))
     }
 
-    /// As [`acquire_lock`](Self::acquire_lock), but an [`owner`](Self::owner) that holds the lock for a shorter TTL
-    /// gets it, too. Returns the ID, and how long the lock lasts. Dropping the future has the same effect as for
-    /// `acquire_lock`.
-    pub async fn acquire_lock_up_to(
-        &self,
-        name: impl Into<String> + Send,
-        ttl: Duration,
-        timeout: Duration,
-    ) -> Result<Option<(FencingToken, Duration)>, Error> {
-        let taken = self.take_lock(name.into(), ttl, timeout, self.call_of_ticket()).await;
-        let Some(taken) = unless_held(taken)? else { return Ok(None) };
-        let left = (taken.since + taken.ttl).since(BootClock.now());
-        Ok(Some((taken.ticket, left)))
-    }
-
     /// The call number for an acquisition that returns only a ticket. The caller later extends and releases the lock
     /// without a call number. With a named owner, all such acquisitions therefore share the default call. Without one,
     /// the ticket has only this call, so any number will do.
@@ -79,8 +64,7 @@ impl State {
         Ok(self.run_on_lock(op).await? == LockReply::Released { released: true })
     }
 
-    /// Executes a single operation on a lock.
-    pub async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, Error> {
+    pub(super) async fn run_on_lock(&self, op: LockOp) -> Result<LockReply, Error> {
         match self.run(Op::Lock(op)).await? {
             Reply::Lock(reply) => Ok(reply),
             other => Err(unexpected(&other)),
@@ -95,4 +79,19 @@ fn unless_held<T>(taken: Result<T, Error>) -> Result<Option<T>, Error> {
         Some(LockError::Held { .. } | LockError::TimedOut) => Ok(None),
         _ => taken.map(Some),
     }
+}
+
+/// As [`acquire_lock`](State::acquire_lock), but an [`owner`](State::owner) that holds the lock for a shorter TTL
+/// gets it, too. Returns the ID, and how long the lock lasts. Dropping the future has the same effect as for
+/// `acquire_lock`.
+pub async fn acquire_lock_up_to(
+    state: &State,
+    name: impl Into<String> + Send,
+    ttl: Duration,
+    timeout: Duration,
+) -> Result<Option<(FencingToken, Duration)>, Error> {
+    let taken = state.take_lock(name.into(), ttl, timeout, state.call_of_ticket()).await;
+    let Some(taken) = unless_held(taken)? else { return Ok(None) };
+    let left = (taken.since + taken.ttl).since(BootClock.now());
+    Ok(Some((taken.ticket, left)))
 }

@@ -12,7 +12,8 @@ use crate::state::State;
 
 /// # Jobs and shutdown
 impl State {
-    /// A job that runs in one process only. Call it in each process that may run the job. `docs/guides/jobs.md` has
+    /// A job that runs in one process only. Call it in each process that may run the job.
+    /// [`jobs.md`](REPOSITORY/blob/HEAD/docs/guides/jobs.md) has
     /// examples.
     pub fn job(&self, name: impl AsRef<str>) -> Job<Self> {
         let job = self.process().jobs().include(Job::new(self.for_lock(), name));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate::Node;
 use quorate::errors::NotReady;
-use quorate::status::BootstrapStatus;
+use quorate_election::BootstrapStatus;
 use sd_notify::{NotifyState, notify, watchdog_enabled};
 use tokio::time::{Instant, sleep};
 

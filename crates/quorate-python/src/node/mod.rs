@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use pyo3::prelude::*;
 use quorate::NodeId;
-use quorate::config::Origin;
 use quorate::errors::{FailoverError, NotReady};
 use quorate::health::Check;
 use quorate::internal::{leaderless_for, reconfigure, role_holder, set_primary_optional};
+use quorate_config::Origin;
 use quorate_core::LockService as _;
 use quorate_health::{ComponentType, Recovery};
 use serde_json::json;

@@ -4,11 +4,11 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use quorate::config::StorageConfig;
 use quorate::errors::StartError;
-use quorate::internal::accept_cluster_name;
+use quorate::internal::{accept_cluster_name, with_initial_members};
 use quorate::status::{ClusterId, Configuration};
 use quorate::{Config, Node, NodeBuilder, NodeId};
+use quorate_config::StorageConfig;
 use quorate_sim_engine::Seat;
 use quorate_storage::SimDisk;
 use quorate_tokio::SimulatedHost;
@@ -83,7 +83,7 @@ impl<S> Me<S> {
         if bootstraps {
             return builder;
         }
-        builder.initial_members(ClusterId(1), members)
+        with_initial_members(builder, ClusterId(1), members)
     }
 
     /// A builder for a node with a name and a disk of your choice, as a pod has. With it, the processes are a pool of

@@ -35,7 +35,7 @@
 //! yet.
 //!
 //! To give a process a quorate node, call [`Me::node`], and for its own sockets [`Me::listen`] and [`Me::connect`].
-//! `docs/guides/testing.md` starts with such a service, and lists the faults.
+//! [`testing.md`](REPOSITORY/blob/HEAD/docs/guides/testing.md) starts with such a service, and lists the faults.
 //!
 //! # Reproducible runs
 //!

@@ -1,4 +1,4 @@
-//! A running node: drives the [`NodeMachine`](crate::machine::NodeMachine) with sockets, a storage thread and a clock.
+//! A running node: drives the [`NodeMachine`](quorate_machine::NodeMachine) with sockets, a storage thread and a clock.
 //!
 //! Each module uses only those above it in this list, and `cargo xtask tidy` checks that:
 //!
@@ -24,7 +24,7 @@ pub use diagnosis::is_primary_failing;
 pub use driver::{DiskLease, LoadProgress, NodeBuilder, StartError};
 pub use error::{StopReason, TransferError};
 pub use handles::{
-    Cluster, ClusterInfo, Failover, InitError, LeaderNode, Node, NodeLag, RecoverError,
+    Cluster, ClusterInfo, Failover, InitError, LeaderNode, Node, NodeLag, NodeStats, RecoverError,
     Replication, ReplicationStatus, Resubmitted, RolledBackBatch, RolledBackWrite,
     RolledBackWrites, Transferred,
 };

@@ -1,6 +1,7 @@
 //! Backups of a running node, and the cluster that is restored from one.
 
 use quorate::Node;
+use quorate::internal::stop_now;
 use quorate::offline::{Backup, InvalidBackup, OfflineError, Recovery, restore, restore_to};
 use quorate_core::{Ballot, NodeId, Record, Term};
 use quorate_storage::{FileDisk, Journal, Options, SimDisk};
@@ -78,7 +79,7 @@ async fn a_disk_with_nothing_but_the_backup_of_init_can_be_recovered() {
     let whole = SimDisk::new();
     let creator = start_on(&whole).await;
     creator.init_from(backup).await.unwrap();
-    creator.stop_now();
+    stop_now(&creator);
     creator.stopped().await;
 
     let (_, stored) = Journal::open(whole.attach(), Options::default()).unwrap();

@@ -4,12 +4,12 @@ use std::sync::{Condvar, Mutex, OnceLock};
 use std::time::Duration;
 
 use quorate::errors::{Failure, StopReason};
-use quorate::machine::SessionId;
+use quorate::internal::stop_guards;
 use quorate::parts::Command;
 use quorate::state::{Applied, Op, Reply};
 use quorate::status::Level;
 use quorate::{Node, StateMachine};
-use quorate_kv::StateMachineOp;
+use quorate_kv::{SessionId, StateMachineOp};
 use serde::{Deserialize, Serialize};
 
 use crate::common::{PATIENCE, member, until, until_advised, with_lasting_leader};
@@ -73,7 +73,7 @@ async fn the_cluster_reports_a_stuck_node_and_works_without_it() {
         node.state().within(PATIENCE).set("k", "v").await.unwrap();
     }
     let working = nodes.iter().find(|node| node.id() != stuck.id()).unwrap();
-    let guards = stuck.cluster().stop_guards(working.id(), PATIENCE).await;
+    let guards = stop_guards(&stuck.cluster(), working.id(), PATIENCE).await;
 
     GATE.open();
     assert!(

@@ -3,6 +3,7 @@
 use std::io::{self, Read as _, Seek as _};
 use std::time::Duration;
 
+use quorate::internal::with_initial_members;
 use quorate::status::{ClusterId, Configuration};
 use quorate::{ErrorKind, Node, NodeId};
 use quorate_storage::SimDisk;
@@ -123,7 +124,7 @@ async fn a_witness_writes_and_its_mirror_follows_by_polling() {
             Node::builder(config.build().expect("it is valid")).disk(SimDisk::new().attach());
         let members = Configuration::of_voters(data.clone());
         let builder =
-            if id == "w" { builder } else { builder.initial_members(ClusterId(7), members) };
+            if id == "w" { builder } else { with_initial_members(builder, ClusterId(7), members) };
         let node = builder.start().await.expect("it starts");
         seeds.push(node.address().to_string());
         node

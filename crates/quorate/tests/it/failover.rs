@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate::config::{FailoverRole, Timing};
 use quorate::errors::Unanswered;
+use quorate::internal::with_initial_members;
 use quorate::status::{ClusterId, Configuration, FailoverStatus};
 use quorate::{BoxError, Lock, Node, NodeId};
 
@@ -26,7 +27,7 @@ async fn start(directory: &std::path::Path) -> Vec<Node> {
             .build()
             .expect("a whole configuration");
         let members = Configuration::of_voters(ids.clone());
-        let builder = Node::builder(config).initial_members(ClusterId(7), members);
+        let builder = with_initial_members(Node::builder(config), ClusterId(7), members);
         nodes.push(builder.start().await.expect("it starts"));
     }
     nodes

@@ -194,5 +194,5 @@ async fn the_time_that_a_start_takes_does_not_count_as_a_stuck_loop() {
     let before = BootClock.now();
     let config = member(directory.path(), "a", None).build().expect("a whole configuration");
     let node = Node::builder(config).share_runtime().start().await.expect("it starts");
-    assert!(node.since_last_turn() <= BootClock.now().since(before));
+    assert!(node.stats().since_last_turn <= BootClock.now().since(before));
 }

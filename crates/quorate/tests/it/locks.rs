@@ -5,11 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate::errors::{Failure, LockError, Rejection};
-use quorate::machine::{Answer, Request};
 use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
 use quorate::state::{ConsistencyLevel, Op, Watched};
 use quorate::{FencingToken, Node, State};
-use quorate_kv::StateMachineOp;
+use quorate_kv::{Answer, Request, StateMachineOp};
 
 use crate::common::{PATIENCE, alone, local, started_in_memory};
 
@@ -225,7 +224,7 @@ async fn users_neither_list_watch_nor_write_the_keys_of_quorate_itself() {
     assert_eq!(deleted.unwrap_err().failure(), refused);
     let command = Command { tag: None, op: Op::Delete { key: RECORD.into() } };
     let request = Request::Write { command, level: ConsistencyLevel::Quorum };
-    let answer = node.request(request, PATIENCE).await;
+    let answer = quorate::internal::request(&node, request, PATIENCE).await;
     assert_eq!(answer, Answer::Failed(Failure::Rejected(Rejection::Reserved)));
 
     // One key in a page, on both sides of the record.
@@ -318,7 +317,7 @@ async fn an_abandoned_call_releases_no_lock_of_a_later_call_with_its_owner() {
         tokio::spawn(async move { owner.lock("x", TTL).await })
     };
     let first = call();
-    while node.lock_stats().waiters == 0 {
+    while node.stats().locks.waiters == 0 {
         tokio::task::yield_now().await;
     }
     let second = call();

@@ -8,7 +8,11 @@ use anyhow::Context as _;
 use parking_lot::Mutex;
 use quorate::config::FailoverOptions;
 use quorate::jobs::JobState;
-use quorate::parts::{MemoryLocks, MemoryStore, check_link};
+use quorate::parts::{
+    Command, Found, Link, LinkWrapper, MemoryLocks, MemoryStore, Query, ReadLevel, WriteResponse,
+    check_link,
+};
+use quorate::state::{ConsistencyLevel, Revision};
 use quorate::{Error, ErrorKind, Failover, Job, NodeId, State};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
@@ -333,4 +337,71 @@ async fn a_process_cannot_write_a_key_while_it_has_registered_it() {
     second.abort();
     assert!(second.await.is_err());
     assert_eq!(loads.update("a", |load| *load += 1).await.unwrap(), 4);
+}
+
+/// Drops the deadline of the writes, or else of the reads.
+struct Patient {
+    in_writes: bool,
+}
+
+impl LinkWrapper for Patient {
+    async fn write(
+        &self,
+        link: &Arc<dyn Link>,
+        command: Command,
+        level: Option<ConsistencyLevel>,
+        wait: Duration,
+    ) -> Result<WriteResponse, Error> {
+        link.write(command, level, if self.in_writes { Duration::from_secs(60) } else { wait })
+            .await
+    }
+
+    async fn read(
+        &self,
+        link: &Arc<dyn Link>,
+        query: Query,
+        level: ReadLevel,
+        wait: Duration,
+    ) -> Result<(Found, Revision), Error> {
+        link.read(query, level, if self.in_writes { wait } else { Duration::from_secs(60) }).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_suite_notices_an_ignored_deadline_although_the_store_takes_no_time() {
+    for (in_writes, call) in [(true, "a write"), (false, "a read")] {
+        let state = MemoryStore::new().connect().wrap_link(Patient { in_writes });
+        let rule = check_link(&state, &state, "suite").await.unwrap_err();
+        assert!(rule.starts_with(&format!("{call} must end by its deadline")), "{rule}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn raw_calls_accept_borrowed_text_in_a_spawned_task() {
+    async fn copy(state: &State, key: &str, value: &str) -> Result<bool, Error> {
+        state.set(key, value).await?;
+        let replaced =
+            state.transaction().expect(key, value).set(key, &value[1..]).commit().await?;
+        assert!(replaced.succeeded);
+        assert_eq!(state.get(key).await?.map(|item| item.value), Some("alue".into()));
+        state.delete(key).await
+    }
+    let state = MemoryStore::new().connect();
+    let line = String::from("key=value");
+    let task = tokio::spawn(async move {
+        let (key, value) = line.split_once('=').expect("it has both");
+        copy(&state, key, value).await
+    });
+    assert!(task.await.unwrap().unwrap());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_that_a_watch_has_yielded_counts_as_seen() {
+    let store = MemoryStore::new();
+    let [writer, watcher] = [store.connect(), store.connect()];
+    let mut changes = watcher.changes("key", Revision::ZERO);
+    let written = writer.set("key", "value").await.unwrap();
+    assert_eq!(watcher.seen(), Revision::ZERO);
+    changes.next().await.unwrap().unwrap();
+    assert_eq!(Some(watcher.seen()), written.mod_revision);
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate::internal::with_initial_members;
 use quorate::status::{ClusterId, Configuration};
 use quorate::{ConfigBuilder, Node, NodeId};
 
@@ -19,9 +20,11 @@ async fn start(with: fn(ConfigBuilder) -> ConfigBuilder) -> Vec<Node> {
             .enable_failover()
             .build()
             .expect("a whole configuration");
-        let builder = Node::builder(config)
-            .disk(quorate_storage::SimDisk::new().attach())
-            .initial_members(ClusterId(7), Configuration::of_voters(ids.clone()));
+        let builder = with_initial_members(
+            Node::builder(config).disk(quorate_storage::SimDisk::new().attach()),
+            ClusterId(7),
+            Configuration::of_voters(ids.clone()),
+        );
         nodes.push(builder.start().await.expect("it starts"));
     }
     nodes

@@ -5,12 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quorate::errors::StopReason;
-use quorate::machine::{NodeMachine, SessionId, Tag};
+use quorate::internal::rolled_back_writes;
 use quorate::offline::inspect;
-use quorate::parts::{Command, LockOp, LockReply, LockService};
+use quorate::parts::{Command, LockService};
 use quorate::state::{Op, Reply, Revision};
 use quorate::{ConfigBuilder, FencingToken, Node, State};
 use quorate_core::{Instant, LogId, LogIndex, Outbox};
+use quorate_kv::{LockOp, LockReply, SessionId, Tag};
+use quorate_machine::NodeMachine;
 use quorate_storage::{FileDisk, Journal, Options};
 use tempfile::TempDir;
 
@@ -96,7 +98,7 @@ pub(crate) fn node(directory: &Path, commit: u64) -> NodeMachine {
     // The commit index on the disk is behind the real one.
     recovered.commit = LogIndex(commit);
     let setup =
-        quorate::machine::NodeSetup { me: id("n2"), ..TestNode::setup_without_cluster(1, &[]) };
+        quorate_machine::NodeSetup { me: id("n2"), ..TestNode::setup_without_cluster(1, &[]) };
     let now = Instant::from_millis(1);
     NodeMachine::new(setup, &recovered, 1, now, &mut Outbox::new()).expect("it starts")
 }
@@ -235,7 +237,7 @@ async fn the_directory_of_an_earlier_release_opens_completely_and_can_be_written
     }
     assert_eq!(value(&state, "counted").await.as_deref(), Some("write 6"));
 
-    let rolled_back = node.replication().rolled_back_writes().list().await.expect("it says so");
+    let rolled_back = rolled_back_writes(&node.replication()).list().await.expect("it says so");
     let writes: Vec<&Op> = rolled_back[0].writes.iter().map(|write| &write.command.op).collect();
     let lost = |n| Op::Set { key: format!("lost-{n}").into(), value: "only n2 had it".into() };
     assert_eq!((rolled_back.len(), writes), (1, vec![&lost(0), &lost(1), &lost(2)]));

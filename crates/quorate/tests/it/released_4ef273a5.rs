@@ -1,12 +1,12 @@
 //! Opens the data directories, the multi-master data and the backup that release `4ef273a5` (0.1.1)
 //! wrote; `tests/released` describes how they were made.
 
-use quorate::machine::SessionId;
 use quorate::offline::{Backup, inspect, restore};
 use quorate::state::Revision;
 use quorate::status::ClusterId;
 use quorate::{FencingToken, State};
 use quorate_core::LogId;
+use quorate_kv::SessionId;
 
 use crate::common::PATIENCE;
 use crate::released::{check_lock, check_session, directory, format, node, start, value};

@@ -2,9 +2,9 @@
 //! were made.
 
 use quorate::FencingToken;
-use quorate::machine::SessionId;
 use quorate::offline::{Backup, restore};
 use quorate::state::Revision;
+use quorate_kv::SessionId;
 
 use crate::common::{PATIENCE, started};
 use crate::released::{check_lock, check_session, config, directory, format, node, start, value};

@@ -4,12 +4,12 @@
 use std::fs::{self, File};
 use std::path::Path;
 
-use quorate::machine::SessionId;
 use quorate::offline::{Backup, inspect, restore};
 use quorate::state::Revision;
 use quorate::status::ClusterId;
 use quorate::{FencingToken, Node};
 use quorate_core::LogId;
+use quorate_kv::SessionId;
 
 use crate::common::{PATIENCE, started, until};
 use crate::released::{check_lock, check_session, config, directory, format, node, value};

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use quorate::errors::StartError;
 use quorate::jobs::Outcome;
-use quorate::machine::SessionId;
 use quorate::parts::Registry;
 use quorate::state::{Applied, Revision};
 use quorate::status::ClusterId;
 use quorate::{FencingToken, Node, StateMachine};
+use quorate_kv::SessionId;
 use quorate_lock::MemoryLocks;
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate::Node;
 use quorate::config::Timing;
 use quorate::errors::{StartError, StopReason};
-use quorate::parts::DiskLease;
+use quorate::internal::{DiskLease, with_api_address, with_disk_lease, with_initial_members};
 use quorate::status::{HealthDigest, NodeState};
 use quorate_core::{Clock as _, ClusterId, Configuration, MasterNomination, NamedMaster, NodeId};
 use quorate_storage::{Fault, SimDisk};
@@ -60,7 +60,8 @@ async fn x22_a_node_sends_nothing_after_its_disk_lease() {
     let clock = BootClock::new();
     let disk_lease = DiskLease::of("its key");
     disk_lease.set_end(clock.now() + PATIENCE * 10);
-    let node = Node::builder(alone()).disk(SimDisk::new().attach()).disk_lease(disk_lease.clone());
+    let node =
+        with_disk_lease(Node::builder(alone()).disk(SimDisk::new().attach()), disk_lease.clone());
     let node = node.start().await.expect("it starts");
     node.state().within(PATIENCE).set("k", "v").await.expect("a cluster of one takes a write");
     disk_lease.set_end(clock.now());
@@ -133,7 +134,8 @@ async fn a_configuration_changed_after_build_is_checked_at_start() {
     config.election.heartbeat = Some(Duration::from_secs(100));
     let refused = Node::builder(config).disk(disk()).start().await;
     assert!(matches!(refused, Err(StartError::Config(_))), "{refused:?}");
-    let refused = Node::builder(alone()).api_address("x".repeat(300)).disk(disk()).start().await;
+    let refused =
+        with_api_address(Node::builder(alone()), "x".repeat(300)).disk(disk()).start().await;
     assert!(matches!(refused, Err(StartError::Tags(_))), "{refused:?}");
 }
 
@@ -271,9 +273,12 @@ async fn leadership_moves_to_the_named_master() {
             .enable_state()
             .build()
             .expect("a whole configuration");
-        let builder = Node::builder(config)
-            .initial_members(ClusterId(7), Configuration::of_voters(ids.clone()))
-            .master(master.clone());
+        let builder = with_initial_members(
+            Node::builder(config),
+            ClusterId(7),
+            Configuration::of_voters(ids.clone()),
+        )
+        .master(master.clone());
         nodes.push(builder.start().await.expect("it starts"));
     }
     for (epoch, owner) in [(1, 1), (2, 0), (3, 2)] {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use quorate::errors::{ApplyError, Failure, Rejection, StartError};
-use quorate::machine::{NodeError, SessionId};
 use quorate::offline::{OfflineError, Recovery, lock, restore, restore_with};
 use quorate::parts::{Command, LockService as _, MemoryLocks};
 use quorate::state::{Applied, KeyChange, Op, Reply, Watched};
 use quorate::{ConfigBuilder, Node, NodeId, StateMachine, StateMachineHandle};
+use quorate_kv::SessionId;
+use quorate_machine::NodeError;
 use serde::{Deserialize, Serialize};
 
 use tokio::runtime::Runtime;

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use quorate::errors::{ApplyError, Failure};
-use quorate::machine::NamedStateMachine;
+use quorate::internal::{cluster_advice, stop_guards};
+use quorate::offline::NamedStateMachine;
 use quorate::state::Applied;
 use quorate::{ConfigBuilder, Node, NodeId, StateMachine, StateMachineHandle};
 use quorate_machine::internal::recode_command;
@@ -420,7 +421,8 @@ async fn both_sides_say_why_an_older_program_cannot_join() {
     assert!(refused.to_string().contains("shop, version 2"), "{refused}");
 
     let _upgraded = redeploy::<_, New>(late, 1).await;
-    let is_reported = || a.cluster().advice().iter().any(|advice| advice.contains("version 1"));
+    let is_reported =
+        || cluster_advice(&a.cluster()).iter().any(|advice| advice.contains("version 1"));
     until("the report ends", || !is_reported()).await;
 }
 
@@ -527,7 +529,7 @@ async fn no_voter_can_stop_while_another_one_drains() {
     let [a, b, c] = three_voters(directory.path(), with_lasting_leader).await;
     let until_it_can_stop = async |expected: bool| {
         let cluster = a.cluster();
-        let can_stop = async || cluster.stop_guards(b.id(), PATIENCE).await.unwrap().is_empty();
+        let can_stop = async || stop_guards(&cluster, b.id(), PATIENCE).await.unwrap().is_empty();
         let wait = async {
             while can_stop().await != expected {
                 tokio::time::sleep(std::time::Duration::from_millis(10)).await;

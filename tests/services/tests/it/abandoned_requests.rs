@@ -13,10 +13,10 @@ fn a_request_counts_even_if_its_caller_gives_up() {
         let node = node(&me).await?;
         at(4_500).await;
         let state = node.state();
-        let before = node.operation_stats();
+        let before = node.stats().operations;
         let calls = async { tokio::join!(state.set("k", "v"), state.get("k")) };
         let _ = timeout(Duration::from_millis(20), calls).await;
-        let after = node.operation_stats();
+        let after = node.stats().operations;
         let writes = after.writes.unknown - before.writes.unknown;
         note(&me, &format!("{writes} write, {} read", after.reads.failed - before.reads.failed));
         Ok(())

@@ -100,7 +100,7 @@ fn a_new_node_at_the_address_of_a_dead_member_replaces_it_without_a_lost_connect
             let mut is_steady = true;
             for tick in 0..500 {
                 at(12_000 + 20 * tick).await;
-                is_steady &= node.transport_stats().inbound >= 2 && node.readiness().is_ok();
+                is_steady &= node.stats().transport.inbound >= 2 && node.readiness().is_ok();
             }
             at(55_000).await;
             let status = node.status();

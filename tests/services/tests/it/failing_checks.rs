@@ -7,7 +7,8 @@ use quorate::config::FailoverRole;
 use quorate::errors::FailoverError;
 use quorate::health::HealthStatus::{self, Degraded, Healthy, Unhealthy};
 use quorate::health::{Check, ComponentType, Finding, Recovery};
-use quorate::status::{Problem, StopGuard};
+use quorate::internal::{StopGuard, stop_guards};
+use quorate::status::Problem;
 use quorate::{Config, ConfigBuilder, Node, NodeId};
 use tokio::time::sleep;
 
@@ -197,7 +198,7 @@ fn a_switchover_counts_only_once_the_program_serves_and_else_the_role_returns() 
             );
             let problems = node.cluster().verdict().await.problems;
             assert!(problems.iter().any(|it| it.code == Problem::ProgramFailed), "{problems:?}");
-            let guards = node.cluster().stop_guards(&n0, Duration::from_secs(1)).await?;
+            let guards = stop_guards(&node.cluster(), &n0, Duration::from_secs(1)).await?;
             assert_eq!(guards, [StopGuard::Primary]);
             assert_eq!(failover.switch_over(None).await, Err(FailoverError::NoCandidate));
 
@@ -242,7 +243,7 @@ fn every_node_protects_the_last_working_service_and_reports_its_death() {
             codes.dedup();
             assert_eq!(codes, problems, "at {time}");
             let found =
-                node.cluster().stop_guards(&NodeId::new("n0")?, Duration::from_secs(1)).await?;
+                stop_guards(&node.cluster(), &NodeId::new("n0")?, Duration::from_secs(1)).await?;
             assert_eq!(found, guards, "at {time}");
         }
         while let Ok(event) = events.try_recv() {
@@ -279,7 +280,7 @@ fn without_failover_only_a_node_whose_checks_have_passed_counts() {
         }
         at(15_000).await;
         let guards =
-            node.cluster().stop_guards(&NodeId::new("n0")?, Duration::from_secs(1)).await?;
+            stop_guards(&node.cluster(), &NodeId::new("n0")?, Duration::from_secs(1)).await?;
         assert_eq!(guards, [StopGuard::Service]);
         at(35_000).await;
         assert_eq!(node.cluster().verdict().await.problems[0].code, Problem::ServiceDown);

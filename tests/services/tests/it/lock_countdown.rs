@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use quorate::machine::{Answer, Request};
+use quorate::internal::request;
 use quorate::parts::{Found, LockService, Query, ReadLevel};
+use quorate_kv::{Answer, Request};
 
 use crate::support::scene::{FOREVER, at, node, note, play};
 
@@ -17,7 +18,7 @@ fn it_counts_down_on_every_node_while_nothing_is_written() {
         at(9_000).await;
         for level in [ReadLevel::Local, ReadLevel::Linearizable] {
             let query = Query::Locks { prefix: "l".into(), after: None };
-            let answer = node.request(Request::Read { query, level }, FOREVER).await;
+            let answer = request(&node, Request::Read { query, level }, FOREVER).await;
             let Answer::Found { found: Found::Locks { locks, .. }, .. } = answer else {
                 panic!("{answer:?}")
             };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use quorate::internal::{cluster_advice, stop_now};
 use quorate::parts::{LockService, MemoryLocks};
 use quorate::{Config, ErrorKind, Node};
 use quorate_dist_state::internal::with_locks_in;
@@ -52,7 +53,7 @@ fn nodes_with_different_stores_never_have_two_primaries_and_name_the_mismatch() 
                 let mut is_named = true;
                 for step in 0..20 {
                     at(25_000 + 170 * step).await;
-                    is_named &= node.cluster().advice().join(" ").contains(cause);
+                    is_named &= cluster_advice(&node.cluster()).join(" ").contains(cause);
                 }
                 if is_named {
                     note(&me, "mismatch");
@@ -229,7 +230,7 @@ fn the_agent_stops_with_its_node_and_hands_the_role_over() {
                 note(&me, "primary");
                 if me.index() == 0 {
                     at(10_000).await;
-                    if is_graceful { node.stop() } else { node.stop_now() }
+                    if is_graceful { node.stop() } else { stop_now(&node) }
                 }
                 primary.ends().await;
                 Ok(())

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate::errors::Unanswered;
+use quorate::internal::{cluster_advice, stop_now};
 use quorate::parts::{
     ClusterRecord, DiskId, DnsPeers, MasterNomination, MemoryLocks, NamedMaster, PeerSource,
     Registry, StoreFuture,
@@ -48,14 +49,14 @@ fn nodes_without_seeds_form_one_cluster_find_each_other_after_a_move_and_never_s
                 counts.update_or_default("", |count| *count += 1).await?;
                 note(&me, "written");
                 at(30_000).await;
-                node.stop_now();
+                stop_now(&node);
                 node.stopped().await;
 
                 at(32_000).await;
                 let empty = start(&me, &SimDisk::new(), 7002, min_nodes, registry.clone()).await?;
                 at(60_000).await;
                 assert_eq!(empty.status().cluster, None);
-                let advice = empty.cluster().advice().join(" ");
+                let advice = cluster_advice(&empty.cluster()).join(" ");
                 assert!(advice.contains("does not let this node create one"), "{advice}");
                 empty.shutdown().await;
 
@@ -225,11 +226,12 @@ fn a_superseded_node_claims_a_vacant_record_only_if_it_has_a_leader() {
                 let node = start(&me, &SimDisk::new(), 7001, 3, source).await?;
                 at(9_000).await;
                 if me.index() >= survivors {
-                    node.stop_now();
+                    stop_now(&node);
                     return Ok(());
                 }
                 at(100_000).await;
-                let has_claimed = node.cluster().advice().join(" ").contains("it has claimed");
+                let has_claimed =
+                    cluster_advice(&node.cluster()).join(" ").contains("it has claimed");
                 note(&me, if has_claimed { "claimed" } else { "waited" });
                 Ok(())
             }

@@ -4,6 +4,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate::internal::verdict_within;
 use quorate::status::{Level, Verdict};
 use quorate::{Config, NodeId};
 use quorate_sim::service::Me;
@@ -260,7 +261,7 @@ fn a_verdict_arrives_by_its_deadline_while_the_leader_does_not_answer() {
         let node = me.node(Config::builder().enable_state().build()?).await?;
         loop {
             let began = Instant::now();
-            let _ = node.cluster().verdict_within(Duration::from_millis(700)).await;
+            let _ = verdict_within(&node.cluster(), Duration::from_millis(700)).await;
             let took = began.elapsed();
             me.outside().tell(move |longest| {
                 let mut longest = longest.lock().expect("no panic");

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate::internal::{cluster_advice, stop_now};
 use quorate::parts::{
     LockMaster, LockService, MasterSource as _, Registry, check_master_source, check_peer_source,
 };
@@ -69,7 +70,7 @@ async fn check<S: LockService + Clone + 'static>(one: S, other: S, server: &mut 
     let mut nodes: Vec<Node> = Vec::new();
     for starts in [3, 6] {
         for node in &nodes {
-            node.stop_now();
+            stop_now(&node);
         }
         for node in nodes {
             node.stopped().await;
@@ -98,7 +99,7 @@ async fn check<S: LockService + Clone + 'static>(one: S, other: S, server: &mut 
 
     server.kill();
     let names_both = async || {
-        let advice = nodes[0].cluster().advice().join(" ");
+        let advice = cluster_advice(&nodes[0].cluster()).join(" ");
         (advice.contains("peer discovery is failing") && advice.contains("nominates the leader"))
             .then_some(())
     };

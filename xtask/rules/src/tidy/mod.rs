@@ -341,7 +341,7 @@ fn invariants(folder: &Path, broken: &mut Vec<String>) {
     let library = fs::read_to_string(folder.join("src/lib.rs")).unwrap_or_default();
     let stated: BTreeSet<String> = library
         .lines()
-        .filter_map(|line| line.trim_start_matches("//!").trim().strip_prefix("- **"))
+        .filter_map(|line| line.trim_start_matches(['/', '!']).trim().strip_prefix("- **"))
         .filter_map(|rest| rest.split_once("**").map(|(id, _)| id.to_lowercase()))
         .filter(|id| is_id(id))
         .collect();

@@ -33,10 +33,8 @@ const ROOT: &[&str] = &[
     "connect",
 ];
 
-const MODULES: &[&str] = &[
-    "config", "errors", "health", "jobs", "machine", "merged", "offline", "parts", "state",
-    "status",
-];
+const MODULES: &[&str] =
+    &["config", "errors", "health", "jobs", "merged", "offline", "parts", "state", "status"];
 
 pub(super) fn violations(root: &Path) -> Vec<String> {
     let library = fs::read_to_string(root.join("crates/quorate/src/lib.rs")).unwrap_or_default();

@@ -5,6 +5,7 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use quorate::NodeId;
+use quorate::internal::stop_guards;
 use serde::Serialize;
 
 use crate::app::App;
@@ -33,7 +34,7 @@ pub(crate) async fn can_stop(
             format!("there is no node `{node}`: see /v1/members"),
         ));
     }
-    let guards = app.node.cluster().stop_guards(&node, deadline(&app, &headers)?).await;
+    let guards = stop_guards(&app.node.cluster(), &node, deadline(&app, &headers)?).await;
     let guards = guards.map_err(|error| Problem::of_error(&app, &error))?;
     let because = guards.iter().map(ToString::to_string).collect();
     Ok(ok(&app, CanStopBody { can_stop: guards.is_empty(), because }))

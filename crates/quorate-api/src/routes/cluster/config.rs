@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
-use quorate::config::ConfigOption;
 use quorate::internal::current_config;
+use quorate_config::ConfigOption;
 use serde::Serialize;
 
 use crate::app::App;

@@ -3,6 +3,7 @@
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
+use quorate::internal::{cluster_advice, verdict_within};
 use quorate::status::{Level, Verdict};
 use serde::Serialize;
 
@@ -55,7 +56,7 @@ pub(crate) async fn info(State(app): State<App>, headers: HeaderMap) -> Result<R
         LeaderBody { node_id: leader.node_id.to_string(), address, port, api_address }
     });
     let status = app.node.status();
-    let summary = cluster.verdict_within(wait).await;
+    let summary = verdict_within(&cluster, wait).await;
     let mut guards = Vec::new();
     if info.is_single_copy {
         guards.push("single_copy");
@@ -72,7 +73,7 @@ pub(crate) async fn info(State(app): State<App>, headers: HeaderMap) -> Result<R
         quorum: QuorumBody { voters: info.voters, reachable: info.reachable, needed: info.needed },
         guards,
         summary,
-        advice: cluster.advice(),
+        advice: cluster_advice(&cluster),
         release: ReleaseBody::current(),
     };
     Ok(ok(&app, body))

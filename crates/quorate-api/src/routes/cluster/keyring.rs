@@ -4,8 +4,7 @@ use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
 use quorate::config::PlainGossip;
-use quorate::errors::KeyringError;
-use quorate::status::{KeyStatus, Keyring};
+use quorate::internal::{KeyStatus, Keyring, KeyringError};
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
@@ -98,7 +97,7 @@ pub(crate) async fn plain(State(app): State<App>, body: Bytes) -> Result<Respons
 }
 
 fn keyring(app: &App) -> Result<Keyring, Problem> {
-    app.node.keyring().ok_or_else(|| {
+    quorate::internal::keyring(&app.node).ok_or_else(|| {
         let hint = "start the node with cluster.keyring_file (--keyring-file)".to_owned();
         Problem::no_keyring(app).with_hint(Some(hint))
     })

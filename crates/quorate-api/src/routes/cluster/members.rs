@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
-use quorate::machine::GossipStatus;
 use quorate::parts::DiskId;
 use quorate::status::PeerStatus;
 use quorate_core::{BootClock, Clock as _, Instant, millis};
+use quorate_machine::GossipStatus;
 use serde::Serialize;
 
 use super::member_fields::{kind, split_address};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
+use quorate::internal::boot;
 use quorate::status::Role;
 use serde::Serialize;
 
@@ -37,8 +38,8 @@ struct StatusBody {
 /// `GET /v1/status`
 pub(crate) async fn status(State(app): State<App>) -> Response {
     let status = app.node.status();
-    let transport_stats = app.node.transport_stats();
-    let boot_epoch = app.node.boot();
+    let transport_stats = app.node.stats().transport;
+    let boot_epoch = boot(&app.node);
     let body = StatusBody {
         node_id: status.node.to_string(),
         release: ReleaseBody::current(),

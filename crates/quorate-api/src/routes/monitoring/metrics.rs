@@ -9,5 +9,6 @@ use crate::metrics::format::Format;
 
 /// `GET /metrics`
 pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Response {
-    app.metrics.page(&app.node, Format::accepted(&headers)).await
+    let format = Format::accepted(&headers);
+    format.response(app.metrics.page(&app.node, format).await)
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use quorate::status::{NodeLag, PeerState, Position};
+use quorate::status::NodeLag;
 use quorate_core::millis;
+use quorate_replication::{PeerState, Position};
 use serde::Serialize;
 
 use super::rolled_back::{RolledBackSummary, rolled_back_batches};

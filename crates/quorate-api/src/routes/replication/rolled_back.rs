@@ -6,10 +6,11 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::machine::KeyWrite;
+use quorate::internal::{Resubmitted, RolledBackBatch, RolledBackWrite, rolled_back_writes};
 use quorate::parts::Command;
 use quorate::state::{Expected, Op};
-use quorate::status::{LogId, Resubmitted, RolledBackBatch, RolledBackWrite};
+use quorate::status::LogId;
+use quorate_kv::KeyWrite;
 use serde::{Deserialize, Serialize};
 
 use crate::app::App;
@@ -162,7 +163,7 @@ fn name(id: LogId) -> String {
 
 /// The rolled-back batches of this node.
 pub(crate) async fn rolled_back_batches(app: &App) -> Result<Vec<RolledBackSummary>, Problem> {
-    let batches = app.node.replication().rolled_back_writes().list().await;
+    let batches = rolled_back_writes(&app.node.replication()).list().await;
     let batches = batches.map_err(|failure| Problem::of_failure(app, &failure))?;
     Ok(batches.into_iter().map(RolledBackSummary::from).collect())
 }
@@ -187,7 +188,7 @@ pub(crate) async fn read(
     path: Result<Path<String>, PathRejection>,
 ) -> Result<Response, Problem> {
     let id = id(&app, path)?;
-    let batch = app.node.replication().rolled_back_writes().read(id).await;
+    let batch = rolled_back_writes(&app.node.replication()).read(id).await;
     let batch = batch.map_err(|failure| Problem::of_failure(&app, &failure))?;
     let batch = batch.ok_or_else(|| Problem::no_rolled_back_writes(&app, id))?;
     let writes = batch.writes.into_iter().flat_map(WriteBody::of).collect();
@@ -206,7 +207,7 @@ pub(crate) async fn resubmit(
     let wait = deadline(&app, &headers)?;
     refuse_forwarding(&app, &headers)?;
     let hint = "repeat the request: no write takes effect twice";
-    let done = app.node.replication().rolled_back_writes().resubmit(id, wait).await;
+    let done = rolled_back_writes(&app.node.replication()).resubmit(id, wait).await;
     let done = done.map_err(|error| Problem::of_error(&app, &error));
     // Some of the writes may have taken effect.
     let done =
@@ -224,7 +225,7 @@ pub(crate) async fn discard(
 ) -> Result<Response, Problem> {
     let EmptyBody {} = body::json(&app, &body)?;
     let id = id(&app, path)?;
-    let discarded = app.node.replication().rolled_back_writes().discard(id).await;
+    let discarded = rolled_back_writes(&app.node.replication()).discard(id).await;
     // The node may have discarded the writes, and only the response was late.
     let discarded =
         discarded.map_err(|failure| Problem::of_failure(&app, &failure).with_unknown_outcome())?;
@@ -236,7 +237,7 @@ pub(crate) async fn discard(
 
 #[cfg(test)]
 mod tests {
-    use quorate::machine::{SessionId, Tag};
+    use quorate_kv::{SessionId, Tag};
 
     use super::*;
 

@@ -7,7 +7,7 @@ use axum::http::HeaderMap;
 use quorate::errors::Failure;
 use quorate::parts::{Command, Found, Query, ReadLevel, WriteResponse};
 use quorate::state::{ConsistencyLevel, Op, Revision};
-use quorate_dist_state::internal::as_relay;
+use quorate_dist_state::internal::{as_relay, read_with_revision};
 use tokio::time::{Instant, timeout_at};
 
 use crate::app::App;
@@ -77,7 +77,7 @@ async fn read_within(
 ) -> Result<(Found, Revision), Problem> {
     let state = app.node.state().within(deadline);
     gather_requests().await;
-    state.read_at(query, level).await.map_err(|error| Problem::of_error(app, &error))
+    read_with_revision(&state, query, level).await.map_err(|error| Problem::of_error(app, &error))
 }
 
 const fn needs_leader(level: ReadLevel) -> bool {

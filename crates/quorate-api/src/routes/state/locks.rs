@@ -8,9 +8,11 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use bytes::Bytes;
 use quorate::FencingToken;
-use quorate::parts::{Command, Found, LockOp, LockReply, Query, ReadLevel};
-use quorate::state::{LockInfo, Op, Reply};
+use quorate::parts::{Command, Found, Query, ReadLevel};
+use quorate::state::{Op, Reply};
 use quorate_core::millis;
+use quorate_dist_state::internal::acquire_lock_up_to;
+use quorate_kv::{LockInfo, LockOp, LockReply};
 use serde::{Deserialize, Serialize};
 
 use super::execute::{read_large, write, write_command, wrong_reply};
@@ -121,7 +123,7 @@ pub(crate) async fn acquire(
     let permit = app.waits.try_acquire();
     // At the limit of waiting requests, a free lock can still be acquired.
     let wait = if permit.is_ok() { timeout.min(DEADLINE_MAX) } else { Duration::ZERO };
-    match state.acquire_lock_up_to(name.clone(), ttl, wait).await {
+    match acquire_lock_up_to(&state, name.clone(), ttl, wait).await {
         Ok(Some((FencingToken(token), ttl))) => {
             let expires_in_ms = millis(ttl);
             Ok(ok(&app, AcquiredBody { fencing_token: token, lock_id: token, expires_in_ms }))

@@ -7,8 +7,8 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
-use quorate::machine::SessionId;
 use quorate::state::{Op, Reply};
+use quorate_kv::SessionId;
 use serde::{Deserialize, Serialize};
 
 use super::execute::{write, wrong_reply};

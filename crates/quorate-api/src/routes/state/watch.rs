@@ -16,7 +16,7 @@ use quorate::Node;
 use quorate::errors::Failure;
 use quorate::parts::{Query, ReadLevel};
 use quorate::state::{Changes, KeyChange, Seen, Watched};
-use quorate_dist_state::internal::Backend;
+use quorate_dist_state::internal::{Backend, read_with_revision};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
@@ -56,7 +56,7 @@ pub(crate) async fn stream(
     }
     let seen: Seen = match last.or(after) {
         None => {
-            let newest = state.read_at(Query::Revision, ReadLevel::Linearizable).await;
+            let newest = read_with_revision(&state, Query::Revision, ReadLevel::Linearizable).await;
             let (_, revision) = newest.map_err(|error| Problem::of_error(&app, &error))?;
             revision.into()
         }

@@ -7,7 +7,9 @@ use std::time::Duration;
 use quorate_core::{BootClock, Clock as _};
 use quorate_dist_state::internal::{LockQueue as _, QueuePlace, TurnStatus};
 use quorate_kv::internal::{DEFAULT_CALL, waits_max};
-use quorate_kv::{Answer, CLAIM, Failure, Found, LockOp, TicketState, UnknownOutcome, WaitCall};
+use quorate_kv::{
+    Answer, CLAIM, Command, Failure, Found, LockOp, Op, TicketState, UnknownOutcome, WaitCall,
+};
 use quorate_status::Problem;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -121,7 +123,8 @@ impl Drop for Abandoned<'_> {
             let state = Embedded::state(&inner).within(RECONNECT_WITHIN);
             time_to_reconnect(inner).await;
             // If this fails, the place expires.
-            let _ = state.run_on_lock(LockOp::release(name.into(), ticket, call)).await;
+            let op = Op::Lock(LockOp::release(name.into(), ticket, call));
+            let _ = state.write(Command { tag: None, op }).await;
         });
     }
 }

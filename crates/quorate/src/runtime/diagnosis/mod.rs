@@ -16,10 +16,9 @@ use std::time::Duration;
 use quorate_core::NodeId;
 use quorate_dist_state::Error;
 use quorate_kv::{Answer, Failure, Query, ReadLevel, Request};
-use quorate_status::internal::{Facts, advice, size_advice, stop_guards, summarize};
+use quorate_status::internal::{Facts, advice, summarize};
 use quorate_status::{StopGuard, Verdict};
 
-use crate::runtime::handles::node::current_config;
 use crate::runtime::handles::{Cluster, Node, NodeLag};
 
 pub use self::service_work::is_primary_failing;
@@ -38,58 +37,7 @@ impl Cluster {
     /// # }
     /// ```
     pub async fn verdict(&self) -> Verdict {
-        self.verdict_within(READ_MAX).await
-    }
-
-    /// Like [`verdict`](Self::verdict), but waits no longer than `wait` for the leader.
-    pub async fn verdict_within(&self, wait: Duration) -> Verdict {
-        let node = self.node.clone();
-        let is_unheard = is_unheard(&node, wait.min(READ_MAX)).await;
-        let failover = node.failover().last_status().await.ok();
-        summarize(&Facts { is_unheard, ..facts::collect(&node, failover.as_ref()) })
-    }
-
-    /// Suggestions and problems, each in one sentence. The [health summary](Self::verdict) weighs them,
-    /// and adds the nodes that are not responding.
-    #[must_use]
-    pub fn advice(&self) -> Vec<String> {
-        advice(&facts::collect(&self.node, None))
-    }
-
-    /// Advice about the number of members; empty if the number is fine. The node logs the same advice.
-    #[must_use]
-    pub fn size_advice(&self) -> Vec<String> {
-        size_advice(&current_config(&self.node), &self.node.status().configuration)
-    }
-
-    /// The reasons not to stop `node` now; empty if everything that is enabled keeps working without it: the quorum, the
-    /// primary, and writes at their default level. Check this before each stop of a rolling restart. `cluster.autopilot`
-    /// must be the same on all nodes.
-    ///
-    /// # Errors
-    ///
-    /// [`Error`] if the leader did not respond within `wait`.
-    pub async fn stop_guards(
-        &self,
-        node: &NodeId,
-        wait: Duration,
-    ) -> Result<Vec<StopGuard>, Error> {
-        let replication = match self.node.replication().status(wait).await {
-            Ok(replication) => replication,
-            Err(error) if error.failure() == Some(&Failure::NoLeader) => {
-                return Ok(vec![StopGuard::NoLeader]);
-            }
-            Err(error) => return Err(error),
-        };
-        let silent_max = LAG_MAX.max(self.node.inner.config.election_config().heartbeat * 2);
-        let keeps_up = |id: &NodeId| {
-            replication.nodes.get(id).is_some_and(|NodeLag { replica, .. }| {
-                let is_heard = replica.silent_for.is_some_and(|silent| silent <= silent_max);
-                is_heard && replica.durable.lag.age <= LAG_MAX
-            })
-        };
-        let failover = self.node.failover().status().await.ok();
-        Ok(stop_guards(&facts::collect(&self.node, failover.as_ref()), node, keeps_up))
+        verdict_within(self, READ_MAX).await
     }
 }
 
@@ -104,6 +52,55 @@ async fn is_unheard(node: &Node, wait: Duration) -> bool {
     let read = Request::Read { query: Query::Revision, level: ReadLevel::Linearizable };
     let answer = node.inner.calls.send_request(read, wait).await;
     matches!(answer, Answer::Failed(Failure::NoLeader | Failure::NoQuorum | Failure::ForwardLost))
+}
+
+/// Like [`verdict`](Cluster::verdict), but waits no longer than `wait` for the leader.
+pub async fn verdict_within(cluster: &Cluster, wait: Duration) -> Verdict {
+    let node = cluster.node.clone();
+    let is_unheard = is_unheard(&node, wait.min(READ_MAX)).await;
+    let failover = node.failover().last_status().await.ok();
+    summarize(&Facts { is_unheard, ..facts::collect(&node, failover.as_ref()) })
+}
+
+/// Suggestions and problems, each in one sentence. The [health summary](Cluster::verdict) weighs them,
+/// and adds the nodes that are not responding.
+#[must_use]
+pub fn cluster_advice(cluster: &Cluster) -> Vec<String> {
+    advice(&facts::collect(&cluster.node, None))
+}
+
+/// The reasons not to stop `node` now; empty if everything that is enabled keeps working without it: the quorum, the
+/// primary, and writes at their default level. Check this before each stop of a rolling restart. `cluster.autopilot`
+/// must be the same on all nodes.
+///
+/// # Errors
+///
+/// [`Error`] if the leader did not respond within `wait`.
+pub async fn stop_guards(
+    cluster: &Cluster,
+    node: &NodeId,
+    wait: Duration,
+) -> Result<Vec<StopGuard>, Error> {
+    let replication = match cluster.node.replication().status(wait).await {
+        Ok(replication) => replication,
+        Err(error) if error.failure() == Some(&Failure::NoLeader) => {
+            return Ok(vec![StopGuard::NoLeader]);
+        }
+        Err(error) => return Err(error),
+    };
+    let silent_max = LAG_MAX.max(cluster.node.inner.config.election_config().heartbeat * 2);
+    let keeps_up = |id: &NodeId| {
+        replication.nodes.get(id).is_some_and(|NodeLag { replica, .. }| {
+            let is_heard = replica.silent_for.is_some_and(|silent| silent <= silent_max);
+            is_heard && replica.durable.lag.age <= LAG_MAX
+        })
+    };
+    let failover = cluster.node.failover().status().await.ok();
+    Ok(quorate_status::internal::stop_guards(
+        &facts::collect(&cluster.node, failover.as_ref()),
+        node,
+        keeps_up,
+    ))
 }
 
 /// The dashboard waits 3 s for a health summary.

@@ -125,21 +125,6 @@ impl<S> NodeBuilder<S> {
         self
     }
 
-    /// Stops the node when the lease is over: for a [`disk`](Self::disk) that another node can take
-    /// over.
-    pub fn disk_lease(mut self, disk_lease: DiskLease) -> Self {
-        self.parts.disk_lease = Some(disk_lease);
-        self
-    }
-
-    /// Sets the first members instead of letting the nodes agree on them. Must be the same on all
-    /// first members; ignored by a node that has a configuration on its disk. `cluster` is the id
-    /// of the new cluster: choose it at random, once.
-    pub fn initial_members(mut self, cluster: ClusterId, configuration: Configuration) -> Self {
-        self.parts.founders = Some(BootstrapProposal { cluster, configuration });
-        self
-    }
-
     /// Runs the whole node on the current tokio runtime, and your state machine's `apply` in its event loop.
     ///
     /// By default, consensus has a thread of its own and `apply` another one, so that neither a blocked runtime nor a slow
@@ -154,12 +139,6 @@ impl<S> NodeBuilder<S> {
     #[must_use]
     pub const fn config(&self) -> &Config {
         &self.config
-    }
-
-    /// Publishes `host:port` of this node's API, for clients of other nodes. By default that is `api.advertise`.
-    pub fn api_address(mut self, address: impl Into<String>) -> Self {
-        self.parts.api = Some(address.into());
-        self
     }
 
     /// Lets an external source name the leader: a setting, an operator or a lock service. Use it on
@@ -236,5 +215,33 @@ pub const fn with_supervised_command<S>(
     runs_command: bool,
 ) -> NodeBuilder<S> {
     builder.parts.runs_command = runs_command;
+    builder
+}
+
+/// Stops the node when the lease is over: for a [`disk`](NodeBuilder::disk) that another node can take
+/// over.
+pub fn with_disk_lease<S>(mut builder: NodeBuilder<S>, disk_lease: DiskLease) -> NodeBuilder<S> {
+    builder.parts.disk_lease = Some(disk_lease);
+    builder
+}
+
+/// Sets the first members instead of letting the nodes agree on them. Must be the same on all
+/// first members; ignored by a node that has a configuration on its disk. `cluster` is the id
+/// of the new cluster: choose it at random, once.
+pub fn with_initial_members<S>(
+    mut builder: NodeBuilder<S>,
+    cluster: ClusterId,
+    configuration: Configuration,
+) -> NodeBuilder<S> {
+    builder.parts.founders = Some(BootstrapProposal { cluster, configuration });
+    builder
+}
+
+/// Publishes `host:port` of this node's API, for clients of other nodes. By default that is `api.advertise`.
+pub fn with_api_address<S>(
+    mut builder: NodeBuilder<S>,
+    address: impl Into<String>,
+) -> NodeBuilder<S> {
+    builder.parts.api = Some(address.into());
     builder
 }

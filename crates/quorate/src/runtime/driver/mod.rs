@@ -1,4 +1,4 @@
-//! Drives the [`NodeMachine`](crate::machine::NodeMachine): starts it, feeds it inputs, carries out its effects, and stops it.
+//! Drives the [`NodeMachine`](quorate_machine::NodeMachine): starts it, feeds it inputs, carries out its effects, and stops it.
 
 pub(crate) mod builder;
 mod disk_id;

@@ -21,7 +21,7 @@ use crate::runtime::handles::node::current_config;
 use crate::runtime::inner::Inner;
 use crate::runtime::link::Embedded;
 
-/// Failover: one of the nodes is the primary. `docs/guides/failover.md` has examples.
+/// Failover: one of the nodes is the primary. [`failover.md`](REPOSITORY/blob/HEAD/docs/guides/failover.md) has examples.
 pub type Failover = quorate_failover::Failover<State>;
 
 impl<S> Node<S> {

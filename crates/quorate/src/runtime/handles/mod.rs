@@ -8,7 +8,7 @@ mod fitness;
 pub(super) mod health_checks;
 pub(crate) mod node;
 mod readiness;
-mod replication;
+pub(crate) mod replication;
 mod rolled_back_writes;
 pub(crate) mod shutdown;
 
@@ -16,7 +16,7 @@ pub use self::cluster::{Cluster, ClusterInfo, LeaderNode, Transferred};
 pub use self::ephemeral::init::InitError;
 pub use self::ephemeral::live_recovery::RecoverError;
 pub use self::failover::Failover;
-pub use self::node::Node;
+pub use self::node::{Node, NodeStats};
 pub use self::replication::{NodeLag, Replication, ReplicationStatus};
 pub use self::rolled_back_writes::{
     Resubmitted, RolledBackBatch, RolledBackWrite, RolledBackWrites,

@@ -10,7 +10,7 @@ use quorate_config::Config;
 use quorate_core::{Clock as _, NodeId};
 use quorate_dist_state::State;
 use quorate_kv::{Answer, Failure, Request};
-use quorate_machine::{NodeEvent, NodeStatus};
+use quorate_machine::{LimitUsage, NodeEvent, NodeStatus};
 use quorate_offline::Backup;
 use quorate_raft::StateMachine;
 use quorate_tls::{ServerTls, Validity};
@@ -35,6 +35,25 @@ pub struct Node<S = ()> {
     pub(crate) failover: Arc<RwLock<Failover>>,
     state: State,
     of: PhantomData<fn() -> S>,
+}
+
+/// The statistics of a node: see [`Node::stats`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct NodeStats {
+    /// The reads and writes of the shared state that this node has received since its start.
+    pub operations: OperationStats,
+    /// The locks in the state of this node.
+    pub locks: LockStats,
+    /// The counters of the transport.
+    pub transport: TransportStats,
+    /// How close this node's copy of the state is to each limit at which writes are refused.
+    pub limits: Vec<LimitUsage>,
+    /// The time since the last turn of the node's loop. An idle loop runs once a second.
+    pub since_last_turn: Duration,
+    /// Whether gossip arrives only over TCP, because a firewall drops the UDP packets on the cluster port. The cluster
+    /// works, but detects failures later.
+    pub lacks_datagrams: bool,
 }
 
 impl<S> Clone for Node<S> {
@@ -73,12 +92,6 @@ impl<S> Node<S> {
     #[must_use]
     pub fn id(&self) -> &NodeId {
         &self.inner.me
-    }
-
-    /// How often a node was started on the data directory, this time included.
-    #[must_use]
-    pub fn boot(&self) -> u64 {
-        self.inner.network.boot()
     }
 
     /// Its configuration.
@@ -124,9 +137,7 @@ impl<S> Node<S> {
         self.inner.published.leadership()
     }
 
-    /// How close this node's copy of the state is to each limit at which writes are refused.
-    #[must_use]
-    pub fn limits(&self) -> Vec<quorate_machine::LimitUsage> {
+    pub(crate) fn limits(&self) -> Vec<LimitUsage> {
         let limits = self.inner.symptoms.limits();
         #[cfg(feature = "multi-master")]
         if let Some(data) = self.merged() {
@@ -161,12 +172,6 @@ impl<S> Node<S> {
         self.inner.merged.get().map(|data| data.merged().at_level(level))
     }
 
-    /// The gossip encryption keys; `None` without encryption.
-    #[must_use]
-    pub fn keyring(&self) -> Option<Keyring> {
-        self.inner.network.keyring()
-    }
-
     /// A stream of events from now on, until the node has stopped. A listener that is more than
     /// 1,024 events behind is told how many it missed.
     #[must_use]
@@ -174,57 +179,26 @@ impl<S> Node<S> {
         self.inner.published.events()
     }
 
-    /// Sends a raw request to the node. Answered shortly after `wait` at the latest. Keys below `\0quorate/`
-    /// belong to quorate itself, and cannot be written.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future does not cancel a write.
-    pub async fn request(&self, request: Request, wait: Duration) -> Answer {
-        if let Request::Write { command, .. } = &request
-            && let Err(why) = command.op.check_reserved()
-        {
-            return Answer::Failed(Failure::Rejected(why));
+    /// The counters and gauges of this node. `quorate-api` serves them as metrics.
+    #[must_use]
+    pub fn stats(&self) -> NodeStats {
+        let inner = &self.inner;
+        NodeStats {
+            operations: inner.calls.stats(),
+            locks: inner.waits.locks().stats(),
+            transport: inner.network.stats(),
+            limits: self.limits(),
+            since_last_turn: self.since_last_turn(),
+            lacks_datagrams: self.lacks_datagrams(),
         }
-        self.inner.calls.request(request, wait).await
     }
 
-    /// The time since the last turn of the node's loop. An idle loop runs once a second.
-    #[must_use]
-    pub fn since_last_turn(&self) -> Duration {
+    pub(crate) fn since_last_turn(&self) -> Duration {
         BootClock.now().since(self.inner.published.last_turned())
     }
 
-    /// Whether gossip arrives only over TCP: a firewall drops the UDP packets on the cluster port. The
-    /// cluster works, but detects failures later.
-    #[must_use]
-    pub fn lacks_datagrams(&self) -> bool {
+    pub(crate) fn lacks_datagrams(&self) -> bool {
         self.inner.symptoms.gossip().lacks_datagrams(BootClock.now())
-    }
-
-    /// The reads and writes of the shared state that this node has received since its start.
-    #[must_use]
-    pub fn operation_stats(&self) -> OperationStats {
-        self.inner.calls.stats()
-    }
-
-    /// The locks in the state of this node.
-    #[must_use]
-    pub fn lock_stats(&self) -> LockStats {
-        self.inner.waits.locks().stats()
-    }
-
-    /// Counters of the transport.
-    #[must_use]
-    pub fn transport_stats(&self) -> TransportStats {
-        self.inner.network.stats()
-    }
-
-    /// The certificates of this node with the time in which they are valid, by the options that name their files.
-    #[must_use]
-    pub fn certificates(&self) -> Vec<(&'static str, Validity)> {
-        let known = |(option, validity): (_, Option<_>)| Some((option, validity?));
-        self.inner.network.certificates().filter_map(known).collect()
     }
 
     /// The bound address of the cluster port.
@@ -271,6 +245,19 @@ pub fn time_stalled<S>(node: &Node<S>) -> Duration {
     node.inner.symptoms.time_stalled()
 }
 
+/// For the crate `quorate-api`: the one value that it keeps for each node, which `init` creates on the first call.
+///
+/// # Panics
+///
+/// If an earlier call had another type.
+pub fn api_part<S, T: Send + Sync + 'static>(
+    node: &Node<S>,
+    init: impl FnOnce() -> Arc<T>,
+) -> Arc<T> {
+    let part = node.inner.api_part.get_or_init(|| init());
+    Arc::clone(part).downcast().expect("the API keeps only one type")
+}
+
 /// For the crate `quorate-api`: this certificate is in use.
 pub fn set_api_certificate<S>(node: &Node<S>, tls: ServerTls) {
     node.inner.network.set_api_certificate(tls);
@@ -282,4 +269,38 @@ impl<S: StateMachine> Node<S> {
     pub fn machine(&self) -> StateMachineHandle<S> {
         StateMachineHandle::new(&self.inner)
     }
+}
+
+/// How often a node was started on the data directory, this time included.
+#[must_use]
+pub fn boot<S>(node: &Node<S>) -> u64 {
+    node.inner.network.boot()
+}
+
+/// Sends a raw request to the node. Answered shortly after `wait` at the latest. Keys below `\0quorate/`
+/// belong to quorate itself, and cannot be written.
+///
+/// # Cancel safety
+///
+/// Dropping the future does not cancel a write.
+pub async fn request<S>(node: &Node<S>, request: Request, wait: Duration) -> Answer {
+    if let Request::Write { command, .. } = &request
+        && let Err(why) = command.op.check_reserved()
+    {
+        return Answer::Failed(Failure::Rejected(why));
+    }
+    node.inner.calls.request(request, wait).await
+}
+
+/// The gossip encryption keys; `None` without encryption.
+#[must_use]
+pub fn keyring<S>(node: &Node<S>) -> Option<Keyring> {
+    node.inner.network.keyring()
+}
+
+/// The certificates of this node with the time in which they are valid, by the options that name their files.
+#[must_use]
+pub fn certificates<S>(node: &Node<S>) -> Vec<(&'static str, Validity)> {
+    let known = |(option, validity): (_, Option<_>)| Some((option, validity?));
+    node.inner.network.certificates().filter_map(known).collect()
 }

@@ -48,12 +48,6 @@ impl Replication {
         Self { inner }
     }
 
-    /// Rolled-back writes of this node, which are lost unless they are written again.
-    #[must_use]
-    pub fn rolled_back_writes(&self) -> RolledBackWrites {
-        RolledBackWrites::new(self.inner.clone())
-    }
-
     /// The progress of each replica, as the leader sees it.
     ///
     /// # Errors
@@ -113,4 +107,10 @@ impl Replication {
 
 fn status(answer: Answer) -> Option<WriteStatus> {
     if let Answer::Status(status) = answer { Some(status) } else { None }
+}
+
+/// Rolled-back writes of this node, which are lost unless they are written again.
+#[must_use]
+pub fn rolled_back_writes(replication: &Replication) -> RolledBackWrites {
+    RolledBackWrites::new(replication.inner.clone())
 }

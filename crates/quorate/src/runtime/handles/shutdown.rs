@@ -42,19 +42,6 @@ impl<S> Node<S> {
     pub fn stopping(&self) -> impl Future<Output = ()> + Send + 'static + use<S> {
         self.inner.stop.stopping()
     }
-
-    /// Asks the node to stop at once, without waiting for the servers, locks and the primary of this process.
-    /// It still transfers its leadership and completes its writes. An ephemeral node keeps its vote, as in a crash.
-    pub fn stop_now(&self) {
-        let Inner { config, published, me, .. } = &*self.inner;
-        if config.cluster.ephemeral && published.status().configuration.votes(me) {
-            tracing::warn!(
-                "this node stops without handing over its vote, so the cluster treats that as a crash"
-            );
-        }
-        self.inner.stop.end_waits();
-        self.inner.stop.order();
-    }
 }
 
 /// For the API server: the value becomes `true` when the node is about to report its end. The node waits until the
@@ -70,7 +57,7 @@ pub fn stop_without_drain<S>(node: &Node<S>) {
     if node.inner.config.cluster.ephemeral {
         node.inner.stop.skip_drain();
     } else {
-        node.stop_now();
+        stop_now(node);
     }
 }
 
@@ -125,4 +112,17 @@ async fn close_after_requests(Inner { stop, config, .. }: &Inner) {
         let _ = timeout(config.api.drain_grace, stop.servers_ended()).await;
     }
     stop.steps().close().await;
+}
+
+/// Asks the node to stop at once, without waiting for the servers, locks and the primary of this process.
+/// It still transfers its leadership and completes its writes. An ephemeral node keeps its vote, as in a crash.
+pub fn stop_now<S>(node: &Node<S>) {
+    let Inner { config, published, me, .. } = &*node.inner;
+    if config.cluster.ephemeral && published.status().configuration.votes(me) {
+        tracing::warn!(
+            "this node stops without handing over its vote, so the cluster treats that as a crash"
+        );
+    }
+    node.inner.stop.end_waits();
+    node.inner.stop.order();
 }

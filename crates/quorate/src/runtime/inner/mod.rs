@@ -16,8 +16,9 @@ mod shutdown_state;
 mod symptoms;
 mod waits;
 
+use std::any::Any;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_config::Config;
@@ -69,6 +70,8 @@ pub(crate) struct Inner {
     pub(crate) health: Arc<NodeHealth>,
     pub(crate) stop: Arc<Stop>,
     pub(crate) tasks: Tasks,
+    /// Belongs to the crate `quorate-api`.
+    pub(crate) api_part: OnceLock<Arc<dyn Any + Send + Sync>>,
     #[cfg(feature = "multi-master")]
     pub(crate) merged: MergedSlot,
 }

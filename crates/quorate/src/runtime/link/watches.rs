@@ -101,7 +101,13 @@ impl NodeWatch {
         }
         // This node may only be behind.
         let state = Embedded::state(&self.inner);
-        let (_, to) = state.read_at(Query::Revision, ReadLevel::Linearizable).await.ok()?;
+        let (_, to) = quorate_dist_state::internal::read_with_revision(
+            &state,
+            Query::Revision,
+            ReadLevel::Linearizable,
+        )
+        .await
+        .ok()?;
         self.is_reached = true;
         if to >= from {
             return None;

@@ -121,7 +121,7 @@ async fn run_table(is_remote: bool, node: &Node, client: &Client, address: &str)
                 let ended = timeout(Duration::from_secs(8), tokio::spawn(run(trial))).await;
                 assert!(matches!(ended, Ok(Ok(()))), "{name}: {ended:?}");
                 sleep(Duration::from_millis(150)).await;
-                let locks = node.lock_stats();
+                let locks = node.stats().locks;
                 assert_eq!((locks.held, locks.waiters), (0, 0), "{name} left holders or waiters");
                 if !has_struck.load(Relaxed) {
                     break;

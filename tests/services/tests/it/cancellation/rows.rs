@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use quorate::NodeId;
 use quorate::config::FailoverRole;
-use quorate::parts::{Command, Found, LockOp, LockService, Query, ReadLevel};
+use quorate::parts::{Command, Found, LockService, Query, ReadLevel};
 use quorate::state::{ConsistencyLevel, Expected, Op, Reply, Watched};
 use quorate::status::FailoverKind;
 use quorate_client::Client;
 use quorate_core::{BoxFuture, WriteState};
 use quorate_dist_state::State;
+use quorate_dist_state::internal::{acquire_lock_up_to, read_with_revision};
 use quorate_failover::internal::stop_for_restart;
 use quorate_failover::{Failover, FailoverOptions};
 use tokio::task::JoinHandle;
@@ -85,7 +86,7 @@ fn reads() -> Vec<Row> {
         },
         "State::read_at" => {
             t.put().await;
-            let (_, revision) = call!(t, t.state.read_at(Query::Revision, ReadLevel::Linearizable));
+            let (_, revision) = call!(t, read_with_revision(&t.state, Query::Revision, ReadLevel::Linearizable));
             assert_eq!(revision, t.node.state().seen());
         },
         "Node::backup" => drop(call!(t, t.node.backup(WAIT))),
@@ -148,7 +149,7 @@ fn locks() -> Vec<Row> {
             let state = t.state.within(SOON);
             assert!(!matches!(t.attempt(state.lock(t.key(), TTL)).await, Some(Ok(_))));
             sleep(SOON * 3).await;
-            assert_eq!(t.node.lock_stats().waiters, 0);
+            assert_eq!(t.node.stats().locks.waiters, 0);
         },
         "State::lock twice by one owner" => {
             let owner = t.state.owner("job-7");
@@ -179,7 +180,7 @@ fn locks() -> Vec<Row> {
             assert!(owner.release_lock(t.key(), id).await.unwrap());
         },
         "State::acquire_lock_up_to" => {
-            let (id, lasts) = call!(t, t.state.acquire_lock_up_to(t.key(), TTL, WAIT)).unwrap();
+            let (id, lasts) = call!(t, acquire_lock_up_to(&t.state, t.key(), TTL, WAIT)).unwrap();
             assert!(lasts > TTL - WAIT && t.state.release_lock(t.key(), id).await.unwrap());
         },
         "State::extend_lock" => {
@@ -190,10 +191,7 @@ fn locks() -> Vec<Row> {
             let id = t.state.acquire_lock(t.key(), TTL, WAIT).await.unwrap().unwrap();
             call!(t, t.state.release_lock(t.key(), id));
         },
-        "State::run_on_lock" => {
-            let id = t.state.acquire_lock(t.key(), TTL, WAIT).await.unwrap().unwrap();
-            call!(t, t.state.run_on_lock(LockOp::release(t.key().into(), id, 0)));
-        },
+
         "LockService::changed" => {
             let seen = t.state.changed(&t.name, 0, WAIT).await.unwrap();
             t.attempt(timeout(SOON, t.state.changed(&t.name, seen, TTL))).await;

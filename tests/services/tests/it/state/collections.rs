@@ -159,7 +159,7 @@ fn sixty_buyers_get_exactly_fifty_items_with_few_writes_also_if_the_leader_crash
             for bought in buyers.join_all().await {
                 note(&me, if bought?.is_ok() { "bought" } else { "sold out" });
             }
-            for _ in 0..node.operation_stats().writes.ok {
+            for _ in 0..node.stats().operations.writes.ok {
                 note(&me, "write");
             }
             Ok(())

@@ -86,7 +86,7 @@ fn a_process_stops_claiming_once_its_competitors_have_left() {
         let node = node(&me).await?;
         compete(&me, &node.state(), 1, if me.index() == 1 { 7_000 } else { 4_000 }).await?;
         at(7_200).await;
-        assert_eq!(node.lock_stats().held, 0);
+        assert_eq!(node.stats().locks.held, 0);
         Ok(())
     });
     let commits = count_since(&notes, "commit", 5_000);

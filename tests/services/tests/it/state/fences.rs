@@ -74,7 +74,7 @@ fn a_block_fences_the_outer_handle() {
     async fn check(state: State) -> anyhow::Result<()> {
         let block = state.lock("a", TTL).await?.run(async |lock| {
             assert_eq!(write(&state).await, Ok(()));
-            state.release_lock("a", lock.token()).await?;
+            state.release_lock("a", lock.token()).await.expect("released");
             assert_eq!(write(&state).await, Err(ErrorKind::LockLost));
             assert_eq!(write(&state.unfenced()).await, Ok(()));
         });

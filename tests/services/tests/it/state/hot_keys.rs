@@ -111,9 +111,9 @@ fn a_burst_leaves_most_sessions_to_other_writes() {
         let node = node(&me).await?;
         if me.index() == 1 {
             let counters = node.state().collection::<u32>("n/");
-            let writes = node.operation_stats().writes.ok;
+            let writes = node.stats().operations.writes.ok;
             join_all((0..2_000).map(|_| attempts_to_increment(&counters))).await;
-            let opened_sessions = node.operation_stats().writes.ok - writes - 2_000;
+            let opened_sessions = node.stats().operations.writes.ok - writes - 2_000;
             assert!(opened_sessions <= 256, "{opened_sessions}");
             note(&me, "done");
         }
@@ -333,13 +333,13 @@ fn a_burst_on_a_sold_out_or_missing_key_writes_nothing() {
         if me.index() == 1 {
             let stock = node.state().collection::<u32>("n/");
             stock.set("tea", &0).await?;
-            let writes = node.operation_stats().writes.ok;
+            let writes = node.stats().operations.writes.ok;
             at(3_000).await;
             assert_eq!(join_all((0..500).map(|_| buy(&stock))).await, [false; 500]);
             for missing in join_all((0..500).map(|_| stock.update("milk", |_| ()))).await {
                 assert_eq!(missing.map_err(|error| error.kind()), Err(ErrorKind::NotFound));
             }
-            assert_eq!(node.operation_stats().writes.ok, writes);
+            assert_eq!(node.stats().operations.writes.ok, writes);
             note(&me, "done");
         }
         Ok(())
@@ -355,12 +355,12 @@ fn large_values_do_not_fill_the_queues_of_the_node() {
             let state = node.state().within(Duration::from_secs(15));
             let pages = state.collection::<(u32, String)>("p/");
             pages.set("a", &(0, "x".repeat(600_000))).await?;
-            let writes = node.operation_stats().writes.ok;
+            let writes = node.stats().operations.writes.ok;
             for updated in join_all((0..8).map(|_| pages.update("a", |page| page.0 += 1))).await {
                 updated?;
             }
             // Two swaps fill a round, so one more session is enough.
-            assert!(node.operation_stats().writes.ok - writes <= 8 + 2);
+            assert!(node.stats().operations.writes.ok - writes <= 8 + 2);
             note(&me, "done");
         }
         Ok(())

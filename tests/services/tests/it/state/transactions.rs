@@ -113,7 +113,7 @@ fn concurrent_reads_share_a_round_trip_and_write_nothing_to_the_log() {
                 try_join_all(keys.iter().map(|key| tx.get(&numbers, key))).await
             });
             assert_eq!(read.await?, [None; 100]);
-            assert_eq!(node.operation_stats().writes.ok, 0);
+            assert_eq!(node.stats().operations.writes.ok, 0);
             note(&me, "done");
         }
         Ok(())

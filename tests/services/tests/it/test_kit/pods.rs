@@ -201,7 +201,7 @@ fn a_pod_has_the_name_and_the_disk_that_it_is_given() {
 fn some_seeds_lose_all_datagrams() {
     let process = |me: Me<bool>| async move {
         let node = me.node(Config::builder().enable_state().build()?).await?;
-        while !node.lacks_datagrams() {
+        while !node.stats().lacks_datagrams {
             sleep(SECOND).await;
         }
         me.outside().tell(|has_noticed| *has_noticed = true);

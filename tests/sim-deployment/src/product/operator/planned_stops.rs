@@ -2,6 +2,7 @@
 
 use quorate::Node;
 use quorate::health::HealthStatus::Unhealthy;
+use quorate::internal::stop_guards;
 use quorate_core::Rng;
 use tokio::time::sleep;
 
@@ -46,7 +47,7 @@ async fn stop_approved(operator: &mut Operator) -> Result<usize, FailedCheck> {
         let name = operator.world.lock().pods[pod].name.clone();
         let asked = operator.shuffled_replicas()[0];
         let guards =
-            |node: Node| async move { node.cluster().stop_guards(&name, seconds(2)).await };
+            |node: Node| async move { stop_guards(&node.cluster(), &name, seconds(2)).await };
         let guards = operator.exec(asked, guards).await;
         operator.note(format_args!("can-stop {} returns {guards:?}", operator.name_of(pod)));
         if matches!(&guards, Some(Ok(guards)) if guards.is_empty()) {

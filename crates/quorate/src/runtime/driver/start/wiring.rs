@@ -122,6 +122,7 @@ impl WiredNode {
             health,
             stop,
             tasks,
+            api_part: std::sync::OnceLock::new(),
             #[cfg(feature = "multi-master")]
             merged: crate::runtime::inner::MergedSlot::new(replayed.merged),
         });
