@@ -61,15 +61,24 @@ pub(crate) fn in_place() -> bool {
 fn assemble(folder: &Path) -> io::Result<()> {
     // The directory is missing at the first call.
     let _ = fs::remove_dir_all(folder);
-    fs::create_dir_all(folder)?;
-    for entry in fs::read_dir(root().join(PACKAGE).join("python/quorate"))? {
-        let entry = entry?;
-        if entry.path().extension().is_some_and(|extension| extension == "py") {
-            fs::copy(entry.path(), folder.join(entry.file_name()))?;
-        }
-    }
+    copy_modules(&root().join(PACKAGE).join("python/quorate"), folder)?;
     let library = target().join(format!("debug/{DLL_PREFIX}quorate_python.{DLL_EXTENSION}"));
     fs::copy(library, folder.join("_native.so")).map(drop)
+}
+
+fn copy_modules(source: &Path, destination: &Path) -> io::Result<()> {
+    fs::create_dir_all(destination)?;
+    for entry in fs::read_dir(source)? {
+        let entry = entry?;
+        let path = entry.path();
+        let copy = destination.join(entry.file_name());
+        if path.is_dir() {
+            copy_modules(&path, &copy)?;
+        } else if path.extension().is_some_and(|extension| extension == "py") {
+            fs::copy(path, copy)?;
+        }
+    }
+    Ok(())
 }
 
 fn tests(python: &mut Command) -> bool {
