@@ -284,8 +284,9 @@ class Blocking(BackendCase):
                 cluster.json.update("n", lambda it: it + 1, default=0)
             def interrupt(frame, event, _):
                 global steps
+                is_ours = frame.f_globals["__name__"].startswith("quorate.")
                 # Python runs signal handlers at these events.
-                if event in ("call", "c_return") and frame.f_globals["__package__"] == "quorate":
+                if event in ("call", "c_return") and is_ours:
                     steps += 1
                     if steps > len(kept):
                         raise KeyboardInterrupt
