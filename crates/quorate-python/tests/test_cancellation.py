@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 
 import quorate
-from quorate._cancellation import Cancellation
+from quorate._tasks._cancellation import Cancellation
 from support import DEADLINE, Case, soon, until
 
 

@@ -219,7 +219,7 @@ class Failover(ManagedCase):
         n1, n2, n3 = members = await self.members(**POLICY)
         await self.enable(members, "PRIMARY SECONDARY STANDBY")
         # Waits that no test could sit out.
-        await n2("vars(quorate._managed_node).update(_ELECTION_WITHIN=600, _RELEASE_WITHIN=600)")
+        await n2("vars(quorate.managers._node).update(_ELECTION_WITHIN=600, _RELEASE_WITHIN=600)")
         await asyncio.gather(n1.kill(), n3.kill())
         await self.terminate(n2)
 

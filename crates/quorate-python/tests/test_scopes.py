@@ -470,4 +470,4 @@ class Managers(Case):
         await holder
         for _ in range(5):
             self.assertIsNone(await self.state.acquire_lock("l", timeout_seconds=0))
-        self.assertEqual(len(quorate._scope.current.get()), 2)
+        self.assertEqual(len(quorate._common._scope.current.get()), 2)

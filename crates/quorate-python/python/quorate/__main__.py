@@ -10,8 +10,9 @@ import asyncio
 import logging
 import sys
 
-from . import Error, Node, _settings
-from ._log import logger
+from . import Error, Node
+from ._bridge._log import logger
+from ._node import _settings
 
 
 async def _run(api: str | None) -> None:

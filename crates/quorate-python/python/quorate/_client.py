@@ -5,16 +5,17 @@ from collections.abc import Callable, Generator
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Self
 
-from . import _arguments, _bridge, _jobs, _native, _runs
-from ._arguments import Data, seconds
-from ._cached import cached_property
+from . import _bridge, _jobs, _native
+from ._common import _arguments, _runs
+from ._common._arguments import Data, seconds
+from ._common._cached_property import cached_property
+from ._common._held_lock import lock_arguments
+from ._common._mirror_cache import Mirrors
 from ._errors import Failed
-from ._held import lock_arguments
 from ._job_commands import Jobs
 from ._keys import Keys
 from ._locks import Lock, LockRequest
 from ._mirror import Mirror
-from ._mirror_cache import Mirrors
 from ._spread import Spread
 from ._watch import Watch
 

@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Generic, TypeVar
 
-from ._schema import Schema
 from ._transactions import Tx, must_be_awaited
+from ._typed._schema import Schema
 
 if TYPE_CHECKING:
     from ._keys import Keys

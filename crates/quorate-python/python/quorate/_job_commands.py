@@ -4,7 +4,7 @@ import json
 from collections.abc import Awaitable, Callable
 
 from . import _bridge, _native
-from ._arguments import text
+from ._common._arguments import text
 from ._job_status import JobStatus, status_of
 
 

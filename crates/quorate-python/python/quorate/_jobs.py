@@ -9,11 +9,14 @@ import threading
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeAlias
 
-from . import _bridge, _deferred, _leftover_tasks, _native, _runs, _sync_locks
-from ._cancellation import CLEANUP, Cancellation
+from . import _bridge, _native
+from ._common import _deferred, _runs
+from ._common._signals import SIGNAL_POLL, stop_at_signal, take_back_signals
 from ._locks import Run
 from ._plain_run import PlainRun
-from ._signals import SIGNAL_POLL, stop_at_signal, take_back_signals
+from ._tasks import _leftover_tasks
+from ._tasks._cancellation import CLEANUP, Cancellation
+from .sync import _locks as _sync_locks
 
 #: An async function gets a `quorate.Run`, and a plain one a `quorate.sync.Run`.
 Work: TypeAlias = Callable[[Run], object] | Callable[[_sync_locks.Run], object]

@@ -4,11 +4,12 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, TypeVar
 
-from . import _arguments, _bridge, _json, _misuse, _native, _scope, _transactions, _updates
-from ._arguments import Data, data, optional_data
+from . import _bridge, _native, _transactions
 from ._collections import Collection
-from ._schema import Schema
+from ._common import _arguments, _json, _misuse, _scope, _updates
+from ._common._arguments import Data, data, optional_data
 from ._transactions import JsonTx, Tx
+from ._typed._schema import Schema
 
 T = TypeVar("T")
 

@@ -11,17 +11,19 @@ from datetime import UTC, tzinfo
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar, cast
 
-from . import _bridge, _executor, _native, _scope, _threads
-from ._arguments import function as check_function
-from ._arguments import refuse_generator
-from ._cached import cached_property
-from ._cancellation import CLEANUP, Cancellation
+from . import _bridge, _native
+from ._bridge._log import logger
+from ._common import _scope
+from ._common._arguments import function as check_function
+from ._common._arguments import refuse_generator
+from ._common._cached_property import cached_property
+from ._common._held_lock import HeldLock, HeldRun, loss_of, released, used_request
+from ._common._runs import is_clean_exit
 from ._errors import Failed, LockLost
-from ._executor import ExecutorCall
-from ._held import HeldLock, HeldRun, loss_of, released, used_request
 from ._keys import Keys
-from ._log import logger
-from ._runs import is_clean_exit
+from ._tasks import _executor, _threads
+from ._tasks._cancellation import CLEANUP, Cancellation
+from ._tasks._executor import ExecutorCall
 
 P = ParamSpec("P")
 T = TypeVar("T")

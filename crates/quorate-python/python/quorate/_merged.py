@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from . import _bridge, _native
-from ._arguments import Data, data, integer, text
+from ._common._arguments import Data, data, integer, text
 
 _LEVELS = ("eventual", "quorum", "strong")
 

@@ -3,9 +3,10 @@
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
-from . import _bridge, _json, _native
-from ._arguments import Data
-from ._mirror_cache import Cache, MirrorBase
+from . import _bridge, _native
+from ._common import _json
+from ._common._arguments import Data
+from ._common._mirror_cache import Cache, MirrorBase
 
 
 class Mirror(MirrorBase):

@@ -3,9 +3,11 @@
 import functools
 from typing import Any
 
-from . import _locks, _sync_keys, _sync_locks
-from ._blocking import is_in_event_loop
+from . import _locks
+from ._bridge._blocking import is_in_event_loop
 from ._keys import Keys
+from .sync import _keys as _sync_keys
+from .sync import _locks as _sync_locks
 
 
 class PlainRun(_locks.Run, _sync_locks.Run):

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable
 from typing import Self
 
 from . import _bridge, _native
+from ._bridge._log import logger
 from ._client import Client
-from ._connecting import Opener, openers
+from ._common._connecting import Opener, openers
 from ._errors import Failed
-from ._log import logger
 
 #: The pause between two attempts of a job to connect.
 _RECONNECT_AFTER = 1.0

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from typing import Unpack
 
-from . import _arguments
+from ._common import _arguments
+from ._common._runs import JobOptions, JobSettings
 from ._jobs import Job, Work
-from ._runs import JobOptions, JobSettings
 
 
 class Spread:

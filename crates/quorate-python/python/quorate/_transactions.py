@@ -6,10 +6,11 @@ import inspect
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, TypeVar, cast
 
-from . import _arguments, _bridge, _json, _native, _updates
-from ._arguments import Data, data
-from ._cancellation import Cancellation
-from ._tx_attempt import Attempt
+from . import _bridge, _native
+from ._common import _arguments, _json, _updates
+from ._common._arguments import Data, data
+from ._common._tx_attempt import Attempt
+from ._tasks._cancellation import Cancellation
 
 T = TypeVar("T")
 Write = TypeVar("Write", bound=Callable[..., Coroutine[Any, Any, Any]])

@@ -1,0 +1,1 @@
+"""What the asyncio API and the blocking API have in common."""
