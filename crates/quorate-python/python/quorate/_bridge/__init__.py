@@ -1,4 +1,7 @@
-"""Runs native calls for asyncio. Rust fills a queue, and each event loop drains its own."""
+"""Connects Python to the native module: its calls, its log, and its shutdown at exit.
+
+This file runs native calls for asyncio. Rust fills a queue, and each event loop drains its own.
+"""
 
 import asyncio
 import contextvars

@@ -1,4 +1,4 @@
-"""A node in this process."""
+"""A node in this process, with its settings and its health checks."""
 
 import json
 import os
