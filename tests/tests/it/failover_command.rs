@@ -162,8 +162,9 @@ fn a_stop_command_replaces_sigterm_and_also_runs_at_the_start_and_after_a_crash(
 
 #[test]
 fn a_stop_command_that_fails_or_hangs_shows_in_the_status_of_every_node() {
-    for (stop, text) in [("exit 4", "exited with code 4"), ("sleep 600", "did not finish in time")]
-    {
+    // The deadline ends its retry, which must not hide the exit code.
+    let fails = "{ [ -e DIR/tried ] && sleep 600; touch DIR/tried; exit 4; }";
+    for (stop, text) in [(fails, "exited with code 4"), ("sleep 600", "did not finish in time")] {
         let more =
             format!("stop = '[ -z \"$QUORATE_LOCK_TOKEN\" ] || {stop}'\nstop_timeout = '1s'");
         let nodes =

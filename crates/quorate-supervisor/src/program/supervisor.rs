@@ -144,7 +144,7 @@ impl Supervisor {
             }
             match self.stop_command {
                 StopCommand::Running(_) if sequence.has_timed_out(now) => {
-                    self.report(Report::StopTimedOut);
+                    self.report_stop_failure(Report::StopTimedOut);
                     self.signal(self.stop_command.processes(), Signal::KILL);
                 }
                 StopCommand::Running(_) => {}
@@ -229,8 +229,15 @@ impl Supervisor {
             return;
         }
         self.stop_command = StopCommand::Failed { at: BootClock.now() };
-        if !self.reported.contains(&Report::StopTimedOut) {
-            self.report(Report::StopFailed(code));
+        self.report_stop_failure(Report::StopFailed(code));
+    }
+
+    /// Only the first failure tells the cause: a killed command exits with an error, and the deadline can cut a retry short.
+    fn report_stop_failure(&mut self, failure: Report) {
+        let is_failure =
+            |report: &Report| matches!(report, Report::StopFailed(_) | Report::StopTimedOut);
+        if !self.reported.iter().any(is_failure) {
+            self.report(failure);
         }
     }
 
