@@ -72,7 +72,8 @@ pub(crate) fn deadline(app: &dyn Responder, headers: &HeaderMap) -> Result<Durat
         return Ok(DEADLINE_MAX);
     }
     let requested = number::<u64>(app, headers, &DEADLINE_MS)?.map(Duration::from_millis);
-    Ok(requested.unwrap_or(DEADLINE).min(DEADLINE_MAX))
+    // A `State` sends no write without any time, whereas this header's 0 means "send it, but don't wait".
+    Ok(requested.unwrap_or(DEADLINE).clamp(Duration::from_nanos(1), DEADLINE_MAX))
 }
 
 /// The session and sequence number that make a retried write idempotent: `Quorate-Session`, `-Seq`, `-Acked`.
