@@ -15,7 +15,7 @@ impl State {
     }
 
     /// The same handle with another timeout for its calls. Default 5 s. A remote client limits each call except
-    /// [`lock`](Self::lock) to one minute.
+    /// [`lock`](Self::lock) to one minute. With zero, `lock` tries once, and writes and linearizable reads fail at once.
     #[must_use]
     pub fn within(&self, wait: Duration) -> Self {
         Self { wait, ..self.clone() }

@@ -1,6 +1,6 @@
 //! [`IntoBytes`]: what the raw calls accept as a key or a value.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 /// A key or a value of a raw call. A `String`, `Vec<u8>` or [`Bytes`] is moved, and a reference such as `&str` or `&[u8]`
 /// is copied.
@@ -18,6 +18,18 @@ impl<T: AsRef<[u8]> + ?Sized> IntoBytes for &T {
 impl IntoBytes for Bytes {
     fn into_bytes(self) -> Bytes {
         self
+    }
+}
+
+impl IntoBytes for BytesMut {
+    fn into_bytes(self) -> Bytes {
+        self.freeze()
+    }
+}
+
+impl IntoBytes for Box<[u8]> {
+    fn into_bytes(self) -> Bytes {
+        self.into()
     }
 }
 

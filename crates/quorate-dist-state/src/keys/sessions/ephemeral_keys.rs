@@ -46,9 +46,9 @@ impl Session {
     /// call makes it permanent.
     ///
     /// ```no_run
-    /// # async fn run<L: quorate_dist_state::Link>(
+    /// # async fn run(
     /// #     state: quorate_dist_state::State,
-    /// # ) -> Result<(), Error> {
+    /// # ) -> Result<(), quorate_dist_state::Error> {
     /// let session = state.session(std::time::Duration::from_secs(10)).await?;
     /// let entry = session.keep("service/shop/1", "10.0.0.7:8080").await?;
     /// entry.lost().await; // this process was partitioned or paused for too long: register again
