@@ -26,7 +26,7 @@ impl CertificateMetrics {
 
     /// Updates the gauges.
     pub(super) fn observe(&self, node: &Node) {
-        for (option, validity) in certificates(&node) {
+        for (option, validity) in certificates(node) {
             let until = validity.until.as_secs().try_into().unwrap_or(i64::MAX);
             self.0.get_or_create(&File { option }).set(until);
         }

@@ -32,7 +32,7 @@ const BUFFERED_EVENTS_MAX: usize = 1_024;
 
 impl Events {
     pub(crate) fn new(node: &Node) -> Self {
-        let boot_prefix = format!("{}-{}-", node.id(), boot(&node));
+        let boot_prefix = format!("{}-{}-", node.id(), boot(node));
         Self { boot_prefix, buffer: Mutex::default(), newest: watch::Sender::new(0) }
     }
 

@@ -337,7 +337,7 @@ async fn replicas(node: &Node) -> Vec<Replica> {
     if status.leader.as_ref() != Some(&status.node) {
         return Vec::new();
     }
-    match request(&node, Request::Replicas, Duration::from_secs(1)).await {
+    match request(node, Request::Replicas, Duration::from_secs(1)).await {
         Answer::Replicas { leader, replicas } if leader == status.node => replicas,
         _ => Vec::new(),
     }

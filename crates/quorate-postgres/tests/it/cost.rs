@@ -127,7 +127,7 @@ async fn use_everything(state: &State) {
     let keep = Op::Keep { session: session.id(), key: "own/kept".into(), value: "1".into() };
     session.run(1, 0, keep).await.expect("the session is open");
     session.close().await.expect("the server runs");
-    assert!(state.extend_lock("own", lock.token()).await.unwrap());
+    assert!(state.extend_lock("own", lock.token()).await.expect("the server runs"));
     let waiter = state.within(Duration::from_millis(300)).lock("own", HOUR).await;
     assert!(waiter.is_err());
     lock.release().await.expect("the server runs");

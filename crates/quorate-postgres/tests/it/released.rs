@@ -49,7 +49,7 @@ async fn check_keys(dump: &str) {
     assert_eq!(greeting.create_revision, Revision(1));
     assert_eq!(greeting.mod_revision, Revision(3));
     assert_eq!(greeting.version, 2);
-    assert_eq!(state.get("gone").await.unwrap(), None);
+    assert_eq!(state.get("gone").await.expect("the server runs"), None);
     let visits = state.collection::<u64>("visits/");
     assert_eq!(visits.update("home", |count| *count += 1).await.expect("the server runs"), 8);
 
@@ -92,7 +92,7 @@ async fn check_session(dump: &str, session: SessionId) {
         .write(Command { tag: None, op: Op::CloseSession { session } })
         .await
         .expect("the server runs");
-    assert_eq!(state.get("service/shop").await.unwrap(), None);
+    assert_eq!(state.get("service/shop").await.expect("the server runs"), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

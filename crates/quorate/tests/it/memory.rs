@@ -73,12 +73,12 @@ async fn it_refuses_what_a_cluster_refuses() {
     let state = memory().await;
     let long = "k".repeat(5_000);
     let refusals: [Error; 6] = [
-        state.set("", "empty key").await.unwrap_err().into(),
-        state.set("\0quorate/a", "reserved key").await.unwrap_err().into(),
-        state.set("large", vec![0; (1 << 20) + 1]).await.unwrap_err().into(),
-        state.set(&long, "long key").await.unwrap_err().into(),
-        state.get(&long).await.unwrap_err().into(),
-        state.lock("short", Duration::from_millis(50)).await.unwrap_err().into(),
+        state.set("", "empty key").await.unwrap_err(),
+        state.set("\0quorate/a", "reserved key").await.unwrap_err(),
+        state.set("large", vec![0; (1 << 20) + 1]).await.unwrap_err(),
+        state.set(&long, "long key").await.unwrap_err(),
+        state.get(&long).await.unwrap_err(),
+        state.lock("short", Duration::from_millis(50)).await.unwrap_err(),
     ];
     for error in refusals {
         assert_eq!(error.kind(), ErrorKind::Rejected, "{error}");
@@ -93,7 +93,7 @@ async fn it_holds_no_more_than_a_cluster() {
     for number in 0..511 {
         state.set(number.to_string(), value.clone()).await.unwrap();
     }
-    let full = Error::from(state.set("one more", value).await.unwrap_err());
+    let full = state.set("one more", value).await.unwrap_err();
     assert_eq!(full.kind(), ErrorKind::Unavailable, "{full}");
 }
 
@@ -318,7 +318,7 @@ async fn a_process_cannot_write_a_key_while_it_has_registered_it() {
         loads.set("a", &1).await.unwrap_err(),
         loads.update("a", |load| *load += 1).await.unwrap_err(),
         state.transact(async |tx| tx.set(&loads, "a", &1).await).await.unwrap_err(),
-        state.set("web/a", "1").await.unwrap_err().into(),
+        state.set("web/a", "1").await.unwrap_err(),
     ];
     for error in errors {
         assert_eq!(error.kind(), ErrorKind::Rejected);
