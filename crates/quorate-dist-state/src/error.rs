@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_core::Unanswered;
 use quorate_kv::internal::summary_of;
-use quorate_kv::{ErrorKind, Failure, LockError, NotDone, Reply, UnknownOutcome};
+use quorate_kv::{ErrorKind, Failure, LockError, NotDone, Rejection, Reply, UnknownOutcome};
 use quorate_lock::JobError;
 
 /// Any error, such as that of a task.
@@ -87,6 +87,20 @@ impl Error {
             Cause::Lock(error) => Some(error),
             _ => None,
         }
+    }
+
+    /// The error for a write that the store has rejected. After some rejections, an earlier attempt may have taken effect.
+    pub(crate) fn of_rejection(why: Rejection) -> Self {
+        if why.is_unknown() {
+            UnknownOutcome::Session(why).into()
+        } else {
+            Failure::Rejected(why).into()
+        }
+    }
+
+    /// Whether a link or a wrapper has given its own cause, which [`failure`](Self::failure) can't express.
+    pub(crate) fn has_own_cause(&self) -> bool {
+        matches!(self.cause.as_deref(), Some(Cause::Other(_)))
     }
 
     pub(crate) fn at(self, key: &[u8]) -> Self {
@@ -240,7 +254,6 @@ impl axum_core::response::IntoResponse for Error {
 #[cfg(test)]
 mod tests {
     use quorate_core::LogId;
-    use quorate_kv::Rejection;
 
     use super::*;
 

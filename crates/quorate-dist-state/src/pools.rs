@@ -8,7 +8,7 @@ use crate::collections::update_queue::UpdateQueues;
 use crate::keys::outage_checks::NextCheck;
 use crate::keys::sessions::pool::SessionPool;
 
-/// Each wrapper has its own, because it may change the keys, and concurrent updates of one key share their reads.
+/// Each wrapper has its own, because concurrent updates of one key share their reads, which would bypass a wrapper.
 #[derive(Debug)]
 pub(crate) struct Pools {
     key_sessions: Arc<SessionPool>,

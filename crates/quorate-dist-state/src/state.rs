@@ -12,7 +12,8 @@ use quorate_kv::internal::DEFAULT_CALL;
 
 use crate::backend::Backend;
 use crate::link::Link;
-use crate::link::wrapper::LinkWrapper;
+use crate::link::own_link::OwnLink;
+use crate::link::wrapper::{LinkWrapper, wrapped};
 use crate::locks::failover_fencing::FailoverStore;
 use crate::locks::fencing::Fence;
 use crate::pools::Pools;
@@ -98,7 +99,8 @@ impl State {
     pub fn over(link: impl Link) -> Self {
         let process =
             Process::new(ShutdownSteps::default(), Arc::new(NoHooks), LinkProfile::default());
-        Backend::new(Arc::new(link), None, process).into_state()
+        let link = wrapped(Arc::new(link), OwnLink { runtime: process.runtime().clone() });
+        Backend::new(link, None, process).into_state()
     }
 
     /// The same handle, but its calls pass through `wrapper`, for example to be counted or traced. It keeps its options,

@@ -12,7 +12,7 @@ pub use crate::store::changes::all_changes;
 pub use crate::store::image_items::{ImageItem, ImageItems, ImageStart};
 pub use crate::store::keys::KeysView;
 pub use crate::store::keys_view;
-pub use crate::store::queries::{answer_query, check_query};
+pub use crate::store::queries::check_query;
 pub use crate::store::rows::with_deadlines;
 pub use crate::store::size_accounting::memory_bytes;
 pub use crate::store::snapshot::{flip_a_byte, replace_items, take_items};

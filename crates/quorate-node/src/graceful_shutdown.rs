@@ -87,7 +87,7 @@ async fn shut_down(
         tokio::select! {
             biased;
             reason = graceful => return reason,
-            () = signals.next() => stop_now(&node),
+            () = signals.next() => stop_now(node),
         }
     }
     stopped_within(node, waits.disk).await

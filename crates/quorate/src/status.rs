@@ -6,6 +6,7 @@ pub use quorate_failover::{
     Change as FailoverChange, ChangeKind as FailoverKind, FailoverState, FailoverStatus,
     PrimaryFailure,
 };
+pub use quorate_kv::LimitKind;
 pub use quorate_machine::{LimitUsage, NodeEvent, NodeState, NodeStatus, PeerStatus};
 pub use quorate_membership::{Event as MemberEvent, HealthDigest, State as GossipState};
 pub use quorate_replication::{Replica, WriteState, WriteStatus};

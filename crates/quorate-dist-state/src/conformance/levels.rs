@@ -15,7 +15,7 @@ pub(super) async fn check(one: &State, other: &State, key: &String) -> Result<()
     deadlines(one, &format!("{key}/deadline")).await?;
     write_levels(one, &format!("{key}/write")).await?;
     // A stale read shows only while a replica lags, and either link may lead to the leader.
-    for _ in 0..ROUNDS / 2 {
+    for _ in 0..2 * ROUNDS {
         read_levels(one, other, key).await?;
         read_levels(other, one, key).await?;
     }

@@ -98,8 +98,11 @@ async fn keys(one: &State, other: &State, key: &String) -> Result<(), String> {
         last = item.mod_revision;
         expect(written.mod_revision == Some(last), "a write must return its revision")?;
         let is_seen = seen_by_writer >= last && other.seen() >= last;
-        expect(is_seen, "`seen` must include the revision of each response")?;
-        expect(seen_before < last, "`seen` must not exceed the revisions in the responses")?;
+        expect(is_seen, "a response must have the revision of the state, not an earlier one")?;
+        expect(
+            seen_before < last,
+            "a response must have the revision of the state, not a later one",
+        )?;
         let created = *created.get_or_insert(last);
         let is_counted = item.version == version && item.create_revision == created;
         expect(is_counted, "`version` and `create_revision` must count from the key's creation")?;

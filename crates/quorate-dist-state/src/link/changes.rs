@@ -29,7 +29,8 @@ pub struct Changes {
     seen: Seen,
 }
 
-/// The watch of a [`Link`](crate::Link), from which [`Changes`] reads.
+/// The watch of a [`Link`](crate::Link), from which [`Changes`] reads. `Changes` is a source too, so a wrapper can forward
+/// each method to the stream that it wraps.
 pub trait ChangeSource: Send + 'static {
     /// The next change; `None` if there will be none.
     fn next_change(&mut self) -> impl Future<Output = Option<Result<Watched, Error>>> + Send;
@@ -37,14 +38,11 @@ pub trait ChangeSource: Send + 'static {
     /// Like [`next_change`](Self::next_change), but returns `Ok(None)` instead of waiting once the
     /// [position](Self::position) has reached `revision`, which is committed.
     ///
-    /// A mirror uses this to find the end of a transaction. The default returns `Ok(None)` at once, so a mirror over such
-    /// a source may show part of one.
+    /// A mirror uses this to find the end of a transaction, so that it never shows part of one.
     fn next_change_until(
         &mut self,
-        _revision: Revision,
-    ) -> impl Future<Output = Option<Result<Option<Watched>, Error>>> + Send {
-        async { Some(Ok(None)) }
-    }
+        revision: Revision,
+    ) -> impl Future<Output = Option<Result<Option<Watched>, Error>>> + Send;
 
     /// The position after the last change that was returned.
     fn position(&self) -> Seen;
@@ -169,6 +167,31 @@ impl Stream for Changes {
                 None => None,
             });
         }
+    }
+}
+
+impl ChangeSource for Changes {
+    async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        *self.until.lock() = None;
+        self.next().await
+    }
+
+    async fn next_change_until(
+        &mut self,
+        revision: Revision,
+    ) -> Option<Result<Option<Watched>, Error>> {
+        loop {
+            return Some(match self.progress(Some(revision)).await? {
+                Ok(Progress::Watched(watched)) => Ok(Some(watched)),
+                Ok(Progress::Reached) => Ok(None),
+                Ok(Progress::Quiet) => continue,
+                Err(error) => Err(error),
+            });
+        }
+    }
+
+    fn position(&self) -> Seen {
+        self.seen
     }
 }
 

@@ -1,6 +1,7 @@
 //! [`Link`]: the trait through which a [`State`] reaches its store.
 
 pub(crate) mod changes;
+pub(crate) mod own_link;
 pub(crate) mod watch_buffer;
 pub(crate) mod wrapper;
 
@@ -19,13 +20,13 @@ use crate::state::State;
 /// Carries the commands of a [`State`] to a node, a remote cluster, a database or a store of your own.
 ///
 /// Implement `write` and `read`, pass the link to [`State::over`], and test it with [`check_link`](crate::check_link).
-/// To observe or change the calls of an existing handle, implement [`LinkWrapper`](crate::LinkWrapper) instead.
+/// To observe the calls of an existing handle, implement [`LinkWrapper`](crate::LinkWrapper) instead.
 ///
 /// All links to one state together behave as a single [`Store`](quorate_kv::Store): they give the same replies to commands
 /// and queries, including those for transactions, sessions, locks and fenced writes.
 ///
-/// Each call ends within its `wait`, even if the network hangs. If `wait` is zero, a write or a linearizable read fails
-/// without being sent.
+/// Each call ends within its `wait`, even if the network hangs; [`State::over`] drops a write or a read that is late. If
+/// `wait` is zero, a write or a linearizable read fails without being sent.
 pub trait Link: fmt::Debug + Send + Sync + 'static {
     /// Writes at `level`, or at the configured level. A link that cannot reach `level` fails instead of writing at a
     /// lower one. It may send a command again after a lost response only if that has a `tag`.

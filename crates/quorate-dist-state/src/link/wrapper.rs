@@ -1,4 +1,4 @@
-//! [`LinkWrapper`]: observes or changes the calls on their way to a [`Link`].
+//! [`LinkWrapper`]: observes, delays or fails the calls on their way to a [`Link`].
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,12 +12,16 @@ use super::changes::Changes;
 use super::{Link, TakeLock, TakenLock};
 use crate::error::Error;
 
-/// Counts, traces, delays or changes the calls of a handle: see [`State::wrap_link`](crate::State::wrap_link).
+/// Counts, traces, delays or fails the calls of a handle: see [`State::wrap_link`](crate::State::wrap_link).
 ///
 /// Each method passes its call on to `link` by default, so implement only those that you need, with `async fn`. They
 /// must keep the promises of the same methods of [`Link`].
+///
+/// A wrapper must not change keys, values or the names of locks, because fences and registrations apply to all handles of
+/// a process. To separate tenants, give each one a collection with its own prefix.
 pub trait LinkWrapper: Send + Sync + 'static {
     /// Wraps [`Link::write`]. It also sees the commands of sessions and jobs, and the renewals and releases of locks.
+    /// Their acquisition passes through [`take_lock`](Self::take_lock) instead.
     fn write(
         &self,
         link: &Arc<dyn Link>,

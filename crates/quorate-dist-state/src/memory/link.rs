@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::{BootClock, BoxFuture, Clock as _, ConsistencyLevel, StoreFuture, Unanswered};
-use quorate_kv::internal::{answer_query, check_query};
+use quorate_kv::internal::check_query;
 use quorate_kv::{
     Command, Failure, Found, LockError, Op, Query, ReadLevel, Revision, Seen, TicketState,
-    UnknownOutcome, WriteResponse,
+    WriteResponse,
 };
 use tokio::runtime::Handle;
 use tokio::task::yield_now;
@@ -75,8 +75,7 @@ impl Link for MemoryLink {
                     };
                     Ok(WriteResponse { reply, log_id, reached, acked: Vec::new() })
                 }
-                Err(why) if why.is_unknown() => Err(UnknownOutcome::Session(why).into()),
-                Err(why) => Err(Failure::Rejected(why).into()),
+                Err(why) => Err(Error::of_rejection(why)),
             }
         })
     }
@@ -97,7 +96,7 @@ impl Link for MemoryLink {
                 return Err(Failure::Behind.into());
             }
 
-            Ok((answer_query(&log.store, &query, log.time), revision))
+            Ok((log.store.query(&query, log.time), revision))
         })
     }
 

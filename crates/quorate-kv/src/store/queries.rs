@@ -32,14 +32,10 @@ pub fn check_query(query: &Query, limits: &Limits) -> Result<(), Rejection> {
     }
 }
 
-/// The result of `query` at the time `now`.
-#[must_use]
-pub fn answer_query(store: &Store, query: &Query, now: ClusterTime) -> Found {
-    store.query(query, now)
-}
-
 impl Store {
-    fn query(&self, query: &Query, now: ClusterTime) -> Found {
+    /// The result of `query` at the time `now`.
+    #[must_use]
+    pub fn query(&self, query: &Query, now: ClusterTime) -> Found {
         match query {
             Query::Get { key } => match ttl_subject(key) {
                 Some(key) => Found::Item(self.ttl(key, now)),

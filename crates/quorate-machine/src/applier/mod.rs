@@ -20,8 +20,8 @@ use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
     Term, should_diverge,
 };
+use quorate_kv::internal::all_changes;
 use quorate_kv::internal::{ImageItems, flip_a_byte, replace_items, take_items};
-use quorate_kv::internal::{all_changes, answer_query};
 use quorate_kv::{Command, Found, KeyChange, Limits, Op, Query, Reply, StateMachineOp, Store};
 
 pub(crate) use self::batch::Batch;
@@ -88,7 +88,7 @@ impl Applier {
     }
 
     pub(crate) fn query(&self, query: &Query, now: ClusterTime) -> Found {
-        answer_query(&self.store, query, now)
+        self.store.query(query, now)
     }
 
     /// Takes the key changes that the last applied entry made; `None` if it did not raise the revision.

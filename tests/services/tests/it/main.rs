@@ -21,6 +21,7 @@ mod memory_limit;
 mod merged;
 mod node;
 mod outside_failover;
+mod own_links;
 mod primary_lease;
 mod recipes;
 mod reconfigure;

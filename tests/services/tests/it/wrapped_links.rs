@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use quorate::errors::StopReason;
 use quorate::parts::{Command, Link, LinkWrapper, WriteResponse};
-use quorate::state::{ConsistencyLevel, KeyChange, Op, Watched};
+use quorate::state::{Bytes, Changes, ConsistencyLevel, KeyChange, Op, Seen, Watched};
 use quorate::status::HealthDigest;
-use quorate::{Config, Error, ErrorKind, Node, State};
+use quorate::{Config, Error, ErrorKind, Node, State, Transaction};
 
 use crate::support::scene::{at, node_with, note, now, play};
 
@@ -146,7 +146,68 @@ fn a_wrapper_that_resends_never_applies_a_write_twice() {
     });
 }
 
-/// A wrapper may change the keys, so the reads of one handle say nothing about those of the other.
+/// Passes each stream on as the source of a new one.
+struct Restreaming;
+
+impl LinkWrapper for Restreaming {
+    fn changes(&self, link: &Arc<dyn Link>, prefix: Bytes, since: Seen) -> Changes {
+        Changes::new(link.changes(prefix, since), since)
+    }
+}
+
+#[test]
+fn a_mirror_over_a_wrapped_stream_never_shows_part_of_a_transaction() {
+    check(|_, state| async move {
+        let state = state.wrap_link(Restreaming);
+        let mut mirror = state.collection::<u32>("n/").mirror();
+        mirror.list().await?;
+        for round in 1..=3 {
+            // The mirror yields several times while it reads this many changes.
+            let set = |all: Transaction, key| all.set(format!("n/{key}"), round.to_string());
+            assert!((0..128).fold(state.transaction(), set).commit().await?.succeeded);
+            loop {
+                let values: Vec<u32> = mirror.list().await?.into_values().collect();
+                if values.contains(&round) {
+                    assert_eq!(values, [round; 128]);
+                    break;
+                }
+                mirror.changed().await?;
+            }
+        }
+        Ok(())
+    });
+}
+
+/// Loses the response to every write in a session.
+struct Deaf;
+
+impl LinkWrapper for Deaf {
+    async fn write(
+        &self,
+        link: &Arc<dyn Link>,
+        command: Command,
+        level: Option<ConsistencyLevel>,
+        wait: Duration,
+    ) -> Result<WriteResponse, Error> {
+        if command.tag.is_some() {
+            return Err(Error::new(ErrorKind::Unknown, "the wrapper's own cause"));
+        }
+        link.write(command, level, wait).await
+    }
+}
+
+#[test]
+fn a_retried_write_keeps_the_cause_of_its_unknown_outcome() {
+    check(|_, state| async move {
+        let numbers = state.wrap_link(Deaf).collection::<u32>("n/");
+        let error = numbers.set("a", &1).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Unknown);
+        assert!(error.to_string().contains("the wrapper's own cause"), "{error}");
+        Ok(())
+    });
+}
+
+/// Its calls would bypass the collection's wrapper.
 #[test]
 fn a_transaction_refuses_a_collection_with_another_wrapper() {
     check(|node, wrapped| async move {

@@ -33,7 +33,7 @@ async fn serve(state: &State) -> anyhow::Result<()> {
     increment_at_once(&state).await?;
 
     let busy = state.within(Duration::ZERO).lock("booking", TTL).await;
-    let busy = Error::from(busy.expect_err("it is held"));
+    let busy = busy.expect_err("it is held");
     assert_eq!(busy.kind(), ErrorKind::Contended);
     assert!(busy.to_string().starts_with("the lock is busy: held by"), "{busy}");
 

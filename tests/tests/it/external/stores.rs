@@ -70,7 +70,7 @@ async fn check<S: LockService + Clone + 'static>(one: S, other: S, server: &mut 
     let mut nodes: Vec<Node> = Vec::new();
     for starts in [3, 6] {
         for node in &nodes {
-            stop_now(&node);
+            stop_now(node);
         }
         for node in nodes {
             node.stopped().await;

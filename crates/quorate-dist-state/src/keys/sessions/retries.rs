@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
 
 use super::pool::{Loan, SessionPool, TurnToOpen};
-use crate::error::{Error, unexpected};
+use crate::error::{Error, unexpected, without_effect};
 use crate::state::State;
 
 impl State {
@@ -134,6 +134,7 @@ impl State {
             // The write itself was not sent, and an unused session expires.
             Err(error) => Err(match error.unknown_outcome() {
                 Some(UnknownOutcome::Store(why)) => Failure::Store(why.clone()).into(),
+                Some(_) if error.has_own_cause() => without_effect(error),
                 Some(_) => Failure::NoQuorum.into(),
                 None => error,
             }),
@@ -166,14 +167,14 @@ impl State {
             if was_sent_once && has_session_ended(&error) {
                 return Err(SESSION_EXPIRED.into());
             }
-            if let Some(outcome) = error.unknown_outcome() {
-                unknown = Some(outcome.clone());
+            if error.unknown_outcome().is_some() {
+                unknown = Some(error.clone());
             }
             let pause = backoff.pause();
             let is_late = BootClock.now() + pause >= deadline || self.has_outlasted_fence(began);
             if !is_transient(&error) || is_late {
                 // A failed attempt says nothing about an earlier one.
-                return Err(unknown.map_or(error, |outcome| outcome.into()));
+                return Err(unknown.unwrap_or(error));
             }
             tracing::debug!(%error, "retrying a write");
             self.sleep(pause).await;

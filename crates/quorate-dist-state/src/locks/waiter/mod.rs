@@ -389,8 +389,11 @@ const fn is_final(error: &LockError) -> bool {
 
 /// The error for a request that had no effect.
 fn failed(error: &Error) -> LockError {
-    let unreachable = || Failure::Store(Unanswered::from(error.clone()).to_string());
-    LockError::Failed(error.failure().cloned().unwrap_or_else(unreachable))
+    LockError::Failed(match (error.failure(), Unanswered::from(error.clone())) {
+        (Some(failure), _) => failure.clone(),
+        (None, Unanswered::Refused(why)) => Failure::Unsupported(why),
+        (None, unreachable) => Failure::Store(unreachable.to_string()),
+    })
 }
 
 fn held(owner: &Bytes, expires_in_ms: u64) -> LockError {

@@ -18,7 +18,7 @@ use crate::support::tricky_link::{Trick, Tricky};
 
 /// Increments `n/a` with `trick` played on the commit. Returns the result, and how often the closure has run.
 async fn increment(state: &State, trick: Trick) -> (Result<u32, ErrorKind>, u32) {
-    let state = state.wrap_link(Tricky::new(&state, trick));
+    let state = state.wrap_link(Tricky::new(state, trick));
     let numbers = state.collection::<u32>("n/");
     let attempts = AtomicU32::new(0);
     let added = state.transact(async |tx| {

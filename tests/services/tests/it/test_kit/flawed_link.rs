@@ -115,6 +115,13 @@ impl ChangeSource for WithoutGaps {
         }
     }
 
+    async fn next_change_until(
+        &mut self,
+        revision: Revision,
+    ) -> Option<Result<Option<Watched>, Error>> {
+        self.0.next_change_until(revision).await
+    }
+
     fn position(&self) -> Seen {
         self.0.seen()
     }
