@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::link::Link;
 use crate::link::wrapper::{LinkWrapper, wrapped};
 use crate::locks::queue::LockQueue;
-use crate::pools::Pools;
+
 use crate::process::Process;
 use crate::state::State;
 
@@ -16,7 +16,7 @@ pub struct Backend {
     link: Arc<dyn Link>,
     lock_queue: Option<Arc<dyn LockQueue>>,
     process: Arc<Process>,
-    pools: Arc<Pools>,
+
     /// The backend without any wrappers; `None` if this one has none.
     innermost: Option<Arc<Self>>,
 }
@@ -32,7 +32,7 @@ impl Backend {
         lock_queue: Option<Arc<dyn LockQueue>>,
         process: Arc<Process>,
     ) -> Self {
-        Self { link, lock_queue, pools: Arc::clone(process.pools()), process, innermost: None }
+        Self { link, lock_queue, process, innermost: None }
     }
 
     /// The backend of `state`.
@@ -52,7 +52,7 @@ impl Backend {
             link: wrapped(Arc::clone(&self.link), wrapper),
             lock_queue: None,
             process: Arc::clone(&self.process),
-            pools: Arc::new(Pools::new(self.process.profile().session_writes_max)),
+
             innermost: Some(Arc::clone(self.innermost())),
         }
     }
@@ -77,10 +77,6 @@ impl Backend {
     #[must_use]
     pub const fn process(&self) -> &Arc<Process> {
         &self.process
-    }
-
-    pub(crate) fn pools(&self) -> &Pools {
-        &self.pools
     }
 
     /// Whether one write may send its command again after a lost response. Any wrapper might.

@@ -1,4 +1,4 @@
-//! [`Pools`]: the sessions and queues that the calls over one link share.
+//! [`Pools`]: the sessions and queues that the calls of one process share.
 
 use std::sync::Arc;
 
@@ -8,7 +8,6 @@ use crate::collections::update_queue::UpdateQueues;
 use crate::keys::outage_checks::NextCheck;
 use crate::keys::sessions::pool::SessionPool;
 
-/// Each wrapper has its own, because concurrent updates of one key share their reads, which would bypass a wrapper.
 #[derive(Debug)]
 pub(crate) struct Pools {
     key_sessions: Arc<SessionPool>,

@@ -24,8 +24,7 @@ pub struct Process {
     registered_keys: Arc<RegisteredKeys>,
     /// The highest revision in any response.
     seen: AtomicU64,
-    /// The pools of the link without wrappers.
-    pools: Arc<Pools>,
+    pools: Pools,
 }
 
 /// What quorate knows about one of its own links. The default is safe for any link.
@@ -56,7 +55,7 @@ impl Process {
             jobs: ProcessJobs::default(),
             registered_keys: Arc::default(),
             seen: AtomicU64::new(0),
-            pools: Arc::new(Pools::new(profile.session_writes_max)),
+            pools: Pools::new(profile.session_writes_max),
             profile,
         })
     }
@@ -85,7 +84,7 @@ impl Process {
         &self.registered_keys
     }
 
-    pub(crate) const fn pools(&self) -> &Arc<Pools> {
+    pub(crate) const fn pools(&self) -> &Pools {
         &self.pools
     }
 

@@ -104,10 +104,7 @@ impl State {
     }
 
     /// The same handle, but its calls pass through `wrapper`, for example to be counted or traced. It keeps its options,
-    /// and shares the fences, the health and the shutdown of this handle.
-    ///
-    /// Wrap once and clone the result, because each wrapper opens sessions of its own. A
-    /// [transaction](Self::transact) accepts only collections that have the same wrapper.
+    /// and shares the sessions, the fences, the health and the shutdown of this handle.
     #[must_use]
     #[doc(alias = "map_link")]
     pub fn wrap_link(&self, wrapper: impl LinkWrapper) -> Self {
@@ -157,7 +154,7 @@ impl State {
     }
 
     pub(crate) fn pools(&self) -> &Pools {
-        self.backend.pools()
+        self.process().pools()
     }
 
     pub(crate) fn shutdown_steps(&self) -> &ShutdownSteps {

@@ -291,8 +291,7 @@ pub fn hold<S: LockService + Clone>(
 }
 
 /// Extends the lock `name` at each third of its TTL, until it is lost or its guard is dropped. Then it releases the
-/// lock, and retries that until the lock has expired. Use a new owner for each acquisition, or
-/// [`Keeper::shared`].
+/// lock, and retries that until the lock has expired. Use a new owner for each acquisition.
 ///
 /// # Cancel safety
 ///

@@ -37,7 +37,7 @@
 //! }
 //! ```
 //!
-//! This runs a single node. The [README](REPOSITORY#readme) starts a cluster of three,
+//! This runs a single node. The [README](REPOSITORY/blob/HEAD/README.md) starts a cluster of three,
 //! [`tutorial.md`](REPOSITORY/blob/HEAD/docs/tutorial.md) builds a service step by step,
 //! and [`examples`](REPOSITORY/tree/HEAD/examples/examples) has complete programs to copy.
 //!

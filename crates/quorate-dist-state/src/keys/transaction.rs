@@ -54,7 +54,7 @@ impl Transaction {
     }
 
     /// Requires that `ticket` holds the lock `name`. Otherwise the whole transaction is refused with
-    /// [`LockLost`](crate::Rejection::LockLost).
+    /// [`LockLost`](crate::ErrorKind::LockLost).
     pub fn held(mut self, name: impl IntoBytes, ticket: FencingToken) -> Self {
         self.conditions.push(Condition::Lock { name: name.into_bytes(), ticket });
         self

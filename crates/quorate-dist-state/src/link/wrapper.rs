@@ -17,8 +17,8 @@ use crate::error::Error;
 /// Each method passes its call on to `link` by default, so implement only those that you need, with `async fn`. They
 /// must keep the promises of the same methods of [`Link`].
 ///
-/// A wrapper must not change keys, values or the names of locks, because fences and registrations apply to all handles of
-/// a process. To separate tenants, give each one a collection with its own prefix.
+/// A wrapper must not change keys, values or the names of locks, because all handles of a process share their fences,
+/// registrations and sessions, and concurrent updates share their reads. To separate tenants, give each one a collection with its own prefix.
 pub trait LinkWrapper: Send + Sync + 'static {
     /// Wraps [`Link::write`]. It also sees the commands of sessions and jobs, and the renewals and releases of locks.
     /// Their acquisition passes through [`take_lock`](Self::take_lock) instead.

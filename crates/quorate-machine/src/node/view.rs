@@ -199,7 +199,7 @@ impl NodeMachine {
         patience
     }
 
-    /// Whether this ephemeral node [has drained](crate::NodeInput::drained), and its removal is committed.
+    /// Whether this ephemeral node has drained, and its removal is committed.
     #[must_use]
     pub fn has_left(&self) -> bool {
         self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.has_left(&self.raft))

@@ -54,10 +54,10 @@ pub enum StopReason {
     /// The program's state machine panicked. A restart would apply the same command again, so deploy a fixed build.
     #[error("{0}")]
     StateMachinePanicked(String),
-    /// [`Node::recover`](crate::Node::recover) has turned the data directory into a new cluster. Start the node again.
+    /// [`recover_live`](crate::Node::recover_live) has turned the data directory into a new cluster. Start the node again.
     #[error("the cluster was recovered from this node's data: start the node again")]
     Recovered,
-    /// [`Node::recover`](crate::Node::recover) stopped the node, but did not recover the cluster. Start the node again.
+    /// [`recover_live`](crate::Node::recover_live) stopped the node, but did not recover the cluster. Start the node again.
     #[error("the cluster was not recovered ({0}): start the node again")]
     NotRecovered(String),
 }

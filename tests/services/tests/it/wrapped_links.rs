@@ -207,13 +207,33 @@ fn a_retried_write_keeps_the_cause_of_its_unknown_outcome() {
     });
 }
 
-/// Its calls would bypass the collection's wrapper.
+/// Counts the sessions that are opened.
+struct Sessions(Arc<AtomicU32>);
+
+impl LinkWrapper for Sessions {
+    async fn write(
+        &self,
+        link: &Arc<dyn Link>,
+        command: Command,
+        level: Option<ConsistencyLevel>,
+        wait: Duration,
+    ) -> Result<WriteResponse, Error> {
+        if matches!(command.op, Op::OpenSession { .. }) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+        link.write(command, level, wait).await
+    }
+}
+
 #[test]
-fn a_transaction_refuses_a_collection_with_another_wrapper() {
-    check(|node, wrapped| async move {
-        let numbers = node.state().collection::<u32>("n/");
-        let refused = wrapped.transact(async |tx| tx.set(&numbers, "a", &1).await).await;
-        assert!(refused.unwrap_err().to_string().contains("link wrapper"));
+fn a_new_wrapper_for_each_request_opens_no_further_sessions() {
+    check(|_, state| async move {
+        let opened = Arc::default();
+        for request in 0..10 {
+            let numbers = state.wrap_link(Sessions(Arc::clone(&opened))).collection::<u32>("n/");
+            numbers.set("a", &request).await?;
+        }
+        assert_eq!(opened.load(Ordering::Relaxed), 1);
         Ok(())
     });
 }

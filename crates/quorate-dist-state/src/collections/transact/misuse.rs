@@ -43,7 +43,7 @@ fn reject_inside_closure(why: &'static str) -> Result<(), Error> {
 pub(super) fn check_handles(transaction: &State, collection: &State) -> Result<(), Error> {
     if !std::ptr::eq(transaction.pools(), collection.pools()) {
         return Err(rejected(
-            "the collection belongs to another node, connection or link wrapper: create it from the state on which you call `transact`",
+            "the collection belongs to another node or connection: create it from the state on which you call `transact`",
         ));
     }
     if !transaction.has_fence_of(collection) {

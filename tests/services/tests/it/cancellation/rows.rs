@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::Trial;
+use crate::support::backends::{NoHooks, other_process};
 
 pub(super) type Row = (&'static str, fn(Trial) -> BoxFuture<'static, ()>);
 
@@ -439,7 +440,8 @@ impl Trial {
 
     fn failover(&self, node: &str, role: FailoverRole) -> Failover<State> {
         let options = FailoverOptions { role, group: self.key(), ..FailoverOptions::default() };
-        Failover::start(self.state.clone(), id(node), options).unwrap()
+        // A client's own handle would lengthen the lease, and with it every trial, by the time to leave a node that hangs.
+        Failover::start(other_process(&self.state, NoHooks), id(node), options).unwrap()
     }
 
     /// `a` is the primary, and `b` is ready.

@@ -27,3 +27,7 @@ pub(crate) fn other_process(state: &State, hooks: impl LifecycleHooks + 'static)
     let link = Arc::clone(Backend::of(state).link());
     Backend::new(link, Some(lock_queue(state)), process).into_state()
 }
+
+pub(crate) struct NoHooks;
+
+impl LifecycleHooks for NoHooks {}

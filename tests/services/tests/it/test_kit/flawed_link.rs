@@ -8,13 +8,13 @@ use quorate::parts::{ChangeSource, Link, LinkWrapper, TakeLock, TakenLock};
 use quorate::state::Changes;
 use quorate::{Error, State};
 use quorate_core::ConsistencyLevel;
-use quorate_dist_state::internal::LifecycleHooks;
+
 use quorate_kv::{
     Command, Condition, Expected, Failure, Found, Op, Query, ReadLevel, Revision, Seen, Tag,
     TicketState, Watched, WriteResponse,
 };
 
-use crate::support::backends::other_process;
+use crate::support::backends::{NoHooks, other_process};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Defect {
@@ -76,10 +76,6 @@ pub(super) struct Flawed {
     correct: State,
     defect: Defect,
 }
-
-struct NoHooks;
-
-impl LifecycleHooks for NoHooks {}
 
 impl Flawed {
     /// A handle of a process of its own, so that the defect affects no other.
