@@ -291,6 +291,9 @@ fn a_remote_watch_that_nobody_polled_past_its_deadline_waits_again_for_its_node(
             assert!(timeout(SECOND, watch.next()).await.is_err(), "it is still connecting");
             at(60_000).await;
             node.state().set("k", "v").await?;
+            // The stream keeps its pending request, which reports the outage.
+            let outage = watch.next().await.transpose().unwrap_err();
+            assert_eq!(outage.kind(), quorate::ErrorKind::Unavailable);
             assert!(matches!(watch.next().await, Some(Ok(quorate::state::Watched::Changed(_)))));
             note(&me, "done");
         }
