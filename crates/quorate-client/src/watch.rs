@@ -1,11 +1,9 @@
 //! Watches of a remote client.
 
 use std::collections::VecDeque;
-
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::BoxFuture;
 use quorate_dist_state::{ChangeSource, Error};
 use quorate_kv::{Failure, Found, Revision, Seen, WaitCall, Watched};
 
@@ -22,8 +20,6 @@ pub(crate) struct Watch {
     received: VecDeque<Watched>,
     /// The position after the last change in `received`.
     received_up_to: Seen,
-    /// The request in flight, which outlives a cancelled call.
-    pending: Option<BoxFuture<'static, Result<Found, CallError>>>,
 }
 
 impl ChangeSource for Watch {
@@ -44,10 +40,8 @@ impl ChangeSource for Watch {
 }
 
 impl Watch {
-    pub(crate) fn new(link: Remote, prefix: Bytes, seen: Seen) -> Self {
-        let received = VecDeque::new();
-
-        Self { link, prefix, seen, received, received_up_to: seen, pending: None }
+    pub(crate) const fn new(link: Remote, prefix: Bytes, seen: Seen) -> Self {
+        Self { link, prefix, seen, received: VecDeque::new(), received_up_to: seen }
     }
 
     async fn next(&mut self) -> Result<Watched, Error> {
@@ -87,8 +81,12 @@ impl Watch {
 
     /// Gets the next response of the node, which may have no changes.
     async fn receive(&mut self, asking: Asking) -> Result<(), Error> {
-        let is_resumed = self.pending.is_some();
-        match self.response(asking).await {
+        let call = WaitCall::Watch { prefix: self.prefix.clone(), seen: self.seen };
+        let response = match asking {
+            Asking::ShortPoll => self.link.short_poll(call).await,
+            Asking::AsSlotsAllow => self.link.poll(call, ASK_EVERY).await,
+        };
+        match response {
             Ok(Found::Watched { changes, seen }) => {
                 self.received = changes.into();
                 self.received_up_to = seen;
@@ -96,28 +94,9 @@ impl Watch {
             }
             // The deadline can pass while the response is in flight.
             Err(CallError::Unknown(_)) => Ok(()),
-            // The deadline of the request may have passed while nobody waited for it.
-            Err(_) if is_resumed => Ok(()),
             Err(error) => Err(error.into()),
             Ok(_) => Err(Failure::ForwardLost.into()),
         }
-    }
-
-    /// Waits for the response to the request in flight, and sends one if there is none.
-    async fn response(&mut self, asking: Asking) -> Result<Found, CallError> {
-        let request = self.pending.get_or_insert_with(|| {
-            let link = self.link.clone();
-            let call = WaitCall::Watch { prefix: self.prefix.clone(), seen: self.seen };
-            Box::pin(async move {
-                match asking {
-                    Asking::ShortPoll => link.short_poll(call).await,
-                    Asking::AsSlotsAllow => link.poll(call, ASK_EVERY).await,
-                }
-            })
-        });
-        let response = request.await;
-        self.pending = None;
-        response
     }
 }
 
