@@ -85,7 +85,7 @@ impl State {
 
     /// Sends a raw query at any level. The other reads are built on it, and are easier to use.
     pub async fn read(&self, query: Query, level: ReadLevel) -> Result<Found, Error> {
-        self.read_at(query, level).await.map(|(found, _)| found)
+        self.read_under(self.current_fence(), query, level).await.map(|(found, _)| found)
     }
 
     /// As [`read`](Self::read), with the revision of the state that was read.
