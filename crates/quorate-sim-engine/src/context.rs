@@ -21,6 +21,8 @@ pub struct Context<R> {
     pub(crate) is_calm: bool,
     /// The end of the last fault that may disturb a cluster. Not updated in the calm phase.
     pub(crate) disturbed_until: u64,
+    /// When the world last reported progress.
+    pub(crate) advanced_at: u64,
     pub(crate) asks: Vec<ClientMessage<R>>,
     pub(crate) timers: Vec<(u64, u64)>,
     /// The context only carries the disk in a command, so a panic cannot leave it broken.
@@ -115,6 +117,7 @@ impl<R> Context<R> {
             alive: SeatSet::NONE,
             is_calm: false,
             disturbed_until: 0,
+            advanced_at: 0,
             asks: Vec::new(),
             timers: Vec::new(),
             commands: AssertUnwindSafe(VecDeque::new()),
@@ -162,6 +165,12 @@ impl<R> Context<R> {
     #[must_use]
     pub const fn quiet_for(&self) -> u64 {
         if self.is_calm { 0 } else { self.time.saturating_sub(self.disturbed_until) }
+    }
+
+    /// Reports progress in the calm phase, whose [time limit](crate::Plan::calm_lasting) then starts again. Report only
+    /// steps towards a fixed goal, or a run that never gets there never ends.
+    pub const fn advanced(&mut self) {
+        self.advanced_at = self.time;
     }
 
     /// Sends a request to a node. The request or its answer may be lost, so set a timeout with

@@ -309,8 +309,13 @@ impl<'a, W: World> Sim<'a, W> {
         }
     }
 
-    /// The time limit of the calm phase is reached.
+    /// Ends the calm phase, unless the world has advanced within its time limit.
     fn over(&mut self) {
+        let end = self.context.advanced_at.saturating_add(self.plan.calm_lasting);
+        if end > self.time {
+            self.queue.add(end, Event::Over);
+            return;
+        }
         self.is_over = true;
         if self.context.is_calm && !self.world.is_satisfied() {
             self.violation = Some(self.world.unsatisfied());

@@ -45,6 +45,16 @@ fn without_faults_messages_arrive_once_and_in_order() {
 }
 
 #[test]
+fn the_calm_phase_fails_once_nothing_has_advanced_for_its_time_limit() {
+    for (stalls_at, fails_at) in [(0, 3), (7, 8)] {
+        let pings = Pings { stalls_at: Some(stalls_at * SECOND), ..Pings::default() };
+        let (report, _) = Sim::new(pings, &plan([])).run();
+        assert_eq!(report.violation.unwrap().invariant, "E8");
+        assert_eq!(report.nanos.div_ceil(SECOND / 10), fails_at * 10);
+    }
+}
+
+#[test]
 fn a_pause_delays_messages_without_losing_them() {
     let pause = Fault::Pause { target: SOME, lasting: SECOND / 2 };
     let (report, pings) = ping(&plan([(SECOND / 2, pause)]));

@@ -100,6 +100,8 @@ pub(crate) struct Pings {
     pub(crate) crashed: Vec<(u64, Seat)>,
     pub(crate) answers: Vec<(u64, u64)>,
     pub(crate) core: Option<SeatSet>,
+    /// If set, the world reports progress until this time, and is never satisfied.
+    pub(crate) stalls_at: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,6 +141,9 @@ impl World for Pings {
         program: &mut Pinger,
         cx: &mut Context<u64>,
     ) -> Result<(), Violation> {
+        if Some(cx.time()) <= self.stalls_at {
+            cx.advanced();
+        }
         for (from, number, now) in program.heard.drain(..) {
             self.heard.push((cx.time(), seat, from, number));
             self.clocks.push((cx.time(), seat, now));
@@ -159,6 +164,10 @@ impl World for Pings {
 
     fn calm(&mut self, core: SeatSet, _: &mut Context<u64>) {
         self.core = Some(core);
+    }
+
+    fn is_satisfied(&self) -> bool {
+        self.stalls_at.is_none()
     }
 }
 

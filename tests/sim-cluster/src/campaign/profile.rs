@@ -6,7 +6,7 @@ use quorate_sim_engine::{FaultKind, FaultSet, Plan, Swarm};
 use crate::campaign::scenarios::Scenario;
 use crate::campaign::workload;
 use crate::clients::operation::KvOperation;
-use crate::settings::{FLIPPED_VALUES, STATE_MACHINE, STREAMED, Settings, WITNESS};
+use crate::settings::{FLIPPED_VALUES, STATE_MACHINE, STREAMED, WITNESS};
 
 /// How long runs are, how many operations they have, and which faults.
 #[derive(Debug, Clone)]
@@ -33,9 +33,6 @@ pub struct Profile {
 
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000_000_000;
-
-/// How long a follower needs to acknowledge a message, with the slowest network and disk of the calm phase.
-const ROUND_TRIP_WITH_SYNC: u64 = 30 * MILLISECOND;
 
 impl Profile {
     /// Runs of a few seconds with many faults: for many seeds, and to find seeded bugs fast.
@@ -174,11 +171,6 @@ impl Profile {
         }
         self.swarm.add_host_pause(&mut plan);
         plan.operations = workload::draw(self, kinds, &plan);
-        if Settings::draw(seed, plan.nodes, true).sends_single_entries() {
-            // A follower may lack an entry for each operation.
-            let copying = plan.operations.len() as u64 * ROUND_TRIP_WITH_SYNC;
-            plan.calm_lasting = plan.calm_lasting.max(copying);
-        }
         plan
     }
 }

@@ -108,11 +108,6 @@ impl Settings {
         }
     }
 
-    /// Whether a message has room for only one or two entries.
-    pub(crate) const fn sends_single_entries(&self) -> bool {
-        self.replication.batch_bytes <= 100
-    }
-
     /// Makes the last node a witness. The first members are set in advance, because a bootstrap
     /// through seeds names no witness.
     pub(crate) fn seat_witness(&mut self) {

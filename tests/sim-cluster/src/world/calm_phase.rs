@@ -3,14 +3,43 @@
 //! A known failure: if all nodes move to new addresses within one second, gossip may not converge in time.
 
 use quorate_core::LogView as _;
-use quorate_sim_engine::{Program as _, Seat, SeatSet, Violation};
+use quorate_sim_engine::{Context, Program as _, Seat, SeatSet, Violation};
 
 use super::Cluster;
 use crate::checks::membership_errors;
 use crate::clients::final_checks::FinalChecks;
-use crate::node::program::NodeProgram;
+use crate::node::program::{KvRequest, NodeProgram};
+
+/// What the calm phase requires, in the order in which it is reported.
+#[derive(Clone, Copy)]
+pub(super) enum Goal {
+    Write,
+    Replication(Seat),
+    Reads,
+    BestLeader,
+    KnownProgress,
+    Lock,
+    Gossip(Seat, SeatSet, SeatSet),
+}
 
 impl Cluster {
+    /// Copying the entries from before the calm phase is progress, however long it takes. Later entries don't count,
+    /// because clients that retry would add them forever.
+    pub(super) fn track_backlog(
+        &mut self,
+        seat: Seat,
+        program: &NodeProgram,
+        cx: &mut Context<KvRequest>,
+    ) {
+        let tip = program.machine.log().tip().index;
+        if !cx.is_calm() {
+            self.backlog_end = self.backlog_end.max(tip);
+        } else if tip <= self.backlog_end && self.tips.insert(seat, tip).is_some_and(|it| it < tip)
+        {
+            cx.advanced();
+        }
+    }
+
     /// Notes whether `seat` has the final write and, if it leads, whether it reports no replication lag.
     pub(super) fn track_progress(&mut self, seat: Seat, program: &NodeProgram) {
         let Some(final_checks) = &mut self.final_checks else { return };
@@ -59,71 +88,59 @@ impl Cluster {
         }
     }
 
-    /// Whether the cluster has made all the progress that the calm phase requires.
-    pub(super) fn has_recovered(&self) -> bool {
-        let Some(final_checks) = &self.final_checks else { return false };
-        let core = || final_checks.core().iter();
-        if self.is_blocked {
-            return true;
-        }
-        final_checks.is_done()
-            && self.lock_clients.missing().is_none()
-            && core().all(|seat| self.caught_up.contains(*seat))
-            && self.has_best_leader(final_checks)
-            && core().any(|seat| self.knows_progress.contains(*seat))
-            && !core().any(|seat| self.membership_errors.iter().any(|(known, _)| known == seat))
-    }
-
-    /// The violation to report if the calm phase ends before the cluster has recovered.
-    pub(super) fn missing_progress(&self) -> Violation {
-        let Some(final_checks) = &self.final_checks else {
-            return Violation::new("E8", "the calm phase did not begin");
-        };
-        let Some(at) = final_checks.written else {
-            return Violation::new("E8", "no write was acknowledged in the calm phase");
+    /// The first goal of the calm phase that the cluster has yet to reach.
+    pub(super) fn open_goal(&self) -> Option<Goal> {
+        let Some(final_checks) = self.final_checks.as_ref().filter(|it| it.written.is_some())
+        else {
+            return Some(Goal::Write);
         };
         let core = final_checks.core();
-        let behind = core.iter().filter(|seat| !self.caught_up.contains(**seat));
-        let missing: Vec<String> = behind.map(ToString::to_string).collect();
-        if !missing.is_empty() {
-            return Violation::new("E8", format!("the final write {at} did not reach {missing:?}"));
+        if let Some(seat) = core.iter().find(|seat| !self.caught_up.contains(**seat)) {
+            Some(Goal::Replication(*seat))
+        } else if !final_checks.is_done() {
+            Some(Goal::Reads)
+        } else if !self.has_best_leader(core) {
+            Some(Goal::BestLeader)
+        } else if !core.iter().any(|seat| self.knows_progress.contains(*seat)) {
+            Some(Goal::KnownProgress)
+        } else if self.lock_clients.missing().is_some() {
+            Some(Goal::Lock)
+        } else {
+            let wrong = self.membership_errors.iter().find(|(seat, _)| core.contains(seat));
+            wrong.map(|(seat, (missed, undead))| Goal::Gossip(*seat, *missed, *undead))
         }
-        if !final_checks.is_done() {
-            return Violation::new("E8", "a read in the calm phase was not answered");
-        }
-        if !self.has_best_leader(final_checks) {
-            return self.leader_violation(final_checks);
-        }
-        if !core.iter().any(|seat| self.knows_progress.contains(*seat)) {
-            let message = "the leader does not report the position of every running node";
-            return Violation::new("R10", message);
-        }
-        let name = self.lock_clients.missing();
-        if name.is_some() {
-            return Violation::new("L10", format!("a new client did not get the lock {name:?}"));
-        }
-        self.gossip_violation(final_checks)
     }
 
-    /// The violation to report when the gossip views do not agree in time.
-    fn gossip_violation(&self, final_checks: &FinalChecks) -> Violation {
-        let core = |seat: &Seat| final_checks.core().contains(seat);
-        let list = |seats: SeatSet| {
-            let names: Vec<String> = seats.iter().map(|seat| seat.to_string()).collect();
-            names.join(", ")
-        };
-        match self.membership_errors.iter().find(|(seat, _)| core(seat)) {
-            Some((seat, (missed, _))) if !missed.is_empty() => Violation::new(
+    /// The violation to report if the calm phase ends before `goal` is reached.
+    pub(super) fn missed(&self, goal: Goal) -> Violation {
+        let list = |seats: SeatSet| Vec::from_iter(seats.iter().map(String::from)).join(", ");
+        match goal {
+            Goal::Write => Violation::new("E8", "no write was acknowledged in the calm phase"),
+            Goal::Replication(seat) => {
+                Violation::new("E8", format!("the final write did not reach {seat}"))
+            }
+            Goal::Reads => Violation::new("E8", "a read in the calm phase was not answered"),
+            Goal::BestLeader => {
+                self.leader_violation(self.final_checks.as_ref().map_or(&[], FinalChecks::core))
+            }
+            Goal::KnownProgress => Violation::new(
+                "R10",
+                "the leader does not report the position of every running node",
+            ),
+            Goal::Lock => {
+                let name = self.lock_clients.missing();
+                Violation::new("L10", format!("a new client did not get the lock {name:?}"))
+            }
+            Goal::Gossip(seat, missed, _) if !missed.is_empty() => Violation::new(
                 "M8",
                 format!(
                     "{seat} does not list {} as alive with the present address and tags",
-                    list(*missed)
+                    list(missed)
                 ),
             ),
-            Some((seat, (_, undead))) => {
-                Violation::new("M6", format!("{seat} still lists {}, which is gone", list(*undead)))
+            Goal::Gossip(seat, _, undead) => {
+                Violation::new("M6", format!("{seat} still lists {}, which is gone", list(undead)))
             }
-            None => Violation::new("M8", "the gossip views did not become equal"),
         }
     }
 
@@ -138,26 +155,26 @@ impl Cluster {
     }
 
     /// The highest priority in the core.
-    fn best(&self, final_checks: &FinalChecks) -> u8 {
-        final_checks.core().iter().filter_map(|seat| self.priority(*seat)).max().unwrap_or(0)
+    fn best(&self, core: &[Seat]) -> u8 {
+        core.iter().filter_map(|seat| self.priority(*seat)).max().unwrap_or(0)
     }
 
     /// Whether the leader has the highest priority, or declines to transfer leadership for now.
-    fn has_best_leader(&self, final_checks: &FinalChecks) -> bool {
-        let best = self.best(final_checks);
+    fn has_best_leader(&self, core: &[Seat]) -> bool {
+        let best = self.best(core);
         self.leading.iter().any(|(seat, keeps)| {
             let priority = self.priority(*seat).unwrap_or(0);
-            final_checks.core().contains(seat) && (priority == best || (*keeps && priority > 0))
+            core.contains(seat) && (priority == best || (*keeps && priority > 0))
         })
     }
 
-    fn leader_violation(&self, final_checks: &FinalChecks) -> Violation {
-        let led = self.leading.iter().find(|(seat, _)| final_checks.core().contains(seat));
+    fn leader_violation(&self, core: &[Seat]) -> Violation {
+        let led = self.leading.iter().find(|(seat, _)| core.contains(seat));
         let Some((seat, _)) = led else {
             return Violation::new("E8", "there is no leader at the end of the calm phase");
         };
         let priority = self.priority(*seat).unwrap_or(0);
-        let best = self.best(final_checks);
+        let best = self.best(core);
         let invariant = if priority == 0 { "E7" } else { "E9" };
         let message = format!(
             "{seat} keeps leadership with priority {priority}, although another node has {best}"

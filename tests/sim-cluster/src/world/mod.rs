@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use quorate_core::{LogView as _, Rng};
+use quorate_core::{LogIndex, LogView as _, Rng};
 use quorate_kv::{Answer, Failure, Request};
 use quorate_lin::{Budget, Register, Undecided, Verdict};
 use quorate_membership::{Info, Packet};
@@ -52,6 +52,9 @@ pub(crate) struct Cluster {
     /// leader had not noticed yet that the node is gone, so the change blocks until the node is
     /// back.
     is_blocked: bool,
+    /// The highest index in any log before the calm phase, and how far each node has got towards it since.
+    backlog_end: LogIndex,
+    tips: BTreeMap<Seat, LogIndex>,
     /// Nodes of the core that have the final write.
     caught_up: SeatSet,
     /// Leaders that report, in the calm phase, how far each node of the core has replicated.
@@ -122,6 +125,8 @@ impl Cluster {
             leading: Vec::new(),
             calm_core: None,
             is_blocked: false,
+            backlog_end: LogIndex::ZERO,
+            tips: BTreeMap::new(),
             caught_up: SeatSet::NONE,
             knows_progress: SeatSet::NONE,
             waits_for_gossip: false,
@@ -326,6 +331,7 @@ impl World for Cluster {
             cx.mark("a membership change needs a node that is down");
             self.is_blocked = true;
         }
+        self.track_backlog(seat, program, cx);
         self.track_progress(seat, program);
         self.track_gossip_view(seat, program, cx.alive());
         Ok(())
@@ -458,11 +464,11 @@ impl World for Cluster {
     }
 
     fn is_satisfied(&self) -> bool {
-        self.has_recovered()
+        self.is_blocked || self.open_goal().is_none()
     }
 
     fn unsatisfied(&self) -> Violation {
-        self.missing_progress()
+        self.missed(self.open_goal().expect("the run is not satisfied"))
     }
 
     fn finished(&mut self) -> Result<(), Violation> {
