@@ -187,6 +187,7 @@ impl Voter {
             Input::TransferLeadership { to } => self.begin_transfer(now, to, log, out),
             Input::CaughtUp { peer } => self.caught_up(now, &peer, log, out),
         }
+        self.assert_invariants();
     }
 
     /// Handles all timers that are due at `now`.
@@ -205,6 +206,24 @@ impl Voter {
                 self.wake_candidate(now, log, out);
             }
             State::Leader(_) => self.wake_leader(now, log, out),
+        }
+        self.assert_invariants();
+    }
+
+    fn assert_invariants(&self) {
+        debug_assert_eq!(self.term(), self.ballot.term, "the ballot is of the current term");
+        debug_assert!(self.durable.term <= self.ballot.term, "the disk is never ahead");
+        let has_own_vote = || self.ballot.vote.as_ref() == Some(&self.me) || mutant!("vote-twice");
+        match self.state {
+            State::Follower | State::PreCandidate { .. } => {}
+            State::Candidate { .. } => {
+                debug_assert!(has_own_vote(), "a candidate has voted for itself");
+                debug_assert!(self.votes.is_some(), "a candidate counts its votes");
+            }
+            State::Leader(_) => {
+                debug_assert!(has_own_vote(), "a leader has voted for itself");
+                debug_assert_eq!(self.durable.term, self.term(), "a leader's term is durable");
+            }
         }
     }
 

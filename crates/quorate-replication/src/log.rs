@@ -196,6 +196,30 @@ impl Log {
         self.disk
     }
 
+    /// Asserts the order of the log's positions.
+    pub(crate) fn assert_invariants(&self) {
+        let tip = self.tip();
+        debug_assert!(
+            self.base.index <= self.snapshot_index(),
+            "a snapshot has the dropped entries"
+        );
+        debug_assert!(
+            self.snapshot_index() <= self.commit,
+            "a snapshot has only committed entries"
+        );
+        debug_assert!(
+            self.commit <= tip.index || mutant!("truncate-below-commit"),
+            "the log has all committed entries"
+        );
+        debug_assert!(self.durable <= tip.index, "only an entry that exists is durable");
+        debug_assert!(self.configured_at() <= tip.index, "a configuration goes with its entry");
+        debug_assert_eq!(
+            self.ends.back().unwrap_or(&self.base),
+            &tip,
+            "the tip ends the last term"
+        );
+    }
+
     /// See [`Replicator::fingerprint`](crate::Replicator::fingerprint).
     pub(crate) fn fingerprint(&self, hasher: &mut impl Hasher) {
         let Self {

@@ -115,8 +115,9 @@ impl Node {
         std::mem::swap(&mut self.out, out);
     }
 
-    pub(crate) const fn end(&mut self, out: &mut Outbox<Output>) {
+    pub(crate) fn end(&mut self, out: &mut Outbox<Output>) {
         std::mem::swap(&mut self.out, out);
+        self.view.assert_invariants(self.own.is_leaving);
     }
 
     pub(crate) const fn now(&self) -> Instant {
@@ -165,6 +166,7 @@ impl Node {
     /// Replaces this node's own entry and gossips it. A new incarnation supersedes all older
     /// updates.
     pub(crate) fn publish(&mut self, state: State, incarnation: Incarnation, tags: Tags) {
+        debug_assert!(incarnation >= self.own.incarnation, "the others would ignore an older one");
         self.store_own(state, incarnation, tags);
         self.queue_update(&self.own.me.clone());
     }

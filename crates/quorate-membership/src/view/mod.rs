@@ -60,6 +60,14 @@ impl View {
         }
     }
 
+    pub(crate) fn assert_invariants(&self, has_left: bool) {
+        debug_assert_eq!(
+            self.live() + self.tombstones.len() + usize::from(has_left),
+            self.len(),
+            "every other member is either live or due to be forgotten"
+        );
+    }
+
     fn slot(&self, id: &NodeId) -> Option<usize> {
         let hash = text_hash(id.as_str());
         self.index

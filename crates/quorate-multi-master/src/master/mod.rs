@@ -314,6 +314,10 @@ impl MultiMaster {
     fn publish(&mut self, now: Instant, change: Change, out: &mut Outbox<Output>) {
         let Change::Merge(Received { cells, .. }) = &change else { return };
         let cells = cells.clone();
+        debug_assert!(
+            cells.iter().all(|(_, cell)| !self.store.seen().covers(cell.id)),
+            "peers would ignore a write whose number was used before"
+        );
         self.apply_and_persist(change, out);
         self.schedule_after_change(now, None);
         for (to, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.is_open()) {

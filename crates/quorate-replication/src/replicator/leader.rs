@@ -78,6 +78,18 @@ impl LeaderState {
         self.proof.term()
     }
 
+    pub(crate) fn assert_invariants(&self, tip: LogId) {
+        debug_assert_eq!(tip.term, self.term(), "a leader's log ends with an entry of its own");
+        debug_assert!(self.first <= tip.index, "a leader never truncates its log");
+        debug_assert!(
+            self.peers.is_sorted_by(|one, next| one.id < next.id),
+            "peers are searched by ID"
+        );
+        for peer in &self.peers {
+            peer.assert_invariants(tip.index);
+        }
+    }
+
     /// See [`Replicator::fingerprint`].
     pub(crate) fn fingerprint(&self, now: Instant, hasher: &mut impl Hasher) {
         let Self {

@@ -316,6 +316,7 @@ impl Replicator {
                 self.peer_lost(&id);
             }
         }
+        self.assert_invariants();
     }
 
     /// Processes timers. Does nothing before [`deadline`](Self::deadline), except that an outdated
@@ -330,6 +331,15 @@ impl Replicator {
         self.flush_leader(out);
         if self.mark_at.is_some_and(|due| due <= self.now) {
             self.mark(out);
+        }
+        self.assert_invariants();
+    }
+
+    fn assert_invariants(&self) {
+        self.log.assert_invariants();
+        debug_assert!(self.marked <= self.log.commit(), "the disk marks only committed entries");
+        if let Some(leading) = &self.leading {
+            leading.assert_invariants(self.log.tip());
         }
     }
 

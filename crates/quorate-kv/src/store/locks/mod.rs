@@ -351,6 +351,8 @@ impl Locks {
     /// Before format 4 the next ticket in a queue holds the lock from the moment at which the ticket before it expired.
     /// After a long time without entries, a single entry can therefore expire a whole queue.
     pub(crate) fn begin_entry(&mut self, format: u32, now: ClusterTime) {
+        debug_assert_eq!(self.owners.len(), self.places.len(), "each ticket has one owner");
+        debug_assert!(self.calls.len() >= self.places.len(), "a ticket without a call never ends");
         self.changed.clear();
         while let Some(due) = self.calls.next_due().filter(|(until, _)| *until <= now) {
             let (until, id) = due.clone();

@@ -216,6 +216,11 @@ impl Peer {
         }
     }
 
+    pub(crate) fn assert_invariants(&self, tip: LogIndex) {
+        debug_assert!(self.matched < self.next, "an acknowledged entry is not sent again");
+        debug_assert!(self.next <= tip.next(), "only an entry that exists is sent");
+    }
+
     /// See [`Replicator::fingerprint`](crate::Replicator::fingerprint).
     pub(crate) fn fingerprint(&self, now: Instant, hasher: &mut impl Hasher) {
         let Self {
