@@ -13,6 +13,7 @@ pub use crate::keys::fenced_calls::fence_off_predecessors;
 pub use crate::keys::reads::read_with_revision;
 pub use crate::keys::registered_keys::{Registered, as_relay};
 pub use crate::keys::sessions::retries::open_command_session;
+pub use crate::link::change_numbers::{HolderChanges, change_number};
 pub use crate::link::watch_buffer::{Reading, WatchBuffer, change_size};
 pub use crate::link::wrapper::wrapped;
 pub use crate::link::{check_read_wait, check_write_wait};

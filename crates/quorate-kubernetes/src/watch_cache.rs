@@ -25,8 +25,29 @@ pub(crate) struct Observed(watch::Sender<Objects>);
 #[derive(Debug, Default)]
 struct Objects {
     by_name: BTreeMap<String, Sighting>,
+    /// How often each object was removed in this generation, so that a holder that came and went leaves a trace.
+    removals: BTreeMap<String, u64>,
+    generation: u64,
     /// Why the watch is not working.
     problem: Option<Unanswered>,
+}
+
+impl Objects {
+    /// Returns whether the object was known.
+    fn remove(&mut self, name: &str) -> bool {
+        let Some((name, _)) = self.by_name.remove_entry(name) else { return false };
+        if self.removals.len() >= REMOVALS_MAX {
+            self.begin_generation();
+        }
+        *self.removals.entry(name).or_default() += 1;
+        true
+    }
+
+    /// Forgets the removals, which counts as a change of every object.
+    fn begin_generation(&mut self) {
+        self.removals.clear();
+        self.generation += 1;
+    }
 }
 
 #[derive(Debug)]
@@ -85,7 +106,7 @@ impl Observed {
     }
 
     pub(crate) fn saw_none(&self, name: &str) {
-        self.0.send_if_modified(|objects| objects.by_name.remove(name).is_some());
+        self.0.send_if_modified(|objects| objects.remove(name));
     }
 
     /// Returns after the next change. Changes count from this call on, even before the future is polled.
@@ -96,22 +117,23 @@ impl Observed {
         }
     }
 
-    /// A hash of the records or holders below the encoded `prefix`, and when the first of them expires.
+    /// A hash of the past and present records or holders below the encoded `prefix`, and when the next of them expires.
     pub(crate) fn state_of(&self, prefix: &str) -> Result<(u64, Option<Instant>), Unanswered> {
         let objects = self.0.borrow();
         let now = BootClock.now();
         if let Some(problem) = &objects.problem {
             return Err(problem.clone());
         }
-        let below = objects
-            .by_name
-            .range(prefix.to_owned()..)
-            .take_while(|(name, _)| name.starts_with(prefix));
         let mut hash = DefaultHasher::new();
+        objects.generation.hash(&mut hash);
+        for removal in below(&objects.removals, prefix) {
+            removal.hash(&mut hash);
+        }
         let mut first = None;
-        for (name, seen) in below.filter(|(_, seen)| seen.expires.is_none_or(|at| at > now)) {
-            (name, seen.number).hash(&mut hash);
-            first = first.into_iter().chain(seen.expires).min();
+        for (name, seen) in below(&objects.by_name, prefix) {
+            let expires = seen.expires.filter(|at| *at > now);
+            (name, seen.number, expires.is_some()).hash(&mut hash);
+            first = first.into_iter().chain(expires).min();
         }
         Ok((hash.finish(), first))
     }
@@ -143,6 +165,8 @@ impl Observed {
         let names: BTreeSet<_> = list.into_iter().map(|object| object.name_any()).collect();
         self.0.send_modify(|objects| {
             objects.by_name.retain(|name, _| names.contains(name));
+            // Anything may have happened between two watches.
+            objects.begin_generation();
             objects.problem = None;
         });
         while let Some(event) = events.next().await {
@@ -160,6 +184,14 @@ impl Observed {
     }
 }
 
+fn below<'a, T>(
+    by_name: &'a BTreeMap<String, T>,
+    prefix: &'a str,
+) -> impl Iterator<Item = (&'a String, &'a T)> {
+    by_name.range(prefix.to_owned()..).take_while(move |(name, _)| name.starts_with(prefix))
+}
+
+const REMOVALS_MAX: usize = 4_096;
 const WATCH_FOR: Duration = Duration::from_secs(120);
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(4);

@@ -117,10 +117,10 @@ pub trait LockService: Send + Sync {
     /// returned `seen`, for at most `wait`. Returns the value of `seen` for the next call. Start with 0, which returns
     /// at once.
     ///
-    /// A change is reported by a number that differs from `seen`; jobs of older releases ignore any other response. An
-    /// expiry need not be reported. The call may also return early without a change, with any number, so a store that
-    /// cannot watch may sleep briefly and return `seen + 1`. It must not always return at once, because callers call
-    /// it in a loop.
+    /// A change is reported by a number that differs from `seen`. That includes a holder that came and went, so count
+    /// the changes instead of hashing the present holders. An expiry need not be reported. The call may also return early
+    /// without a change, with any number, so a store that cannot watch may sleep briefly and return `seen + 1`. It must
+    /// not always return at once, because callers call it in a loop.
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64>;
 
     /// How long the service may be silent while it elects a new leader. Failover keeps the role for longer than that.

@@ -1,5 +1,6 @@
 //! [`Link`]: the trait through which a [`State`] reaches its store.
 
+pub(crate) mod change_numbers;
 pub(crate) mod changes;
 pub(crate) mod own_link;
 pub(crate) mod watch_buffer;

@@ -43,13 +43,12 @@ impl WatchBuffer {
         if revision != next {
             recent.forget_all(Revision(revision.0.saturating_sub(1)));
         }
-        recent.newest = revision;
-        recent.bytes += changes.iter().map(change_size).sum::<usize>();
-        for change in &changes {
-            recent.note(change);
-        }
-        recent.changes.extend(changes);
-        recent.trim();
+        recent.push(revision, changes);
+    }
+
+    /// Adds the changes of `revision`. The revisions that it skips have none.
+    pub(super) fn add_at(&self, revision: Revision, changes: Vec<KeyChange>) {
+        self.0.write().push(revision, changes);
     }
 
     /// The state has `revision` now. If it did not get there by single changes, a snapshot replaced it.
@@ -102,6 +101,16 @@ impl WatchBuffer {
 }
 
 impl Recent {
+    fn push(&mut self, revision: Revision, changes: Vec<KeyChange>) {
+        self.newest = revision;
+        self.bytes += changes.iter().map(change_size).sum::<usize>();
+        for change in &changes {
+            self.note(change);
+        }
+        self.changes.extend(changes);
+        self.trim();
+    }
+
     /// Finds the readers of `change` that have seen all changes so far.
     fn note(&mut self, change: &KeyChange) {
         for reader in self.readers.of(&change.key) {

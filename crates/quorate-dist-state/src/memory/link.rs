@@ -1,6 +1,5 @@
 //! [`MemoryLink`]: one process's connection to a [`MemoryStore`].
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,6 +18,7 @@ use super::MemoryStore;
 use super::watch::MemoryWatch;
 use crate::backend::Backend;
 use crate::error::Error;
+use crate::link::change_numbers::change_number;
 use crate::link::changes::Changes;
 use crate::link::{Link, check_read_wait, check_write_wait};
 use crate::locks::queue::{LockQueue, QueuePlace, TurnStatus};
@@ -112,15 +112,11 @@ impl Link for MemoryLink {
     ) -> BoxFuture<'a, Result<u64, Error>> {
         Box::pin(async move {
             let end = BootClock.now() + wait;
-            let reading = self.store.0.changes.read(Bytes::copy_from_slice(prefix.as_bytes()));
+            let prefix = Bytes::copy_from_slice(prefix.as_bytes());
+            let reading = self.store.0.changes.read(prefix.clone());
             loop {
-                let mut hasher = DefaultHasher::new();
-                for holder in self.store.log().store.lock_image().holders(prefix.as_bytes()) {
-                    holder.hash(&mut hasher);
-                }
-                reading.last().hash(&mut hasher);
-                // 0 is the number of a caller that has seen nothing.
-                let number = hasher.finish() | 1;
+                let holders = self.store.log().holders.read(prefix.clone());
+                let number = change_number(reading.last(), holders.last());
                 let left = end.since(BootClock.now());
                 if number != seen || left.is_zero() {
                     return Ok(number);

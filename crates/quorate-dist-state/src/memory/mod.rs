@@ -14,6 +14,7 @@ use quorate_kv::{Command, EXPIRE_MAX, Limits, LockOp, Op, Rejection, Reply, Stor
 use quorate_lock::internal::follow_tokio_clock;
 
 use self::link::MemoryLink;
+use crate::link::change_numbers::HolderChanges;
 use crate::link::watch_buffer::{Reading, WatchBuffer};
 use crate::state::State;
 
@@ -50,6 +51,7 @@ struct Shared {
 /// The store, and the last entry that it has applied.
 struct Log {
     store: Store,
+    holders: HolderChanges,
     index: u64,
     time: ClusterTime,
 }
@@ -64,7 +66,8 @@ impl MemoryStore {
         follow_tokio_clock();
         let mut store = Store::new(Limits::default());
         store.begin_format(4);
-        let mut log = Log { store, index: 0, time: ClusterTime::ZERO };
+        let holders = HolderChanges::default();
+        let mut log = Log { store, holders, index: 0, time: ClusterTime::ZERO };
         let changes = WatchBuffer::default();
         // The first expiry activates TTLs.
         log.expire_keys(Vec::new(), &changes);
@@ -126,13 +129,16 @@ impl Log {
         let id = LogId::new(1, self.index);
         let op = command.op.clone();
         let before = self.store.revision();
+        let locks_before = self.store.lock_image();
         let session_keys = self.store.keys_of_ending(&op);
         let reply = self.store.apply(Applied { id, time: self.time }, command);
         if self.store.revision() != before {
             changes.add(all_changes(&self.store, &op, &reply, session_keys));
             changes.reached(self.store.revision());
         }
-        changes.wake(self.store.changed_tickets().iter().map(|(name, _)| name.clone()));
+        let tickets = self.store.changed_tickets();
+        self.holders.add(id.index, &locks_before, &self.store.lock_image(), tickets.iter());
+        changes.wake(tickets.iter().map(|(name, _)| name.clone()));
         (reply, id)
     }
 

@@ -39,6 +39,7 @@ enum Defect {
     TtlIsRoundedDown,
     ValuesAreCut,
     ChangedKeepsItsNumber,
+    ChangedHashesTheHolders,
     ChangedNeverWaits,
     NamesIgnoreCase,
     /// Only a job has such an owner.
@@ -135,7 +136,12 @@ impl Connection {
             Defect::ChangedMissesNul => name.starts_with(prefix) && !name.contains('\0'),
             _ => name.starts_with(prefix),
         };
-        self.store.lock().changes.iter().filter(is_watched).count() as u64 + 1
+        let store = self.store.lock();
+        if self.defect == Defect::ChangedHashesTheHolders {
+            let holders = store.locks.iter().filter(|(name, _)| is_watched(name));
+            return holders.map(|(_, held)| held.token.0).sum::<u64>() + 1;
+        }
+        store.changes.iter().filter(is_watched).count() as u64 + 1
     }
 
     async fn next_token(&self, name: &str) -> FencingToken {
@@ -342,6 +348,7 @@ fn the_suite_names_each_planted_defect() {
             (Defect::TtlIsRoundedDown, Some("expired before 0.8")),
             (Defect::ValuesAreCut, Some("1,000,000 bytes")),
             (Defect::ChangedKeepsItsNumber, Some("a new holder is a change")),
+            (Defect::ChangedHashesTheHolders, Some("a holder that came and went")),
             (Defect::ChangedNeverWaits, Some("waits while nothing changes")),
             (Defect::NamesIgnoreCase, Some("are different names")),
             (Defect::OwnersAreCut, Some("on two nodes at once")),

@@ -300,14 +300,13 @@ pub fn copy_state(machine: &NodeMachine) -> Option<StateImage> {
     (machine.raft.has_state() && is_state_whole(machine)).then(|| machine.raft.applier().image())
 }
 
-/// The [keys](quorate_kv::LockImage::ticket_key) of the lock tickets that the entries after `index`
-/// changed; `None` if there were too many, or if a snapshot has replaced the state.
+/// The lock tickets that the entries after `index` changed; `None` if there were too many, or if a snapshot has replaced
+/// the state.
 pub fn tickets_after(
     machine: &NodeMachine,
     index: quorate_core::LogIndex,
-) -> Option<impl Iterator<Item = bytes::Bytes>> {
-    let tickets = machine.raft.state().recent_tickets().after(index)?;
-    Some(tickets.map(|(name, ticket)| quorate_kv::LockImage::ticket_key(name, *ticket)))
+) -> Option<impl Iterator<Item = &(bytes::Bytes, quorate_kv::FencingToken)> + Clone> {
+    machine.raft.state().recent_tickets().after(index)
 }
 
 /// How long ago the oldest overdue key should have been deleted; zero if there is none.

@@ -39,7 +39,7 @@ impl RecentTickets {
     pub(crate) fn after(
         &self,
         index: LogIndex,
-    ) -> Option<impl Iterator<Item = &(Bytes, FencingToken)>> {
+    ) -> Option<impl Iterator<Item = &(Bytes, FencingToken)> + Clone> {
         let newer = self.changes.iter().rev().take_while(move |(at, _)| *at > index);
         (index >= self.complete_after).then(|| newer.map(|(_, ticket)| ticket))
     }

@@ -25,6 +25,7 @@ pub(super) async fn check(Pair { one, other }: Pair<'_>, prefix: &str) -> Result
     watcher.seen = watcher.wait(LONG_WAIT, "0 returns at once").await?;
     watcher.waits_without_a_change().await?;
 
+    let before_the_holder = watcher.seen;
     let ticket = other.acquire(&lock, LONG_TTL).await?;
     watcher.is_told("a new holder is a change").await?;
     let release = async {
@@ -33,6 +34,10 @@ pub(super) async fn check(Pair { one, other }: Pair<'_>, prefix: &str) -> Result
         other.release(&lock, ticket).await
     };
     tokio::try_join!(watcher.is_told("a release wakes a waiting caller"), release)?;
+
+    // A standby may meet a holder between two calls. The store knows of the release by now, so it can't pass by chance.
+    watcher.seen = before_the_holder;
+    watcher.is_told("a holder that came and went is a change").await?;
 
     other.create(&key, b"1").await?;
     watcher.is_told("a new key is a change").await?;

@@ -1,12 +1,12 @@
 //! Waits for changes of keys and of the holders of locks, for jobs and failover.
 
-use std::collections::hash_map::DefaultHasher;
-use std::hash::{Hash as _, Hasher as _};
 use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{BootClock, Clock as _, Unanswered};
+use quorate_core::{BootClock, Clock as _, Unanswered, mutant};
+use quorate_dist_state::internal::change_number;
+use quorate_kv::Revision;
 
 use crate::runtime::inner::Inner;
 
@@ -23,19 +23,16 @@ impl Inner {
         let end = BootClock.now() + wait;
         let below = Bytes::copy_from_slice(prefix.as_bytes());
         let keys = self.waits.keys().read(below.clone());
-        let locks = self.waits.locks().read(below);
+        let holders = self.waits.locks().holder_changes(below);
         let mut stopped = self.stop.ended().subscribe();
-        // Finding it takes a scan, so a change of a lock does not repeat that.
-        let mut last_change = keys.last();
         let mut misses_changes = pin!(self.until_it_misses_changes());
         loop {
-            let mut hasher = DefaultHasher::new();
-            last_change.hash(&mut hasher);
-            for holder in self.waits.locks().image().holders(prefix.as_bytes()) {
-                holder.hash(&mut hasher);
+            let mut last_holder = holders.last();
+            if mutant!("hint-repeats") {
+                let locks = self.waits.locks().image();
+                last_holder = Revision(locks.holders(prefix.as_bytes()).map(|(_, it)| it.0).sum());
             }
-            // 0 is the number of a caller that has seen nothing.
-            let number = hasher.finish() | 1;
+            let number = change_number(keys.last(), last_holder);
             if number != seen {
                 return Ok(number);
             }
@@ -47,8 +44,8 @@ impl Inner {
                 biased;
                 () = tokio::time::sleep(end.since(BootClock.now())) => return Ok(number),
                 () = &mut misses_changes => return Ok(number),
-                () = keys.changed() => last_change = keys.last(),
-                () = locks.changed() => {}
+                () = keys.changed() => {}
+                () = holders.changed() => {}
                 Ok(()) = stopped.changed() => {}
             }
         }

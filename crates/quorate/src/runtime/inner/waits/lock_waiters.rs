@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::{ClusterTime, Instant, LogIndex, millis};
-use quorate_dist_state::internal::{Reading, WatchBuffer};
+use quorate_dist_state::internal::{HolderChanges, Reading, WatchBuffer};
 use quorate_kv::{CLAIM, FencingToken, LockImage, Place, Store, TicketState};
 use quorate_machine::NodeMachine;
 use quorate_machine::internal::tickets_after;
@@ -57,6 +57,7 @@ pub(crate) struct LockTurns {
     published: Notify,
     /// Wakes callers by [`LockImage::ticket_key`]. `known` has its new state already.
     changes: WatchBuffer,
+    holders: HolderChanges,
     /// The digest of the locks in `known`.
     digest: AtomicU64,
     /// The index of the last entry whose changes were published.
@@ -67,8 +68,10 @@ pub(crate) struct LockTurns {
 impl LockTurns {
     /// Publishes the locks of `machine` after a turn of the node's loop.
     pub(crate) fn follow(&self, machine: &NodeMachine) {
-        let before = LogIndex(self.applied.swap(machine.applied().index.0, Ordering::Relaxed));
+        let applied = machine.applied().index;
+        let before = LogIndex(self.applied.swap(applied.0, Ordering::Relaxed));
         self.update(
+            applied,
             machine.store(),
             machine.replicator().own_times(),
             tickets_after(machine, before),
@@ -77,11 +80,12 @@ impl LockTurns {
 
     /// Stores the locks of `store`. Wakes only the callers of the `changed` tickets, because thousands of callers may
     /// wait for one lock. Without that list it compares all tickets.
-    fn update(
+    fn update<'a>(
         &self,
+        applied: LogIndex,
         store: &Store,
         own_times: Option<(Instant, ClusterTime)>,
-        changed: Option<impl Iterator<Item = Bytes>>,
+        changed: Option<impl Iterator<Item = &'a (Bytes, FencingToken)> + Clone>,
     ) {
         let digest = store.lock_digest();
         if self.digest.swap(digest, Ordering::Relaxed) != digest {
@@ -89,16 +93,19 @@ impl LockTurns {
             let known = KnownLocks { image: image.clone(), own_times };
             let before = std::mem::replace(&mut *self.known.write(), known);
             self.published.notify_waiters();
-            match changed {
-                Some(changed) => self.changes.wake(changed),
-                None => self.changes.wake(image.tickets_since(&before.image)),
+            if let Some(changed) = changed {
+                self.holders.add(applied, &before.image, &image, changed.clone());
+                self.changes.wake(changed.map(|(name, it)| LockImage::ticket_key(name, *it)));
+            } else {
+                self.holders.add_unknown(applied);
+                self.changes.wake(image.tickets_since(&before.image));
             }
         }
     }
 
-    /// Wakes at changes of the locks below `prefix`.
-    pub(crate) fn read(&self, prefix: Bytes) -> Reading {
-        self.changes.read(prefix)
+    /// Wakes when a lock below `prefix` may have changed hands.
+    pub(crate) fn holder_changes(&self, prefix: Bytes) -> Reading {
+        self.holders.read(prefix)
     }
 
     /// The locks.
@@ -164,7 +171,7 @@ mod tests {
     use super::*;
 
     /// The changed tickets are unknown, as after a snapshot.
-    const UNKNOWN: Option<std::iter::Empty<Bytes>> = None;
+    const UNKNOWN: Option<std::iter::Empty<&(Bytes, FencingToken)>> = None;
 
     #[test]
     fn a_waiter_wakes_if_its_turn_came_with_a_snapshot() {
@@ -174,7 +181,7 @@ mod tests {
         let mut apply = |index, op| {
             let at = Applied { id: LogId::new(1, index), time: ClusterTime::ZERO };
             store.apply(at, Command { tag: None, op: Op::Lock(op) });
-            turns.update(&store, None, UNKNOWN);
+            turns.update(at.id.index, &store, None, UNKNOWN);
         };
         for (index, owner) in [(1, "holder"), (2, "waiter")] {
             let name = name.clone();
@@ -209,7 +216,7 @@ mod tests {
         let owner = Bytes::from_static(b"owner");
         let mut store = Store::new(Limits::default());
         let turns = LockTurns::default();
-        turns.update(&store, None, UNKNOWN);
+        turns.update(LogIndex(0), &store, None, UNKNOWN);
         let ticket = FencingToken(1);
         let never = |_| std::future::pending();
         let mut turn = pin!(turns.turn(&name, ticket, never));
@@ -221,7 +228,7 @@ mod tests {
             let at = Applied { id: LogId::new(1, index), time: ClusterTime::ZERO };
             store.apply(at, Command { tag: None, op: Op::Lock(op) });
         }
-        turns.update(&store, None, UNKNOWN);
+        turns.update(LogIndex(2), &store, None, UNKNOWN);
         assert_eq!(turn.as_mut().poll(&mut cx), Poll::Ready(None));
     }
 }
