@@ -95,7 +95,8 @@ enum Ready {
 #[derive(Debug, PartialEq, Eq)]
 enum Write {
     Seen,
-    Sent,
+    /// It replaces this version.
+    Sent(u64),
     Answered,
 }
 
@@ -221,12 +222,14 @@ impl Agent {
         self.step_time().min(RETRY_PAUSE_MAX)
     }
 
-    /// How long the next read waits for a change. A failed write is repeated only after that read, and no change may
-    /// follow it.
+    /// How long the next read waits for a change. A write without a response is repeated only after that read, and no
+    /// change may follow it.
     fn look_wait(&self) -> Duration {
         let interval = self.config.policy.health_check_interval;
         let is_taking_over = matches!(self.phase, Phase::Acquiring | Phase::Confirming { .. });
-        if is_taking_over || self.write != Write::Seen {
+        if (is_taking_over || self.write != Write::Seen)
+            && !mutant!("failover-sleeps-on-lost-write")
+        {
             interval.min(RETRY_PAUSE_MAX)
         } else {
             interval
@@ -355,6 +358,17 @@ impl Agent {
             self.look_at = None;
         }
         self.deadline = self.next_deadline(now);
+        self.assert_invariants(now);
+    }
+
+    fn assert_invariants(&self, now: Instant) {
+        if let Phase::Acting { held, .. } = &self.phase {
+            debug_assert!(now < self.until(held), "the program acts only within its lease");
+            debug_assert!(
+                self.deadline.is_some_and(|at| at <= self.until(held)),
+                "the agent wakes in time to stop the program"
+            );
+        }
     }
 
     fn next_deadline(&self, now: Instant) -> Option<Instant> {
@@ -433,7 +447,11 @@ impl Machine for Agent {
                 }
             }
             Input::Written { epoch, reply } => {
-                self.write = Write::Answered;
+                // If the view already shows the change that has won, no further change need follow.
+                let has_seen_winner = reply == Some(false)
+                    && self.view.as_ref().is_some_and(|it| self.write != Write::Sent(it.version))
+                    && !mutant!("failover-sleeps-on-lost-write");
+                self.write = if has_seen_winner { Write::Seen } else { Write::Answered };
                 if let Phase::Confirming { held, is_recorded, .. } = &mut self.phase
                     && reply == Some(true)
                     && epoch == held.ticket

@@ -18,7 +18,7 @@ impl Agent {
         let Some(view) = &self.view else { return };
         if let Some(record) = self.changed_record(now, view) {
             out.push(Output::Write { version: view.version, record: Box::new(record) });
-            self.write = Write::Sent;
+            self.write = Write::Sent(view.version);
         }
     }
 

@@ -189,6 +189,24 @@ fn a_long_interval_does_not_delay_the_view_after_a_write() {
 }
 
 #[test]
+fn a_write_that_lost_against_a_change_in_the_view_is_repeated_at_once() {
+    let written_version = |outputs: Vec<Output>| {
+        outputs.into_iter().find_map(|output| match output {
+            Output::Write { version, .. } => Some(version),
+            _ => None,
+        })
+    };
+    for (version, repeated) in [(0, None), (1, Some(1))] {
+        let mut script = with_long_interval();
+        assert_eq!(written_version(script.outputs(script.seen())), Some(0));
+        script.view.version = version;
+        assert_eq!(written_version(script.outputs(script.seen())), None, "one write at a time");
+        let lost = Input::Written { epoch: FencingToken(0), reply: Some(false) };
+        assert_eq!(written_version(script.outputs(lost)), repeated);
+    }
+}
+
+#[test]
 fn a_long_interval_does_not_delay_the_repetition_of_a_failed_call() {
     let mut script = with_long_interval();
     script.run(SHORT);
