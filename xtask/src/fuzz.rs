@@ -74,7 +74,7 @@ fn search(tools: &Tools, budget: Duration) -> bool {
             Ok(true) => {}
             Ok(false) => {
                 failures += 1;
-                say(&format!("FAILED: see {}", folder.join(OUTPUT).display()));
+                say(&summary_of_failure(&folder));
             }
             Err(error) => {
                 say(&format!("cannot run the batch in {}: {error}", folder.display()));
@@ -140,7 +140,8 @@ fn crates_with_properties() -> String {
     format!("package(/^({})$/)", names.join("|"))
 }
 
-/// A batch that takes this long has found a seed that never ends. nextest kills a test that hangs before then.
+/// A batch that takes this long has found a seed that never ends, which the simulator names in its last line. nextest
+/// kills a test that hangs before then.
 const DEADLINE: Duration = Duration::from_secs(30 * 60);
 
 const OUTPUT: &str = "output.txt";
@@ -166,6 +167,15 @@ fn run_and_keep_failure(
     Ok(has_passed)
 }
 
+/// Where the output of a failed batch is, and how it ends.
+fn summary_of_failure(folder: &Path) -> String {
+    let file = folder.join(OUTPUT);
+    let output = fs::read_to_string(&file).unwrap_or_default();
+    let lines: Vec<&str> = output.lines().collect();
+    let end = lines[lines.len().saturating_sub(3)..].join("\n  ");
+    format!("FAILED: see {}, which ends with\n  {end}", file.display())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -180,6 +190,7 @@ mod tests {
         };
         assert!(!run("echo seed $((6 * 7)) >&2; exit 1", DEADLINE));
         assert!(fs::read_to_string(folder.join("output.txt")).unwrap().ends_with("seed 42\n"));
+        assert!(summary_of_failure(&folder).ends_with("\n  seed 42"));
         assert!(!run("exec sleep 100000", Duration::ZERO));
         assert!(fs::read_to_string(folder.join("output.txt")).unwrap().contains("killed after"));
         assert!(run("true", DEADLINE));

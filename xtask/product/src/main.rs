@@ -14,7 +14,7 @@ use quorate_sim_deployment::MUTANTS;
 use quorate_sim_deployment::product::{self, OPTIONS, Survey};
 use quorate_sim_engine::{Plan, Timeline, Violation};
 use xtask::{USAGE, say};
-use xtask_tools::sim::{PRODUCT, SEEDS_END, Sim, SingleRun, is_of_product};
+use xtask_tools::sim::{PRODUCT, RunningSeeds, SEEDS_END, Sim, SingleRun, is_of_product};
 
 /// The seeds without `--seeds`, which must have every action.
 const SEEDS: Range<u64> = 0..50;
@@ -127,16 +127,18 @@ impl Product<'_> {
         let next = AtomicU64::new(seeds.start);
         let bar = ProgressBar::new(seeds.end - seeds.start);
         let totals = Mutex::new(Totals::default());
-        let work = || {
+        let work = |running: &RunningSeeds| {
             choose_mutant(mutant);
             loop {
                 let seed = next.fetch_add(1, Ordering::Relaxed);
                 if !seeds.contains(&seed) {
                     return;
                 }
+                running.begin(seed);
                 let plan = self.plan_of(seed);
                 let survey =
                     if mutant.is_some() { product::search(&plan) } else { product::survey(&plan) };
+                running.end(seed);
                 if mutant.is_some() && !survey.violations.is_empty() {
                     next.store(seeds.end, Ordering::Relaxed);
                 }
@@ -147,10 +149,12 @@ impl Product<'_> {
                 bar.inc(1);
             }
         };
-        std::thread::scope(|scope| {
-            for _ in 0..self.sim.jobs {
-                scope.spawn(work);
-            }
+        RunningSeeds::watch(|running| {
+            std::thread::scope(|scope| {
+                for _ in 0..self.sim.jobs {
+                    scope.spawn(|| work(running));
+                }
+            });
         });
         bar.finish_and_clear();
         totals.into_inner().expect("all threads have ended")

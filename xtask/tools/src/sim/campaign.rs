@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use quorate_sim_cluster::{Failure, Outcome, Summary, run_parallel};
 use xtask::{now, say};
 
-use super::{Sim, choose};
+use super::{RunningSeeds, Sim, choose};
 
 /// The result of a campaign.
 pub(super) struct Campaign {
@@ -33,26 +33,30 @@ impl Sim {
         let next = AtomicU64::new(start);
         let failure: Mutex<Option<Failure>> = Mutex::new(None);
         let progress = Progress::new(self, start, visible);
-        let summary = run_parallel(
-            &self.profile(mutant),
-            self.jobs,
-            || choose(mutant),
-            || {
-                let seed = next.fetch_add(1, Ordering::Relaxed);
-                let goes_on = seed < end && (self.seeds.is_some() || now() - begun < self.budget);
-                goes_on.then_some(seed)
-            },
-            |outcome: &Outcome| {
-                progress.add(outcome);
-                if self.hashes {
-                    say(&format!("{} {:032x}", outcome.seed, outcome.hash));
-                }
-                let Some(found) = &outcome.failure else { return true };
-                let mut failure = failure.lock().unwrap_or_else(PoisonError::into_inner);
-                failure.get_or_insert_with(|| found.clone());
-                false
-            },
-        );
+        let summary = RunningSeeds::watch(|running| {
+            run_parallel(
+                &self.profile(mutant),
+                self.jobs,
+                || choose(mutant),
+                || {
+                    let seed = next.fetch_add(1, Ordering::Relaxed);
+                    let goes_on =
+                        seed < end && (self.seeds.is_some() || now() - begun < self.budget);
+                    goes_on.then_some(seed).inspect(|seed| running.begin(*seed))
+                },
+                |outcome: &Outcome| {
+                    running.end(outcome.seed);
+                    progress.add(outcome);
+                    if self.hashes {
+                        say(&format!("{} {:032x}", outcome.seed, outcome.hash));
+                    }
+                    let Some(found) = &outcome.failure else { return true };
+                    let mut failure = failure.lock().unwrap_or_else(PoisonError::into_inner);
+                    failure.get_or_insert_with(|| found.clone());
+                    false
+                },
+            )
+        });
         progress.bar.finish_and_clear();
         Campaign {
             summary,

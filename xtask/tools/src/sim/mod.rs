@@ -4,6 +4,7 @@ mod args;
 mod campaign;
 mod exhaust;
 mod failure_report;
+mod hangs;
 mod members;
 mod mutants;
 mod scenario;
@@ -26,6 +27,7 @@ use xtask::{USAGE, say};
 
 pub use args::{SEEDS_END, is_of_product};
 pub use exhaust::World;
+pub use hangs::RunningSeeds;
 pub use scenario::PRODUCT;
 pub use single_run::SingleRun;
 
