@@ -14,14 +14,15 @@
 //! # Invariants
 //!
 //! - **I1** One writer: once a later attempt has begun, an earlier one neither runs nor writes, whichever handle it uses.
-//! - **I2** Nothing acknowledged is lost or doubled, except in a disaster. Only a member that crashes or is cut off can
-//!   cause one. All ready pods belong to one cluster.
+//! - **I2** Nothing acknowledged is lost or doubled, except in a disaster, for which more members must be down or
+//!   cut off at once than the manual allows. All ready pods belong to one cluster.
 //! - **I3** A read shows a state that existed, and a mirror catches up or fails.
 //! - **I4** A command that returned `Ok` is obeyed.
 //! - **I5** The status and `can-stop` are true, and an outage yields an error and a remedy.
 //! - **I6** A graceful stop costs nothing: no failed request, no counted failure and no timeout.
 //! - **I7** After the faults, everything works and comes to rest.
 //! - **I8** A key with a TTL exists until its deadline, and never afterwards.
+//! - **I9** A job, role, lock or key that is free and wanted is taken promptly, however long its intervals are.
 //!
 //! # Out of scope
 //!
@@ -37,11 +38,14 @@ pub const MUTANTS: &[&str] = &[
     "can-stop-judges-raft",
     "downtime-extends-ttl",
     "drain-fails-lock-waits",
+    "failover-sleeps-on-lost-write",
     "failure-keeps-lock",
+    "hint-repeats",
     "interruption-is-failure",
     "job-not-recorded",
     "mirror-splits-transaction",
     "pause-keeps-requests",
+    "pause-loses-cluster",
     "program-outlives-role",
     "received-piece-zeroed",
     "scope-does-not-fence",

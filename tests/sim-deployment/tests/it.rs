@@ -37,10 +37,11 @@ fn a_failing_plan_replays_identically_from_its_file() {
 ///
 /// Any change of quorate changes the runs, so the search goes on with the seeds that begin with the same step.
 const BUGS: &[(&str, u8, u64, &[&str])] = &[
-    ("program-outlives-role", 1, 2, &["primary"]),
+    ("program-outlives-role", 1, 40, &["primary"]),
     ("work-outlives-lock", 1, 73, &[]),
-    ("scope-does-not-fence", 1, 72, &["invoices"]),
+    ("scope-does-not-fence", 1, 40, &["invoices"]),
     ("job-not-recorded", 2, 1, &["jobs"]),
+    ("pause-loses-cluster", 2, 6, &[]),
     ("streamed-replay-skips-commands", 2, 27, &["small-snapshots"]),
     ("transaction-reruns-unknown-commit", 2, 152, &["transfers"]),
     ("transaction-skips-read-check", 3, 0, &["transfers"]),
@@ -57,6 +58,8 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("spread-never-hands-over", 7, 0, &["spread"]),
     ("downtime-extends-ttl", 8, 31, &["codes"]),
     ("update-restarts-ttl", 8, 1, &["codes"]),
+    ("hint-repeats", 9, 3, &["wake-ups"]),
+    ("failover-sleeps-on-lost-write", 9, 10, &["wake-ups"]),
 ];
 
 fn find_the_bugs_of(invariant: u8) {
@@ -148,6 +151,21 @@ fn i2_a_slow_network_excuses_no_rollout_that_loses_the_cluster() {
     assert!(survey.violations.iter().any(|it| it.invariant.contains(LOSS)), "{}", survey.run);
 }
 
+#[test]
+fn i2_a_pause_of_1_ms_excuses_no_loss() {
+    let pause = |second| PlannedFault {
+        at: second * SECOND,
+        fault: Fault::Pause { target: Target::Leader, lasting: SECOND / 1_000 },
+    };
+    let faults = (1..40).map(pause).collect();
+    let rollout = Plan { faults, calm_at: 40 * SECOND, rare: false, ..product::plan(0, &[]) };
+    assert_eq!(product::survey(&rollout).violations, []);
+    choose_mutant(Some("pause-loses-cluster"));
+    let survey = product::survey(&rollout);
+    let mut lines = survey.run.timeline.iter().skip_while(|line| !line.contains("advises Recover"));
+    assert!(lines.nth(1).is_some_and(|line| line.contains(LOSS)), "{}", survey.run);
+}
+
 /// The only two pods with data stop while a round trip takes 500 ms, so that no leader lasts until their stops time out.
 #[test]
 fn i2_a_network_that_is_too_slow_for_a_leader_cuts_the_members_off() {
@@ -213,6 +231,12 @@ fn i7_a_service_that_never_rests_is_found() {
 #[ignore = "slow"]
 fn i8_a_moved_deadline_is_found() {
     find_the_bugs_of(8);
+}
+
+#[test]
+#[ignore = "slow"]
+fn i9_a_lost_wake_up_is_found() {
+    find_the_bugs_of(9);
 }
 
 #[test]

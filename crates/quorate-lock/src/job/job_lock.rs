@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::internal::reserved_names;
+use quorate_core::internal::{limit, reserved_names};
 use quorate_core::{BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -123,8 +123,8 @@ impl<S: LockService + Clone + 'static> Claim<S> {
     async fn until_handed_over(&self, placement: Option<&Placement>) -> Result<(), Unanswered> {
         let Some(placement) = placement else { return pending().await };
         placement.until_assignee().await;
-        for pause in HANDOVER_POLLS_MS {
-            tokio::time::sleep(Duration::from_millis(pause)).await;
+        for pause in limit("wake-ups", &HANDOVER_POLLS_MS[..], &[]) {
+            tokio::time::sleep(Duration::from_millis(*pause)).await;
             if self.looks_free().await? {
                 return Ok(());
             }

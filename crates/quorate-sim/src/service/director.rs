@@ -4,7 +4,7 @@ use std::any::Any;
 use std::time::Duration;
 
 use quorate_sim_engine::internal::EngineCommand;
-use quorate_sim_engine::{Fault, Latency, PartitionShape, Seat, SeatSet};
+use quorate_sim_engine::{Fault, Seat, SeatSet};
 
 /// An outside world that decides which processes run. Only the clients start by themselves.
 ///
@@ -28,52 +28,25 @@ pub struct Stage<'a> {
     pub now: Duration,
     /// Whether a fault of the plan is in effect.
     pub has_fault: bool,
-    /// The groups of processes that such a fault cuts off from the others. A process that is paused, or whose disk hangs,
-    /// is a group of its own. So is one whose round trips exceed the default election timeout for 10 s or more.
-    pub cut_off: &'a [SeatSet],
+    /// The faults with a duration that have been in effect since the last tick.
+    pub lasting: &'a [LastingFault],
     /// Whether the faults of the plan are over.
     pub is_calm: bool,
     /// Whether the run is taking rare branches, which may refuse requests.
     pub has_rare_branches: bool,
 }
 
-/// The groups that `fault` [cuts off](Stage::cut_off) if it hits `target`.
-pub(super) fn groups_cut_off(fault: &Fault, target: Option<Seat>, all: SeatSet) -> Vec<SeatSet> {
-    use PartitionShape::{Bridge, Halves, One, Ring};
-    match *fault {
-        Fault::Partition { shape: Halves { left } | Bridge { left, .. }, .. } => {
-            vec![left, all.minus(left)]
-        }
-        Fault::Partition { shape: Ring, .. } => all.iter().map(SeatSet::only).collect(),
-        Fault::Partition { shape: One { .. }, .. }
-        | Fault::Pause { .. }
-        | Fault::Suspend { .. }
-        | Fault::Stall { .. } => target.into_iter().map(SeatSet::only).collect(),
-        Fault::Delay { from, to, latency, .. } | Fault::SlowLink { from, to, latency } => {
-            let slow_both_ways = from.within(to);
-            let is_lasting = fault.lasting().is_none_or(|time| time >= LASTING_DELAY);
-            let is_too_slow =
-                is_lasting && slow_both_ways.len() > 1 && exceeds_election_timeout(latency);
-            slow_both_ways.iter().filter(|_| is_too_slow).map(SeatSet::only).collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// In nanoseconds. A shorter delay leaves a stopping node at least half of its `leave_timeout`.
-const LASTING_DELAY: u64 = 10_000_000_000;
-
-/// Whether the mean round trip breaks the limit that `docs/guides/leadership.md` states.
-fn exceeds_election_timeout(latency: Latency) -> bool {
-    let mean = match latency {
-        Latency::Exponential { low, mean } => Duration::from_nanos(low.saturating_add(mean)),
-        Latency::Bimodal { fast, slow, chance } => {
-            let share = f64::from(chance.min(1_000_000)) / 1e6;
-            Duration::from_nanos(fast).mul_f64(1.0 - share)
-                + Duration::from_nanos(slow).mul_f64(share)
-        }
-    };
-    mean * 2 > quorate_election::Config::steady().election_min
+/// A fault that has struck, and lasts for a while.
+#[derive(Debug)]
+pub struct LastingFault {
+    /// The fault.
+    pub fault: Fault,
+    /// The process that it has hit, if it has a target.
+    pub target: Option<Seat>,
+    /// When it began.
+    pub since: Duration,
+    /// When it ends.
+    pub until: Duration,
 }
 
 /// What a [`Director`] wants.
@@ -92,38 +65,4 @@ pub(super) type AsDirector = fn(&mut dyn Any) -> &mut dyn Director;
 
 pub(super) fn as_director<S: Director + 'static>(outside: &mut dyn Any) -> &mut dyn Director {
     outside.downcast_mut::<S>().expect("a simulation has one type of outside world")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MILLISECOND: u64 = 1_000_000;
-
-    #[test]
-    fn a_delay_cuts_off_only_if_a_round_trip_exceeds_270_ms() {
-        let all = SeatSet::first(3);
-        let groups = |from, latency| {
-            groups_cut_off(&Fault::SlowLink { from, to: all, latency }, None, all).len()
-        };
-        let exponential =
-            |mean| Latency::Exponential { low: 35 * MILLISECOND, mean: mean * MILLISECOND };
-        let bimodal =
-            |chance| Latency::Bimodal { fast: 20 * MILLISECOND, slow: 1_000 * MILLISECOND, chance };
-        assert_eq!(groups(all, exponential(100)), 0);
-        assert_eq!(groups(all, exponential(101)), 3);
-        assert_eq!(groups(all, bimodal(110_000)), 0);
-        assert_eq!(groups(all, bimodal(120_000)), 3);
-        assert_eq!(groups(SeatSet::first(1), exponential(200)), 0);
-    }
-
-    #[test]
-    fn a_delay_cuts_off_only_if_it_lasts_10_s() {
-        let all = SeatSet::first(3);
-        let latency = Latency::Exponential { low: 0, mean: 1_000 * MILLISECOND };
-        for (millis, groups) in [(9_999, 0), (10_000, 3)] {
-            let delay = Fault::Delay { from: all, to: all, latency, lasting: millis * MILLISECOND };
-            assert_eq!(groups_cut_off(&delay, None, all).len(), groups);
-        }
-    }
 }

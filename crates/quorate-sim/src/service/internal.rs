@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use quorate_sim_engine::{Plan, Report};
 
 use super::director::as_director;
-pub use super::director::{Cue, Director, Stage};
+pub use super::director::{Cue, Director, LastingFault, Stage};
 use super::{Simulation, hunt};
 
 /// Lets the outside world start and remove the processes.

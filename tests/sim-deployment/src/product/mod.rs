@@ -67,6 +67,10 @@ pub fn plan(seed: u64, with: &[&str]) -> Plan<()> {
     let first = operator::first_step(seed);
     let on = [first.needs, with].concat();
     let mut off = first.rules_out.to_vec();
+    // Its abandoned jobs keep the summary from saying "All is well", which other checks need.
+    if Rng::stream(seed, "fewer wake-ups").chance(500_000) {
+        off.push(options::WAKE_UPS);
+    }
     off.retain(|name| !with.contains(name));
     let mut plan = internal::plan(&simulation().0, seed, &on, &off);
 

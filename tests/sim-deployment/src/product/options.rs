@@ -36,6 +36,8 @@ pub(super) const SPREAD: &str = "spread";
 pub(super) const INVOICES: &str = "invoices";
 /// That primary keeps its role in the outside store.
 pub(super) const OUTSIDE_ROLE: &str = "outside-role";
+/// The pods hand over jobs, roles, locks and keys whose intervals are so long that only a wake-up makes progress.
+pub(super) const WAKE_UPS: &str = "wake-ups";
 
 // The kinds of steps.
 pub(super) const STOPS: &str = "stops";
@@ -85,4 +87,5 @@ pub const OPTIONS: &[&str] = &[
     SPREAD,
     INVOICES,
     OUTSIDE_ROLE,
+    WAKE_UPS,
 ];

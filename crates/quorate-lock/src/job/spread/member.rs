@@ -6,7 +6,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::internal::reserved_names;
+use quorate_core::internal::{limit, reserved_names};
 use quorate_core::{
     BootClock, Clock as _, FencingToken, Instant, Lease, LockService, Unanswered, entropy, mutant,
 };
@@ -170,6 +170,8 @@ impl Member {
                 }
             }
             let wait = if settling.is_over() { check_interval(TICK) } else { TICK };
+            // In a simulation, a tick would hide a lost wake-up.
+            let wait = limit("wake-ups", wait, wait.max(self.ttl / 10));
             tokio::select! {
                 biased;
                 Ok(()) = offers.changed() => offered = after_burst(&mut offers).await,

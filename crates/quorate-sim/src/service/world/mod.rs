@@ -20,7 +20,7 @@ use quorate_sim_engine::{
 };
 use quorate_tokio::SimulatedHost;
 
-use super::director::{Cue, Stage, groups_cut_off};
+use super::director::{Cue, LastingFault, Stage};
 use super::fault_plan::{Variant, datagram_loss_begins};
 use super::host::{Machine, Surroundings};
 use super::me::Setting;
@@ -45,8 +45,8 @@ pub(super) struct ServiceWorld<'a> {
     /// The latency without a fault, and the faults that change it.
     latency: Latency,
     slow: Vec<Slow>,
-    /// The groups that faults have cut off, and until when.
-    cut_off: Vec<(SeatSet, u64)>,
+    /// The faults that the director learns of at its next tick.
+    lasting: Vec<LastingFault>,
     /// Calls and answers on their way, by the token of their timer.
     travelling: BTreeMap<u64, Travelling>,
     calls: u64,
@@ -113,7 +113,7 @@ impl<'a> ServiceWorld<'a> {
             machine,
             latency: plan.latency,
             slow: Vec::new(),
-            cut_off: Vec::new(),
+            lasting: Vec::new(),
             travelling: BTreeMap::new(),
             calls: 0,
             arrived: 0,
@@ -158,18 +158,18 @@ impl<'a> ServiceWorld<'a> {
         let Some(director) = self.test.director else { return };
         let was_struck = cx.quiet_for() <= TICK_EVERY && cx.quiet_for() < cx.time();
         let is_quiet = !was_struck && !self.surroundings.loses_datagrams.get();
-        let cut_off: Vec<SeatSet> = self.cut_off.iter().map(|(group, _)| *group).collect();
-        self.cut_off.retain(|(_, until)| *until > cx.time() && !cx.is_calm());
+        let now = Duration::from_nanos(cx.time());
         let stage = Stage {
             seed: self.plan.seed,
             options: &self.options,
-            now: Duration::from_nanos(cx.time()),
+            now,
             has_fault: !is_quiet && !cx.is_calm(),
-            cut_off: &cut_off,
+            lasting: &self.lasting,
             is_calm: cx.is_calm(),
             has_rare_branches: self.plan.rare && !cx.is_calm(),
         };
         self.machine.run(cx.time(), || director(&mut *self.outside).tick(&stage));
+        self.lasting.retain(|fault| fault.until > now && !cx.is_calm());
         self.follow_cues(cx);
         self.found = self.violated(cx.time());
         cx.after(TICK_EVERY, TICK);
@@ -306,8 +306,10 @@ impl World for ServiceWorld<'_> {
         {
             self.slow.push(Slow { from, to, latency, until });
         }
-        for group in groups_cut_off(fault, seat, SeatSet::first(self.plan.nodes)) {
-            self.cut_off.push((group, until));
+        if self.test.director.is_some() && fault.lasting().is_some() {
+            let since = Duration::from_nanos(cx.time());
+            let until = Duration::from_nanos(until);
+            self.lasting.push(LastingFault { fault: fault.clone(), target: seat, since, until });
         }
     }
 

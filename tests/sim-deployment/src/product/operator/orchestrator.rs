@@ -195,7 +195,7 @@ impl Operator {
         let mut old = self.world.lock().pods.running(kind);
         self.rng.shuffle(&mut old);
         let count = old.len();
-        let end = self.world.now() + ROLLOUT_MAX;
+        let mut advanced_at = self.world.now();
         loop {
             let ready = {
                 let World { pods, conditions, .. } = &*self.world.lock();
@@ -208,19 +208,20 @@ impl Operator {
             let Some(&next) = old.last() else { break };
             if ready + unavailable > count {
                 self.delete(next);
+                advanced_at = self.world.now();
                 continue;
             }
             self.fill(kind, count + surge.min(old.len()));
             self.wait(Duration::ZERO, millis(300)).await;
-            if self.world.now() > end {
+            if self.world.now() > advanced_at + STALLED_MAX {
+                let has_faulted = self.world.lock().conditions.has_faulted_since(advanced_at);
                 // A fault may have cost the majority. The old pods must go anyway, because they have other settings.
                 self.settle(self.replicas().len()).await?;
-                if !self.has_met_fault() || self.world.now() > end + 3 * SETTLE_MAX {
-                    return Err(FailedCheck {
-                        invariant: Invariant::Rest,
-                        claim: "a rollout ends",
-                    });
+                if !has_faulted {
+                    let claim = "a rollout ends";
+                    return Err(FailedCheck { invariant: Invariant::Rest, claim });
                 }
+                advanced_at = self.world.now();
             }
         }
         let replicas = if kind == Kind::Node { count } else { self.replicas().len() };
@@ -231,4 +232,5 @@ impl Operator {
 /// Enough for a recovery, and for the removal of an ordinary member.
 const SETTLE_MAX: Duration = seconds(150);
 
-const ROLLOUT_MAX: Duration = seconds(60);
+/// How long a rollout may go without replacing a pod.
+const STALLED_MAX: Duration = seconds(30);

@@ -12,11 +12,12 @@ mod readers;
 mod requests;
 mod shards;
 mod transfers;
+mod wake_ups;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate::config::FailoverOptions;
+use quorate::config::{FailoverOptions, FailoverRole};
 use quorate::errors::RunnerError;
 use quorate::status::ClusterId;
 use quorate::{BoxError, Failover, Node, NodeId, Runner, State};
@@ -28,7 +29,7 @@ use tokio::time::sleep;
 
 use super::Outside;
 use super::options::{
-    CLIENT, CODES, INVOICES, JOBS, PRIMARY, READERS, REGISTRATION, SPREAD, TRANSFERS,
+    CLIENT, CODES, INVOICES, JOBS, PRIMARY, READERS, REGISTRATION, SPREAD, TRANSFERS, WAKE_UPS,
 };
 use super::world::pods::{Container, Exec, Kind, PodId, Probe, Template};
 use super::world::{FIRST_DAY, Invariant, Shared, millis, seconds};
@@ -81,7 +82,9 @@ pub(super) async fn run_container(me: Me<Outside>, world: Shared) -> Result<(), 
 
 fn start_app(process: &Process, (state, cluster): (State, ClusterId)) -> Result<Runner, BoxError> {
     let failover = if process.world.has(PRIMARY) {
-        Failover::start(state.clone(), process.name.clone(), FailoverOptions::default())?
+        // Without a home, a new group would first wait for a lease.
+        let options = FailoverOptions { role: FailoverRole::Primary, ..FailoverOptions::default() };
+        Failover::start(state.clone(), process.name.clone(), options)?
     } else {
         Failover::off("the run has no primary")
     };
@@ -145,6 +148,7 @@ impl Process {
         let sigterm = Arc::<Notify>::default();
         let (exec, commands) = mpsc::unbounded_channel();
         let pod = &mut world.pods[id];
+        pod.has_crashed = false;
         pod.container = Some(Container {
             number,
             sigterm: Arc::clone(&sigterm),
@@ -235,12 +239,11 @@ impl Drop for ContainerGuard {
         if world.pods[*pod].container.take_if(|it| it.number == *number).is_none() {
             return;
         }
-        if world.pods[*pod].is_running() {
+        let is_unwanted = world.pods[*pod].is_running();
+        if is_unwanted {
             world.conditions.disturb();
         }
-        if !self.has_returned {
-            world.pods.crashed(*pod);
-        }
+        world.pods[*pod].has_crashed = is_unwanted || !self.has_returned;
     }
 }
 
@@ -284,6 +287,9 @@ impl Service {
         }
         if world.has(READERS) {
             runner = readers::add_readers(runner, &self);
+        }
+        if world.has(WAKE_UPS) {
+            runner = runner.task("wake-ups", wake_ups::join_rounds(self.clone()));
         }
         if world.has(REGISTRATION) {
             let instances = self.state.collection::<usize>(INSTANCES);

@@ -14,8 +14,6 @@ pub(crate) struct Conditions {
     is_calm: bool,
     /// When a fault of the plan was last in effect.
     faulted_at: Option<Duration>,
-    /// When a member last crashed or was cut off, while a fault of the plan had an effect.
-    member_lost_at: Option<Duration>,
     /// When anything other than a graceful stop was last in effect: a fault, a rare branch, a kill, a partition
     /// or a disaster.
     disturbed_at: Option<Duration>,
@@ -67,20 +65,6 @@ impl Conditions {
     pub(crate) const fn fault(&mut self) {
         self.faulted_at = Some(self.now);
         self.disturb();
-    }
-
-    /// A member has crashed or is cut off. The operator's steps alone stay within the documented limits, so this counts
-    /// only together with a fault.
-    pub(super) fn lose_member(&mut self) {
-        if self.has_faulted_since(self.now) {
-            self.member_lost_at = Some(self.now);
-        }
-    }
-
-    /// Whether the loss of a member may have cost the majority or the data in an outage that began at `time`. Nothing
-    /// else excuses that: neither brief or small delays, nor lost packets, nor any number of graceful stops.
-    pub(crate) fn has_lost_member_since(&self, time: Duration) -> bool {
-        self.member_lost_at.is_some_and(|at| at + AFTERMATH > time)
     }
 
     pub(crate) const fn disturb(&mut self) {

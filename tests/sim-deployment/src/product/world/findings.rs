@@ -18,6 +18,7 @@ pub(crate) enum Invariant {
     FreeStops = 6,
     Rest = 7,
     DeadlinesHold = 8,
+    WakeUps = 9,
 }
 
 /// Something that must occur in any long campaign, apart from the operator's steps.
@@ -48,10 +49,11 @@ pub(crate) enum Action {
     WorkIgnoresEnd,
     WorkDropsGuard,
     WorkMeetsBrokenMachine,
+    TakeTurn,
 }
 
 impl Action {
-    pub(crate) const ALL: [Self; 25] = [
+    pub(crate) const ALL: [Self; 26] = [
         Self::Pause,
         Self::Resume,
         Self::RunNow,
@@ -77,6 +79,7 @@ impl Action {
         Self::WorkIgnoresEnd,
         Self::WorkDropsGuard,
         Self::WorkMeetsBrokenMachine,
+        Self::TakeTurn,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -106,6 +109,7 @@ impl Action {
             Self::WorkIgnoresEnd => "work ignores ends()",
             Self::WorkDropsGuard => "work drops its guard",
             Self::WorkMeetsBrokenMachine => "work fails on one machine",
+            Self::TakeTurn => "a turn in a round of wake-ups",
         }
     }
 }

@@ -8,7 +8,6 @@ use quorate::status::ClusterId;
 
 use super::conditions::Conditions;
 use super::findings::{Findings, Invariant};
-use super::pods::Kind;
 use super::work::{Attempt, Name, Works};
 use super::{FIRST_DAY, World, millis, seconds};
 use crate::product::options::{CLIENT, JOBS, MISBEHAVIOUR, PRIMARY};
@@ -234,7 +233,7 @@ impl JobStatusChecks {
 impl World {
     /// A pod's summary, which was asked for at this time, has said "All is well".
     pub(crate) fn all_is_well(&mut self, asked_at: Duration) {
-        let Self { job_status, works, pods, clusters, conditions, findings, .. } = self;
+        let Self { job_status, works, clusters, conditions, findings, .. } = self;
         job_status.all_well_at = job_status.all_well_at.max(asked_at);
 
         let Some(cluster) = clusters.current() else { return };
@@ -245,13 +244,7 @@ impl World {
         let feed_must_work = conditions.has(JOBS) && job_status.feed_held_at < since;
         // A primary pauses after its failures, and the summary reports those only for `node.failover()`.
         let fails_unseen = conditions.has(CLIENT) && conditions.has(MISBEHAVIOUR);
-        // A new group first waits one lease for its home. Each client counts from when it has reached the cluster.
-        let wait_began = since.saturating_sub(CLIENT_LEASE);
-        let has_waited =
-            clusters.without_data_at() < wait_began && pods.has_run_since(Kind::App, wait_began);
-        let is_new_group = works.newest(cluster, Name::Primary).is_none();
-        let waits_for_home = conditions.has(CLIENT) && is_new_group && !has_waited;
-        let primary_must_work = conditions.has(PRIMARY) && !fails_unseen && !waits_for_home;
+        let primary_must_work = conditions.has(PRIMARY) && !fails_unseen;
         for (must_work, name) in [(feed_must_work, Name::Feed), (primary_must_work, Name::Primary)]
         {
             // Work that misbehaves may end before its first write.
@@ -273,6 +266,3 @@ const ALL_IS_WELL: &str = "\"All is well\" means that the work progresses";
 
 /// How soon work must start without a fault, even if it has to move to another pod first.
 const START_MAX: Duration = seconds(10);
-
-/// The primary's lease without a node, as `docs/guides/failover.md` gives it.
-const CLIENT_LEASE: Duration = millis(9_400);

@@ -8,7 +8,9 @@ pub(super) mod data;
 mod findings;
 pub(super) mod invoices;
 pub(super) mod job_status;
+mod lost_members;
 pub(super) mod pods;
+pub(super) mod rounds;
 pub(super) mod shards;
 pub(super) mod trap;
 pub(super) mod work;
@@ -19,10 +21,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use quorate::NodeId;
 use quorate::health::HealthStatus;
 use quorate::parts::MemoryLocks;
-use quorate_sim::SeatSet;
+use quorate_core::internal::shrink_limits;
+use quorate_sim::Fault;
 use quorate_sim::service::internal::{Cue, Stage};
 
 use bank::Bank;
@@ -33,8 +35,10 @@ use data::Data;
 pub(super) use findings::{Action, Findings, Invariant};
 use invoices::Invoices;
 use job_status::JobStatusChecks;
+use lost_members::LostMembers;
 pub(super) use pods::{GRACE_PERIOD, SEATS};
 use pods::{PodId, Pods};
+use rounds::Round;
 use shards::Shards;
 use trap::Trap;
 use work::Works;
@@ -80,6 +84,7 @@ pub(super) struct World {
     pub(super) findings: Findings,
     pub(super) pods: Pods,
     pub(super) clusters: Clusters,
+    pub(super) lost_members: LostMembers,
     pub(super) works: Works,
     pub(super) job_status: JobStatusChecks,
     pub(super) data: Data,
@@ -87,6 +92,7 @@ pub(super) struct World {
     pub(super) codes: Codes,
     pub(super) shards: Shards,
     pub(super) invoices: Invoices,
+    pub(super) rounds: BTreeMap<u32, Round>,
     /// The outside store, for registries and for the primary.
     pub(super) store: MemoryLocks,
     /// What the critical check finds on each pod that is not healthy.
@@ -104,22 +110,15 @@ impl World {
     pub(super) fn tick(&mut self, stage: &Stage<'_>) {
         self.conditions.tick(stage);
         self.findings.set_time(stage.now);
-        self.find_lost_members(stage.cut_off);
         self.pods.tick(&mut self.conditions, &mut self.findings);
+        let wrote_at = self.clusters.current().and_then(|cluster| self.data.wrote_at(cluster));
+        self.lost_members.tick(stage, &self.pods, self.clusters.configuration(), wrote_at);
+        // No node can notice a pause of 1 ms, so the seeded bug that follows one is armed from here.
+        if stage.lasting.iter().any(|it| matches!(it.fault, Fault::Pause { .. })) {
+            shrink_limits([stage.options, &["after-a-pause"]].concat());
+        }
         self.follow_outage();
         self.clusters.check_pods(&self.pods, &self.conditions, &mut self.findings);
-    }
-
-    fn find_lost_members(&mut self, cut_off: &[SeatSet]) {
-        let lost = self.pods.take_lost_nodes(cut_off);
-        let members = self.clusters.configuration();
-        let is_lost = |id: &NodeId| lost.iter().any(|pod| self.pods[*pod].name == *id);
-        let is_present = |id: &NodeId| self.pods.present().any(|(_, pod)| pod.name == *id);
-        // Once the pods of a majority are gone, no later fault can be the cause.
-        let had_quorum = || members.has_quorum(|id| is_lost(id) || is_present(id));
-        if members.ids().any(is_lost) && had_quorum() {
-            self.conditions.lose_member();
-        }
     }
 
     /// Whatever has cost the majority has an effect until there is a leader again.

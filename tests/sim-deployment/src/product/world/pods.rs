@@ -66,8 +66,11 @@ pub(crate) struct Pod {
     seat: Seat,
     phase: Phase,
     is_partitioned: bool,
-    /// Whether it is down without a graceful stop.
+    /// Whether the operator has ended it without a graceful stop.
     was_killed: bool,
+    /// Whether a fault of the plan has ended its container, and no other one has started since.
+    pub(crate) has_crashed: bool,
+    pub(super) was_ready: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,6 +135,18 @@ impl Pod {
     pub(crate) const fn is_stopping(&self) -> bool {
         matches!(self.phase, Phase::Stopping { .. })
     }
+
+    pub(super) fn is_gone(&self) -> bool {
+        self.phase == Phase::Gone
+    }
+
+    pub(super) const fn is_disabled_by_operator(&self) -> bool {
+        self.was_killed || self.is_partitioned
+    }
+
+    pub(super) fn is_on(&self, seats: SeatSet) -> bool {
+        !self.is_gone() && seats.contains(self.seat)
+    }
 }
 
 pub(crate) struct Pods {
@@ -145,7 +160,6 @@ pub(crate) struct Pods {
     refusing: SeatSet,
     /// When each container has started.
     starts: Vec<Duration>,
-    crashed: Vec<PodId>,
     reuses_addresses: bool,
     now: Duration,
     rng: Rng,
@@ -161,7 +175,6 @@ impl Default for Pods {
             silent: SeatSet::NONE,
             refusing: SeatSet::NONE,
             starts: Vec::new(),
-            crashed: Vec::new(),
             reuses_addresses: false,
             now: Duration::ZERO,
             rng: Rng::seeded(0),
@@ -180,8 +193,9 @@ impl Pods {
     pub(super) fn tick(&mut self, conditions: &mut Conditions, findings: &mut Findings) {
         self.now = conditions.now();
         for id in self.present.clone() {
-            let pod = &self[id];
-            if pod.was_killed || pod.is_partitioned {
+            let pod = &mut self.all[id.0];
+            pod.was_ready |= pod.is_ready(self.now);
+            if pod.is_disabled_by_operator() {
                 conditions.disturb();
             }
             let Phase::Stopping { since, is_deleted } = pod.phase else { continue };
@@ -235,30 +249,17 @@ impl Pods {
         self.present().find(|(_, pod)| pod.name == *name).map(|(id, _)| id)
     }
 
+    /// Like [`named`](Self::named), but also finds a pod that is gone.
+    pub(super) fn ever_named(&self, name: &NodeId) -> Option<&Pod> {
+        self.all.iter().rfind(|pod| pod.name == *name)
+    }
+
+    pub(super) fn seats_of_nodes(&self) -> SeatSet {
+        self.present().filter(|(_, pod)| pod.kind == Kind::Node).map(|(_, pod)| pod.seat).collect()
+    }
+
     pub(crate) fn is_any_stopping(&self) -> bool {
         self.present().any(|(_, pod)| pod.is_stopping())
-    }
-
-    /// The process of `id` has ended without a graceful stop.
-    pub(crate) fn crashed(&mut self, id: PodId) {
-        self.crashed.push(id);
-    }
-
-    /// The nodes that have crashed since the last call, that wait for their restart, or that are cut off from another
-    /// node: by the operator, or as part of one of `groups`.
-    pub(super) fn take_lost_nodes(&mut self, groups: &[SeatSet]) -> Vec<PodId> {
-        let mut lost = std::mem::take(&mut self.crashed);
-        let nodes = || self.present().filter(|(_, pod)| pod.kind == Kind::Node);
-        let seats: SeatSet = nodes().map(|(_, pod)| pod.seat).collect();
-        for (id, pod) in nodes() {
-            let is_cut_off =
-                |group: &SeatSet| group.contains(pod.seat) && !seats.minus(*group).is_empty();
-            let is_down = pod.is_running() && pod.container.is_none();
-            if is_down || pod.is_partitioned || groups.iter().any(is_cut_off) {
-                lost.push(id);
-            }
-        }
-        lost
     }
 
     pub(crate) fn is_any_partitioned(&self) -> bool {
@@ -287,6 +288,8 @@ impl Pods {
             phase: Phase::Down,
             is_partitioned: false,
             was_killed: false,
+            has_crashed: false,
+            was_ready: false,
         });
         self.present.push(id);
         self.start(id, findings);
@@ -352,7 +355,6 @@ impl Pods {
             self.silent = self.silent.with(self[id].seat);
         }
         self[id].was_killed = true;
-        self.crashed(id);
         let loss = if vanishes { DiskLoss::Some } else { DiskLoss::Nothing };
         self.end(id, if is_deleted { Phase::Gone } else { Phase::Down }, loss);
     }
@@ -405,13 +407,6 @@ impl Pods {
     pub(crate) fn count_start(&mut self) -> usize {
         self.starts.push(self.now);
         self.starts.len()
-    }
-
-    /// Whether a process of this kind has been running ever since `time`.
-    pub(crate) fn has_run_since(&self, kind: Kind, time: Duration) -> bool {
-        let mut containers =
-            self.running(kind).into_iter().filter_map(|id| self[id].container.as_ref());
-        containers.any(|container| self.starts[container.number - 1] <= time)
     }
 
     /// How many processes have run within the last `period`, at most.

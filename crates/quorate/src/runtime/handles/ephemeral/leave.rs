@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_core::internal::limit;
 use quorate_core::{BootClock, Clock as _, Instant, mutant};
 use quorate_machine::LeavePhase;
 use quorate_machine::NodeInput;
@@ -15,7 +16,9 @@ pub(crate) async fn begin_leaving(inner: &Inner) -> Option<Instant> {
     if !inner.config.cluster.ephemeral || inner.stop.is_recovering() {
         return None;
     }
-    if mutant!("ephemeral-node-just-exits") {
+    if mutant!("ephemeral-node-just-exits")
+        || (mutant!("pause-loses-cluster") && limit("after-a-pause", false, true))
+    {
         return None;
     }
     let end = BootClock.now() + inner.config.cluster.leave_timeout;
