@@ -110,20 +110,20 @@ impl MembersCheck {
 }
 
 /// The errors in the gossip view of `program`: nodes of `core` that it does not call alive, or not with
-/// the incarnation, address and tags in `own` (M8), and nodes of `gone` that it calls alive (M6).
+/// the incarnation, address and tags in `own` (M8), and nodes of `gone` that it calls alive, or remembers
+/// although it `must_forget` them (M6).
 pub(crate) fn membership_errors(
     program: &NodeProgram,
     core: SeatSet,
     gone: SeatSet,
+    must_forget: bool,
     own: &BTreeMap<Seat, Info>,
 ) -> (SeatSet, SeatSet) {
-    let live = |seat: &Seat| {
-        let member = program.machine.membership().member(program.id_of(*seat));
-        member.filter(|member| member.state.is_live())
-    };
+    let member = |seat: &Seat| program.machine.membership().member(program.id_of(*seat));
     let is_known = |seat: &Seat| {
-        live(seat).is_some_and(|member| own.get(seat).is_none_or(|own| member.info == own))
+        member(seat)
+            .is_some_and(|it| it.state.is_live() && own.get(seat).is_none_or(|own| it.info == own))
     };
-    let is_live = |seat: &Seat| live(seat).is_some();
-    (core.iter().filter(|seat| !is_known(seat)).collect(), gone.iter().filter(is_live).collect())
+    let is_undead = |seat: &Seat| member(seat).is_some_and(|it| it.state.is_live() || must_forget);
+    (core.iter().filter(|seat| !is_known(seat)).collect(), gone.iter().filter(is_undead).collect())
 }

@@ -80,8 +80,8 @@ impl Cluster {
         if self.descriptions.get(&seat) != Some(own) {
             self.descriptions.insert(seat, own.clone());
         }
-        let (missed, undead) = membership_errors(program, core, gone, &self.descriptions);
-        let undead = undead.union(self.departures.remembered(program, gone));
+        let (missed, undead) =
+            membership_errors(program, core, gone, self.forgets_soon, &self.descriptions);
         self.membership_errors.retain(|(known, _)| *known != seat);
         if !missed.is_empty() || !undead.is_empty() || !core.contains(seat) {
             self.membership_errors.push((seat, (missed, undead)));

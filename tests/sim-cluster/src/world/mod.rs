@@ -4,7 +4,6 @@
 //! runs the invariant checks after every step.
 
 mod calm_phase;
-mod departures;
 mod failover_times;
 mod operator;
 
@@ -31,7 +30,6 @@ use crate::clients::operation::{Act, KINDS, KvOperation};
 use crate::node::describe;
 use crate::node::program::{FOREIGN_CLUSTER, KvRequest, NodeProgram};
 use crate::settings::{STATE_MACHINE, STREAMED, Settings, WITNESS};
-use departures::Departures;
 use failover_times::Failovers;
 
 /// The simulated cluster: nodes, clients of their key-value store, and all checks.
@@ -66,7 +64,8 @@ pub(crate) struct Cluster {
     membership_errors: Vec<(Seat, (SeatSet, SeatSet))>,
     /// The own description of each node in the calm phase.
     descriptions: BTreeMap<Seat, Info>,
-    departures: Departures,
+    /// Whether the views must also forget the dead, because their tombstones last less than the calm phase.
+    forgets_soon: bool,
     /// Whether the run had a period of [`QUIET`] without faults.
     was_quiet: bool,
     found: Option<Violation>,
@@ -116,7 +115,8 @@ impl Cluster {
         let settings = Rc::new(settings);
         Self {
             checks: Checks::new(&settings),
-            departures: Departures::new(&settings, plan.calm_at.saturating_add(plan.calm_lasting)),
+            forgets_soon: steady
+                && settings.membership.tombstone_horizon < Duration::from_nanos(plan.calm_lasting),
             clients: Clients::new(Rc::clone(&settings), plan),
             lock_clients: LockClients::new(Rc::clone(&settings)),
             settings,
@@ -339,7 +339,6 @@ impl World for Cluster {
 
     fn crashed(&mut self, seat: Seat, cx: &mut Context<KvRequest>) {
         self.failovers.crashed(seat, cx.time());
-        self.departures.ended(seat, cx.time());
     }
 
     fn struck(&mut self, fault: &Fault, seat: Option<Seat>, cx: &mut Context<KvRequest>) {

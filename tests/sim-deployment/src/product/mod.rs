@@ -48,7 +48,7 @@ pub struct Survey {
 #[must_use]
 pub fn actions() -> Vec<&'static str> {
     let steps = operator::STEPS.iter().map(|step| step.name);
-    steps.chain(world::Action::ALL.map(world::Action::name)).collect()
+    steps.chain(world::Action::NAMES.iter().map(|(_, name)| *name)).collect()
 }
 
 /// The number of steps. Seeds that are this far apart begin with the same one.
