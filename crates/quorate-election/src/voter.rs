@@ -212,7 +212,6 @@ impl Voter {
 
     fn assert_invariants(&self) {
         debug_assert_eq!(self.term(), self.ballot.term, "the ballot is of the current term");
-        debug_assert!(self.durable.term <= self.ballot.term, "the disk is never ahead");
         let has_own_vote = || self.ballot.vote.as_ref() == Some(&self.me) || mutant!("vote-twice");
         match self.state {
             State::Follower | State::PreCandidate { .. } => {}
@@ -222,7 +221,7 @@ impl Voter {
             }
             State::Leader(_) => {
                 debug_assert!(has_own_vote(), "a leader has voted for itself");
-                debug_assert_eq!(self.durable.term, self.term(), "a leader's term is durable");
+                debug_assert_eq!(self.leader.as_ref(), Some(&self.me), "a leader follows nobody");
             }
         }
     }

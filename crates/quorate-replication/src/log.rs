@@ -678,6 +678,15 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "only an entry that exists is durable")]
+    fn positions_that_are_out_of_order_fail_an_assertion() {
+        let log = Log::recover(&Recovered::default());
+        log.assert_invariants();
+        Log { durable: LogIndex(1), ..log }.assert_invariants();
+    }
+
+    #[test]
     fn compaction_does_not_hide_a_membership_change_that_the_disk_has_not_seen_committed() {
         let voters = |names: &[&str]| {
             let ids = names.iter().map(|name| NodeId::new(name).expect("a name"));
