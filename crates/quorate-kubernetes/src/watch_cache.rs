@@ -27,6 +27,7 @@ struct Objects {
     by_name: BTreeMap<String, Sighting>,
     /// How often each object was removed in this generation, so that a holder that came and went leaves a trace.
     removals: BTreeMap<String, u64>,
+    /// Increases when `removals` is full and starts over, which counts as a change of every object.
     generation: u64,
     /// Why the watch is not working.
     problem: Option<Unanswered>,
@@ -37,16 +38,11 @@ impl Objects {
     fn remove(&mut self, name: &str) -> bool {
         let Some((name, _)) = self.by_name.remove_entry(name) else { return false };
         if self.removals.len() >= REMOVALS_MAX {
-            self.begin_generation();
+            self.removals.clear();
+            self.generation += 1;
         }
         *self.removals.entry(name).or_default() += 1;
         true
-    }
-
-    /// Forgets the removals, which counts as a change of every object.
-    fn begin_generation(&mut self) {
-        self.removals.clear();
-        self.generation += 1;
     }
 }
 
@@ -164,9 +160,10 @@ impl Observed {
         let mut events = pin!(api.watch::<K>(&version, WATCH_FOR).await?);
         let names: BTreeSet<_> = list.into_iter().map(|object| object.name_any()).collect();
         self.0.send_modify(|objects| {
-            objects.by_name.retain(|name, _| names.contains(name));
-            // Anything may have happened between two watches.
-            objects.begin_generation();
+            let gone = objects.by_name.keys().filter(|name| !names.contains(*name));
+            for name in Vec::from_iter(gone.cloned()) {
+                objects.remove(&name);
+            }
             objects.problem = None;
         });
         while let Some(event) = events.next().await {
@@ -195,3 +192,36 @@ const REMOVALS_MAX: usize = 4_096;
 const WATCH_FOR: Duration = Duration::from_secs(120);
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::FencingToken;
+
+    use super::*;
+    use crate::objects::{blank, grant};
+
+    fn come_and_go(observed: &Observed, name: &str) {
+        let mut lease: Lease = blank(name);
+        grant(&mut lease, "owner", FencingToken(1), Duration::from_secs(60));
+        observed.saw(&lease);
+        observed.saw_none(name);
+    }
+
+    #[test]
+    fn a_holder_that_came_and_went_changes_only_its_own_prefix_until_the_table_is_full() {
+        let observed = Observed::default();
+        let state = || observed.state_of("job").unwrap().0;
+        let mut states = BTreeSet::from([state()]);
+        come_and_go(&observed, "other");
+        assert!(!states.insert(state()));
+        for _ in 0..2 {
+            come_and_go(&observed, "job");
+            assert!(states.insert(state()));
+        }
+        for number in 0..REMOVALS_MAX {
+            come_and_go(&observed, &number.to_string());
+        }
+        assert!(states.insert(state()));
+        assert!(observed.0.borrow().removals.len() < REMOVALS_MAX);
+    }
+}

@@ -15,7 +15,7 @@
 //!
 //! - **I1** One writer: once a later attempt has begun, an earlier one neither runs nor writes, whichever handle it uses.
 //! - **I2** Nothing acknowledged is lost or doubled, except in a disaster, for which more members must be down or
-//!   cut off at once than the manual allows. All ready pods belong to one cluster.
+//!   unreachable at once than the manual allows. All ready pods belong to one cluster.
 //! - **I3** A read shows a state that existed, and a mirror catches up or fails.
 //! - **I4** A command that returned `Ok` is obeyed.
 //! - **I5** The status and `can-stop` are true, and an outage yields an error and a remedy.

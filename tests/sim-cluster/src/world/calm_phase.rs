@@ -31,11 +31,13 @@ impl Cluster {
         program: &NodeProgram,
         cx: &mut Context<KvRequest>,
     ) {
-        let tip = program.machine.log().tip().index;
+        let tip = program.machine.log().tip();
+        let furthest = self.furthest.entry(seat).or_insert(tip);
         if !cx.is_calm() {
             self.backlog_end = self.backlog_end.max(tip);
-        } else if tip <= self.backlog_end && self.tips.insert(seat, tip).is_some_and(|it| it < tip)
-        {
+            *furthest = tip;
+        } else if *furthest < tip && tip <= self.backlog_end {
+            *furthest = tip;
             cx.advanced();
         }
     }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use quorate_core::{LogIndex, LogView as _, Rng};
+use quorate_core::{LogId, LogView as _, Rng};
 use quorate_kv::{Answer, Failure, Request};
 use quorate_lin::{Budget, Register, Undecided, Verdict};
 use quorate_membership::{Info, Packet};
@@ -50,9 +50,9 @@ pub(crate) struct Cluster {
     /// leader had not noticed yet that the node is gone, so the change blocks until the node is
     /// back.
     is_blocked: bool,
-    /// The highest index in any log before the calm phase, and how far each node has got towards it since.
-    backlog_end: LogIndex,
-    tips: BTreeMap<Seat, LogIndex>,
+    /// The newest entry of any log before the calm phase, and how far each node has got towards it since.
+    backlog_end: LogId,
+    furthest: BTreeMap<Seat, LogId>,
     /// Nodes of the core that have the final write.
     caught_up: SeatSet,
     /// Leaders that report, in the calm phase, how far each node of the core has replicated.
@@ -125,8 +125,8 @@ impl Cluster {
             leading: Vec::new(),
             calm_core: None,
             is_blocked: false,
-            backlog_end: LogIndex::ZERO,
-            tips: BTreeMap::new(),
+            backlog_end: LogId::ZERO,
+            furthest: BTreeMap::new(),
             caught_up: SeatSet::NONE,
             knows_progress: SeatSet::NONE,
             waits_for_gossip: false,

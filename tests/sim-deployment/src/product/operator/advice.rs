@@ -62,7 +62,7 @@ impl Operator {
         self.advice_from = self.world.now();
     }
 
-    /// A new cluster may be needed only after a planned disaster, or if too many members were down or cut off.
+    /// A new cluster may be needed only after a planned disaster, or if too many members were down or unreachable.
     fn check_cause(&self, advice: Advice) {
         let world = &mut *self.world.lock();
         let is_planned = self.doomed_cluster.is_some_and(|it| world.clusters.current() == Some(it));
@@ -76,8 +76,9 @@ impl Operator {
                 }
                 // The rest of the step would strike at a cluster that has no redundancy yet.
                 world.trap = None;
+                let wrote_at = world.clusters.current().and_then(|it| world.data.wrote_at(it));
                 // Without any fault, the cluster must survive even the steps that go beyond the manual.
-                world.lost_members.exceed_limit()
+                world.lost_members.have_exceeded_limit(&world.pods, wrote_at.unwrap_or_default())
                     && world.conditions.has_faulted_since(Duration::ZERO)
             }
         };

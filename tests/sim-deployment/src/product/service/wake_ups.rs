@@ -13,7 +13,7 @@ use quorate::parts::{Command, Link, LinkWrapper, WriteResponse};
 use quorate::{BoxError, Error, Failover, Job, NodeId, State};
 use quorate_core::ConsistencyLevel;
 use quorate_core::internal::reserved_names::{failover_prefix, job_lock};
-use quorate_kv::{Found, Query, ReadLevel};
+use quorate_kv::{Found, Query, ReadLevel, Revision};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use super::{Service, has_checks, rng};
 use crate::product::options::SMALL_SESSIONS;
 use crate::product::world::rounds::Round;
-use crate::product::world::{Action, Invariant, Shared, millis, seconds};
+use crate::product::world::{Action, Invariant, millis, seconds};
 
 /// What the pods of a round want.
 #[derive(Debug, Clone, Copy)]
@@ -37,17 +37,6 @@ enum Prize {
 const PRIZES: [Prize; 5] =
     [Prize::Job, Prize::SpreadJob, Prize::Role, Prize::Lock, Prize::Registration];
 
-impl Prize {
-    /// A wake-up is often lost among three: one leaves, one comes and goes, and one sleeps.
-    fn contenders_per_pod(self, world: &Shared) -> usize {
-        match self {
-            // A registration needs a session, and is withdrawn while a check fails.
-            Self::Registration => usize::from(!world.has(SMALL_SESSIONS) && !has_checks(world)),
-            Self::Job | Self::SpreadJob | Self::Role | Self::Lock => 2,
-        }
-    }
-}
-
 pub(super) async fn join_rounds(service: Service) -> Result<(), Infallible> {
     let world = service.world();
     let mut contenders = JoinSet::new();
@@ -59,9 +48,13 @@ pub(super) async fn join_rounds(service: Service) -> Result<(), Infallible> {
             () = service.state.stopping() => break,
             () = sleep((ROUND_EVERY * number).saturating_sub(world.now())) => {}
         }
-        if service.process.is_ready() && !world.lock().conditions.is_resting() {
-            let prize = PRIZES[number as usize % PRIZES.len()];
-            for place in 0..prize.contenders_per_pod(world) {
+        let prize = PRIZES[number as usize % PRIZES.len()];
+        // A registration needs a session, and is withdrawn while a check fails.
+        let is_impeded = matches!(prize, Prize::Registration)
+            && (world.has(SMALL_SESSIONS) || has_checks(world));
+        if service.process.is_ready() && !is_impeded && !world.lock().conditions.is_resting() {
+            // A wake-up is often lost among three: one leaves, one comes and goes, and one sleeps.
+            for place in 0..2 {
                 contenders.spawn(Contender::new(&service, number, prize, place).contend());
             }
         }
@@ -268,6 +261,18 @@ impl LinkWrapper for SlowLink {
         self.writes.notify_waiters();
         self.delay().await;
         link.write(command, level, wait).await
+    }
+
+    async fn read(
+        &self,
+        link: &Arc<dyn Link>,
+        query: Query,
+        level: ReadLevel,
+        wait: Duration,
+    ) -> Result<(Found, Revision), Error> {
+        let found = link.read(query, level, wait).await;
+        self.delay().await;
+        found
     }
 
     async fn changed(

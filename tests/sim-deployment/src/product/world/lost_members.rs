@@ -1,4 +1,4 @@
-//! [`LostMembers`]: whether more members are down or cut off than `docs/operations/ephemeral.md` allows.
+//! [`LostMembers`]: whether more members are down or unreachable than `docs/operations/ephemeral.md` allows.
 
 use std::time::Duration;
 
@@ -10,35 +10,25 @@ use super::pods::{Pod, Pods};
 
 #[derive(Default)]
 pub(crate) struct LostMembers {
-    /// When too many members were last lost, unless the cluster has recovered since.
+    /// When too many members were last lost.
     exceeded_at: Option<Duration>,
 }
 
 impl LostMembers {
-    /// Nothing else excuses the loss of an ephemeral cluster.
-    pub(crate) const fn exceed_limit(&self) -> bool {
-        self.exceeded_at.is_some()
+    /// Only this excuses the loss of an ephemeral cluster, which has last acknowledged a write at `wrote_at`. An earlier
+    /// excess counts if it has used up the time of a stop that timed out afterwards.
+    pub(crate) fn have_exceeded_limit(&self, pods: &Pods, wrote_at: Duration) -> bool {
+        let stops = pods.timed_out_stops().iter().filter(|stop| stop.end >= wrote_at);
+        self.exceeded_at >= Some(stops.map(|stop| stop.start).fold(wrote_at, Duration::min))
     }
 
-    /// `wrote_at` is when the cluster last acknowledged a write.
-    pub(super) fn tick(
-        &mut self,
-        stage: &Stage<'_>,
-        pods: &Pods,
-        configuration: &Configuration,
-        wrote_at: Option<Duration>,
-    ) {
+    pub(super) fn tick(&mut self, stage: &Stage<'_>, pods: &Pods, configuration: &Configuration) {
         let nodes = pods.seats_of_nodes();
         let cut_off = stage.lasting.iter().map(|fault| cut_off(fault, stage.now, nodes));
         let cut_off = cut_off.fold(SeatSet::NONE, SeatSet::union);
         let is_lost =
             |pod: &Pod| pod.has_crashed || pod.is_disabled_by_operator() || pod.is_on(cut_off);
 
-        let mut voters = configuration.voters().filter_map(|id| pods.ever_named(id));
-        if voters.all(|pod| pod.is_running() && !is_lost(pod)) {
-            self.exceeded_at.take_if(|at| wrote_at > Some(*at));
-            return;
-        }
         let members: Vec<&Pod> = configuration.ids().filter_map(|id| pods.ever_named(id)).collect();
         let staying =
             members.iter().filter(|pod| pod.was_ready && (pod.is_running() || is_lost(pod)));
@@ -70,9 +60,9 @@ fn cut_off(lasting: &LastingFault, now: Duration, nodes: SeatSet) -> SeatSet {
         | Fault::Suspend { .. }
         | Fault::Stall { .. } => lasting.target.into_iter().collect(),
         Fault::Delay { from, to, latency, .. } | Fault::SlowLink { from, to, latency }
-            if mean(latency) * 2 > timeout && from.within(to).len() > 1 =>
+            if mean(latency) * 2 > timeout && nodes.within(from).within(to).len() > 1 =>
         {
-            from.within(to)
+            nodes.within(from).within(to)
         }
         _ => SeatSet::NONE,
     }
@@ -123,5 +113,20 @@ mod tests {
         assert_eq!(slow(ALL, bimodal(110_000)), 0);
         assert_eq!(slow(ALL, bimodal(120_000)), 3);
         assert_eq!(slow(SeatSet::first(1), exponential(200)), 0);
+    }
+
+    #[test]
+    fn a_slow_link_to_a_client_cuts_no_node_off() {
+        let both = SeatSet::only(Seat(0)).with(Seat(9));
+        let latency = Latency::Exponential { low: 0, mean: 1_000 * MILLISECOND };
+        assert_eq!(lost(Fault::SlowLink { from: both, to: both, latency }, 1_000), 0);
+    }
+
+    #[test]
+    fn an_excess_is_no_excuse_once_the_cluster_has_written_again() {
+        let lost = LostMembers { exceeded_at: Some(Duration::from_secs(10)) };
+        let excuses =
+            |wrote_at| lost.have_exceeded_limit(&Pods::default(), Duration::from_secs(wrote_at));
+        assert_eq!([9, 11].map(excuses), [true, false]);
     }
 }

@@ -111,8 +111,7 @@ impl World {
         self.conditions.tick(stage);
         self.findings.set_time(stage.now);
         self.pods.tick(&mut self.conditions, &mut self.findings);
-        let wrote_at = self.clusters.current().and_then(|cluster| self.data.wrote_at(cluster));
-        self.lost_members.tick(stage, &self.pods, self.clusters.configuration(), wrote_at);
+        self.lost_members.tick(stage, &self.pods, self.clusters.configuration());
         // No node can notice a pause of 1 ms, so the seeded bug that follows one is armed from here.
         if stage.lasting.iter().any(|it| matches!(it.fault, Fault::Pause { .. })) {
             shrink_limits([stage.options, &["after-a-pause"]].concat());

@@ -1,7 +1,7 @@
 //! [`Pods`]: what an orchestrator knows and does. The seats of the simulator are its pool of addresses.
 
 use std::fmt;
-use std::ops::{Index, IndexMut};
+use std::ops::{Index, IndexMut, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,7 +68,7 @@ pub(crate) struct Pod {
     is_partitioned: bool,
     /// Whether the operator has ended it without a graceful stop.
     was_killed: bool,
-    /// Whether a fault of the plan has ended its container, and no other one has started since.
+    /// Whether its container has ended without the operator, and no other one has started since.
     pub(crate) has_crashed: bool,
     pub(super) was_ready: bool,
 }
@@ -160,6 +160,7 @@ pub(crate) struct Pods {
     refusing: SeatSet,
     /// When each container has started.
     starts: Vec<Duration>,
+    timed_out_stops: Vec<Range<Duration>>,
     reuses_addresses: bool,
     now: Duration,
     rng: Rng,
@@ -175,6 +176,7 @@ impl Default for Pods {
             silent: SeatSet::NONE,
             refusing: SeatSet::NONE,
             starts: Vec::new(),
+            timed_out_stops: Vec::new(),
             reuses_addresses: false,
             now: Duration::ZERO,
             rng: Rng::seeded(0),
@@ -203,6 +205,7 @@ impl Pods {
                 continue;
             }
             let took = self.now - since;
+            self.timed_out_stops.extend((took >= STOP_MAX).then_some(since..self.now));
             if took >= STOP_MAX && conditions.is_quiet_since(since) {
                 let detail = format_args!("{} took {took:.1?}", pod.name);
                 findings.violate(Invariant::FreeStops, "a pod stops without a timeout", detail);
@@ -256,6 +259,10 @@ impl Pods {
 
     pub(super) fn seats_of_nodes(&self) -> SeatSet {
         self.present().filter(|(_, pod)| pod.kind == Kind::Node).map(|(_, pod)| pod.seat).collect()
+    }
+
+    pub(super) fn timed_out_stops(&self) -> &[Range<Duration>] {
+        &self.timed_out_stops
     }
 
     pub(crate) fn is_any_stopping(&self) -> bool {
