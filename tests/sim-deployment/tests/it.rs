@@ -59,7 +59,7 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("downtime-extends-ttl", 8, 31, &["codes"]),
     ("update-restarts-ttl", 8, 1, &["codes"]),
     ("hint-repeats", 9, 3, &["wake-ups"]),
-    ("failover-sleeps-on-lost-write", 9, 10, &["wake-ups"]),
+    ("failover-sleeps-on-lost-write", 9, 5, &["wake-ups"]),
 ];
 
 fn find_the_bugs_of(invariant: u8) {

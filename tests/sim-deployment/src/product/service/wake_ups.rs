@@ -79,7 +79,9 @@ struct Contender {
 impl Contender {
     fn new(service: &Service, number: u32, prize: Prize, place: usize) -> Self {
         let writes = Arc::<Notify>::default();
-        let link = SlowLink { delay_max: millis(rng().below(2) * 60), writes: writes.clone() };
+        let delay_max = millis(rng().below(2) * 60);
+        let slows_reads = matches!(prize, Prize::Registration);
+        let link = SlowLink { delay_max, slows_reads, writes: writes.clone() };
         Self {
             service: Service { state: service.state.wrap_link(link), ..service.clone() },
             id: NodeId::new(&format!("{}-{place}", service.process.name)).expect("it is valid"),
@@ -241,6 +243,8 @@ impl Contender {
 /// Delays the calls of one contender, so that the others can do several things between two of them.
 struct SlowLink {
     delay_max: Duration,
+    /// A registration's watch follows a read. The others wait in `changed`, and need reads that overtake their writes.
+    slows_reads: bool,
     writes: Arc<Notify>,
 }
 
@@ -271,7 +275,9 @@ impl LinkWrapper for SlowLink {
         wait: Duration,
     ) -> Result<(Found, Revision), Error> {
         let found = link.read(query, level, wait).await;
-        self.delay().await;
+        if self.slows_reads {
+            self.delay().await;
+        }
         found
     }
 
