@@ -117,6 +117,10 @@ impl<W: World> Sim<'_, W> {
             && !self.network.is_blocked(from, to);
         self.record_arrival(&message, reached);
         if reached {
+            // A datagram that a fault has delayed can bring a forgotten member back, so the fault ends only now.
+            if message.is_datagram && message.sent < self.plan.calm_at && self.context.is_calm {
+                self.context.advanced_at = self.time;
+            }
             self.trace.mix(u64::from(from.0) << 8 | u64::from(to.0));
             // The content was hashed when the message was sent.
             self.trace.mix(message.sent);
