@@ -21,7 +21,7 @@ pub struct Context<R> {
     pub(crate) is_calm: bool,
     /// The end of the last fault that may disturb a cluster. Not updated in the calm phase.
     pub(crate) disturbed_until: u64,
-    /// When the world last reported progress.
+    /// When the time limit of the calm phase starts: at the last progress, or at the end of a fault that outlasts it.
     pub(crate) advanced_at: u64,
     pub(crate) asks: Vec<ClientMessage<R>>,
     pub(crate) timers: Vec<(u64, u64)>,
@@ -169,8 +169,13 @@ impl<R> Context<R> {
 
     /// Reports progress in the calm phase, whose [time limit](crate::Plan::calm_lasting) then starts again. Report only
     /// steps towards a fixed goal, or a run that never gets there never ends.
-    pub const fn advanced(&mut self) {
-        self.advanced_at = self.time;
+    pub fn advanced(&mut self) {
+        self.limit_calm_from(self.time);
+    }
+
+    /// Starts the time limit of the calm phase no earlier than at `moment`.
+    pub(crate) fn limit_calm_from(&mut self, moment: u64) {
+        self.advanced_at = self.advanced_at.max(moment);
     }
 
     /// Sends a request to a node. The request or its answer may be lost, so set a timeout with

@@ -38,8 +38,8 @@ pub struct Plan<O> {
     /// When the calm phase begins: faults end and the cluster must make progress.
     #[serde(deserialize_with = "nanos")]
     pub calm_at: u64,
-    /// How long the calm phase may last without [progress](crate::Context::advanced), once the last datagram from before
-    /// it has arrived. Default 30 s.
+    /// How long the calm phase may last without [progress](crate::Context::advanced), once the last delayed
+    /// datagram has arrived and the last stalled disk has answered. Default 30 s.
     #[serde(deserialize_with = "nanos", default = "calm_lasting")]
     pub calm_lasting: u64,
     /// The latency of messages without a fault. Default: about 1 ms.

@@ -3,7 +3,7 @@
 use quorate_storage::Fault as DiskFault;
 
 use super::Sim;
-use super::node::{PendingCrash, Starved};
+use super::node::{DiskStage, PendingCrash, Starved};
 use crate::event_queue::Event;
 use crate::fault_kind::{FaultKind, FaultSet};
 use crate::plan::{CrashPoint, Direction, DiskLoss, Fault, PartitionShape, Target};
@@ -459,6 +459,10 @@ impl<W: World> Sim<'_, W> {
             let node = &mut self.nodes[seat.index()];
             node.disk.set_capacity(None);
             node.disk.disarm();
+            // Work that has already run into a stall waits for its end.
+            if node.stage != DiskStage::Idle {
+                self.context.limit_calm_from(node.stalled_until);
+            }
             node.stalled_until = 0;
             node.cost = 0;
             node.starved_of = None;

@@ -119,7 +119,7 @@ impl<W: World> Sim<'_, W> {
         if reached {
             // A datagram that a fault has delayed can bring a forgotten member back, so the fault ends only now.
             if message.is_datagram && message.sent < self.plan.calm_at && self.context.is_calm {
-                self.context.advanced_at = self.time;
+                self.context.limit_calm_from(self.time);
             }
             self.trace.mix(u64::from(from.0) << 8 | u64::from(to.0));
             // The content was hashed when the message was sent.
