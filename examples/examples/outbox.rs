@@ -14,10 +14,13 @@ use quorate::{BoxError, Error, Runner, State};
 /// Stores the order and its message, or neither.
 pub(crate) async fn place_order(state: &State, id: &str, product: String) -> Result<(), Error> {
     let orders = state.collection::<String>("order/");
+    let sequences = state.collection::<u64>("sequence/");
     let outbox = state.collection::<String>("outbox/");
     let placed = state.transact(async |tx| {
         tx.create(&orders, id, &product).await?;
-        tx.set(&outbox, id, &format!("ship {product}")).await
+        let number = tx.update_or_default(&sequences, "outbox", |last| *last += 1).await?;
+        // Keys are ordered as text, so the number is padded.
+        tx.set(&outbox, &format!("{number:020}"), &format!("ship order {id}")).await
     });
     placed.await
 }
@@ -31,9 +34,10 @@ where
     let outbox = state.collection::<String>("outbox/");
     let job = state.job("outbox").every(Duration::from_secs(1));
     state.runner().job(job, async move |_| {
-        for (id, message) in outbox.list().await? {
-            send(id.clone(), message).await?;
-            outbox.delete(&id).await?;
+        let mut backlog = outbox.scan().stream();
+        while let Some(message) = backlog.next().await.transpose()? {
+            send(message.key.clone(), message.value).await?;
+            outbox.delete(&message.key).await?;
         }
         Ok::<_, BoxError>(())
     })

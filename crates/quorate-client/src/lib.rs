@@ -93,12 +93,13 @@ pub use error::{DialError, Unreachable};
 
 pub use quorate_core::{ConsistencyLevel, LogId, NodeId, WriteState, WriteStatus};
 pub use quorate_dist_state::{
-    BoxError, Changes, Collection, Committed, Entry, Error, ErrorKind, Event, Events, IntoBytes,
-    Lock, Mirror, Runner, RunnerError, Session, Shutdown, State, Transaction, Tx,
+    BoxError, Changes, Collection, Committed, Cursor, Entry, Error, ErrorKind, Event, Events,
+    IntoBytes, Lock, Mirror, ParseTokenError, Position, Row, RowChange, RowChanges, RowPage,
+    RowStream, Runner, RunnerError, Scan, Session, Shutdown, State, Transaction, Tx,
 };
 pub use quorate_kv::{
-    Command, Expected, Failure, FencingToken, Found, Item, KeyChange, Listing, LockError, Op, Page,
-    Query, ReadLevel, Rejection, Reply, Revision, Seen, SessionId, Staleness, Swapped, Tag,
-    UnknownOutcome, Watched, WriteResponse, Written,
+    Command, Expected, Failure, FencingToken, Found, Item, KeyChange, KeyScan, Listed, Listing,
+    LockError, Op, Page, Query, ReadLevel, Rejection, Reply, Revision, Seen, SessionId, Staleness,
+    Swapped, Tag, UnknownOutcome, Watched, WriteResponse, Written,
 };
 pub use quorate_wire::ClientRefusal;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_kv::{Answer, ClientCall, Failure, LockReply, Reply, UnknownOutcome};
+use quorate_wire::CLIENT_VERSION_WITH_SCANS;
 use tokio::time::{Instant, sleep_until};
 
 use crate::connection::{CallResult, ConnectionState};
@@ -46,6 +47,14 @@ impl Remote {
                     return Err(final_error(unknown_outcome, CallError::Unreachable(error)));
                 }
             };
+            if let ClientCall::Read { query, .. } = &call
+                && query.is_new_in_0_2()
+                && connection.version() < CLIENT_VERSION_WITH_SCANS
+            {
+                return Err(CallError::Failed(Failure::NeedsUpgrade {
+                    node: connection.node.clone(),
+                }));
+            }
             let failure = match connection.ask(&call, deadline, hold, abandon_at).await {
                 CallResult::Answered(Answer::Failed(failure)) => failure,
                 CallResult::Answered(Answer::Unknown(why)) => {

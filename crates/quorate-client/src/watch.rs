@@ -34,6 +34,15 @@ impl ChangeSource for Watch {
         Some(self.next_until(revision).await)
     }
 
+    async fn next_change_or_position(&mut self) -> Option<Result<Option<Watched>, Error>> {
+        if self.received.is_empty()
+            && let Err(error) = self.receive(Asking::AsSlotsAllow).await
+        {
+            return Some(Err(error));
+        }
+        Some(Ok(self.take_received()))
+    }
+
     fn position(&self) -> Seen {
         self.seen
     }

@@ -3,6 +3,7 @@
 
 pub use crate::backend::Backend;
 pub use crate::collections::mirror::mirror_bytes;
+pub use crate::collections::prefixes::sub_prefix;
 pub use crate::collections::service_registration::Registration;
 pub use crate::collections::transact::bytes_tx::BytesTx;
 pub use crate::collections::unknown_fields::{Undecided, Versions, keep_unknown_fields};
@@ -10,8 +11,11 @@ pub use crate::collections::update_steps::update_bytes;
 pub use crate::error::{error_at, unexpected, without_effect};
 pub use crate::keys::compare_and_swap::swap_with_ttl;
 pub use crate::keys::fenced_calls::fence_off_predecessors;
+pub use crate::keys::many_keys::one_for_each;
+pub use crate::keys::positions::{Positioned, positioned_changes};
 pub use crate::keys::reads::read_with_revision;
 pub use crate::keys::registered_keys::{Registered, as_relay};
+pub use crate::keys::scans::{PAGE_MAX, RawScan, count_keys};
 pub use crate::keys::sessions::retries::open_command_session;
 pub use crate::link::change_numbers::{HolderChanges, change_number};
 pub use crate::link::watch_buffer::{Reading, WatchBuffer, change_size};

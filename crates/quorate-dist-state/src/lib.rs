@@ -28,7 +28,7 @@
 //!
 //! - [`State`] is the handle for reads, writes, transactions, watches, locks and jobs.
 //! - A [`Collection`] stores serde values as JSON under a key prefix. It has atomic updates, safe retries and typed
-//!   watches, and a [`Mirror`] caches it locally.
+//!   watches. A [`Scan`] reads it in pages, and a [`Mirror`] caches it locally.
 //! - Every call fails with an [`Error`], whose [`ErrorKind`] tells you whether a write may have taken effect.
 //! - A [`Link`] carries the commands of a `State` to its store, and a [`LinkWrapper`] observes or changes them.
 //!
@@ -61,10 +61,14 @@ mod state;
 pub use collections::Collection;
 pub use collections::events::{Event, Events};
 pub use collections::mirror::Mirror;
+pub use collections::row_changes::{RowChange, RowChanges};
+pub use collections::scan::{Row, RowPage, RowStream, Scan};
 pub use collections::transact::tx::Tx;
 pub use conformance::check_link;
 pub use error::{BoxError, Error};
 pub use keys::into_bytes::IntoBytes;
+pub use keys::positions::{ParseTokenError, Position};
+pub use keys::scans::Cursor;
 pub use keys::sessions::Session;
 pub use keys::sessions::ephemeral_keys::Entry;
 pub use keys::transaction::{Committed, Transaction};

@@ -125,11 +125,12 @@ pub use protocol::client_messages::{ClientCall, ClientRequest, NodeMessage, WAIT
 pub use protocol::command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use protocol::error_kind::ErrorKind;
 pub use protocol::failure::{Failure, OtherStateMachine, UnknownOutcome};
-pub use protocol::item::{Item, Listing, Page, Revision};
+pub use protocol::item::{Item, Listed, Listing, Page, Revision};
 pub use protocol::key_change::{KeyChange, Seen, Watched};
+pub use protocol::key_scan::KeyScan;
 pub use protocol::limits::{
-    CALLS_MAX, EXPIRE_MAX, KEY_TTL_MS_MAX, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, Limits, SEQ_WINDOW,
-    SESSION_KEYS_MAX, TICKETS_MAX, TXN_BYTES_MAX, TXN_MAX,
+    CALLS_MAX, EXPIRE_MAX, GET_MANY_MAX, KEY_TTL_MS_MAX, LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN, Limits,
+    SEQ_WINDOW, SESSION_KEYS_MAX, TICKETS_MAX, TXN_BYTES_MAX, TXN_MAX,
 };
 pub use protocol::lock_error::LockError;
 pub use protocol::lock_op::LockOp;

@@ -15,6 +15,7 @@ use crate::ephemeral::LeavePhase;
 use crate::event::NodeEvent;
 use crate::message::PeerMessage;
 use crate::request_id::RequestId;
+use crate::requests::long_counts::LongCount;
 
 /// An input of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -139,6 +140,8 @@ pub enum Effect {
     Encode(StateImage),
     /// [Run](BackgroundWork::run) this work outside of the node's loop, and answer with [`NodeInput::Decoded`].
     Decode(BackgroundWork),
+    /// [Run](LongCount::run) this count outside of the node's loop, and carry out the effect that it returns.
+    Count(Box<LongCount>),
     /// Pass this task to the journal, in order with the records. Only a driver that
     /// [streams large states](crate::internal::stream_large_states) gets it.
     Disk(DiskTask),

@@ -57,6 +57,7 @@ pub use limit_usage::LimitUsage;
 pub use message::PeerMessage;
 pub use node::NodeMachine;
 pub use request_id::RequestId;
+pub use requests::long_counts::LongCount;
 pub use setup::{AutopilotConfig, NodeError, NodeSetup};
 pub use state_machine::NamedStateMachine;
 pub use status::{GossipStatus, MemberChanges, NodeState, NodeStatus, PeerStatus};

@@ -45,6 +45,8 @@ mod _native {
     #[pymodule_export]
     use super::keys::registration::Registration;
     #[pymodule_export]
+    use super::keys::rows::sub_prefix;
+    #[pymodule_export]
     use super::keys::transaction::TxAttempt;
     #[pymodule_export]
     use super::keys::unknown_fields::with_unknown_fields;

@@ -4,11 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
 use quorate::ErrorKind;
 use quorate::errors::LockError;
 use quorate_core::LockService as _;
-use quorate_dist_state::internal::{in_scope_of, read_with_revision, swap_with_ttl};
+use quorate_dist_state::internal::{
+    RawScan, count_keys, in_scope_of, read_with_revision, swap_with_ttl,
+};
 
 use quorate_kv::{Found, Query, ReadLevel};
 use quorate_lock::internal::Scope;
@@ -22,8 +26,8 @@ use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
 use crate::keys::attempts::Attempts;
 use crate::keys::mirror::Mirror;
-use crate::keys::watch::Watch;
-use crate::keys::{registration, transaction, update};
+use crate::keys::watch::{Watch, fields_of};
+use crate::keys::{registration, rows, transaction, update};
 use crate::work::job::{self, JobSettings};
 use crate::work::job_commands;
 
@@ -135,9 +139,7 @@ impl State {
     fn ttl(&self, key: &[u8]) -> Result<Call, Raise> {
         let key = copy(key);
         let state = self.state()?;
-        Ok(Call::new(async move {
-            Ok(Value::Seconds(state.ttl(key).await?.map(|left| left.as_secs_f64())))
-        }))
+        Ok(Call::new(async move { Ok(Value::ttl(state.ttl(key).await?)) }))
     }
 
     fn touch(&self, key: String, ttl: f64) -> Result<Call, Raise> {
@@ -215,6 +217,55 @@ impl State {
         }))
     }
 
+    fn get_many(&self, keys: Vec<PyBackedBytes>) -> Result<Call, Raise> {
+        let keys = copy_all(keys);
+        let state = self.state()?;
+        Ok(Call::new(async move {
+            let items = state.get_many(keys).await?.into_iter();
+            Ok(Value::List(items.map(|item| Value::bytes(item.map(|item| item.value))).collect()))
+        }))
+    }
+
+    fn page(
+        &self,
+        prefix: &[u8],
+        after: Option<&str>,
+        reverse: bool,
+        limit: u32,
+    ) -> PyResult<Call> {
+        let scan = RawScan { prefix: copy(prefix), after: rows::parse(after)?, reverse };
+        Ok(Call::new(rows::page(self.state()?, scan, limit)))
+    }
+
+    fn count(&self, prefix: &[u8]) -> Result<Call, Raise> {
+        let prefix = copy(prefix);
+        let state = self.state()?;
+        Ok(Call::new(async move { Ok(Value::Number(count_keys(&state, prefix).await?)) }))
+    }
+
+    fn delete_prefix(&self, prefix: &[u8]) -> Result<Call, Raise> {
+        let prefix = copy(prefix);
+        let state = self.state()?;
+        Ok(Call::new(async move { Ok(Value::Number(state.delete_prefix(prefix).await?)) }))
+    }
+
+    fn clear(&self, prefix: &str) -> Result<Call, Raise> {
+        let keys = self.state()?.collection::<()>(prefix);
+        Ok(Call::new(async move { Ok(Value::Number(keys.clear().await?)) }))
+    }
+
+    fn changes(&self, prefix: &[u8], since: Option<&str>) -> PyResult<Call> {
+        let connection = match &self.0.get()?.keys {
+            Keys::Open(connection) => connection.clone(),
+            Keys::Fenced(_) => {
+                let why =
+                    "the keys of a lock can't be watched: use a collection of the node or client";
+                return Err(Raise("Failed", why.to_owned()).into());
+            }
+        };
+        Ok(Call::new(rows::changes(connection, copy(prefix), rows::parse(since)?)))
+    }
+
     fn watch(&self, prefix: &[u8]) -> Result<Call, Raise> {
         let prefix = copy(prefix);
         let connection = self.connection()?;
@@ -225,7 +276,8 @@ impl State {
             }
             let (_, now) =
                 read_with_revision(&state, Query::Revision, ReadLevel::Linearizable).await?;
-            Ok(Value::object(Watch::new(connection, state.changes(prefix, now))))
+            let changes = state.changes(prefix, now).map(|watched| fields_of(watched?));
+            Ok(Value::object(Watch::new(connection, changes.boxed())))
         }))
     }
 
@@ -317,6 +369,10 @@ const RELEASE_WITHIN: Duration = Duration::from_secs(5);
 
 pub(crate) fn copy(bytes: &[u8]) -> Bytes {
     Bytes::copy_from_slice(bytes)
+}
+
+pub(crate) fn copy_all(keys: Vec<PyBackedBytes>) -> Vec<Bytes> {
+    keys.into_iter().map(|key| copy(&key)).collect()
 }
 
 /// Python has checked the range.

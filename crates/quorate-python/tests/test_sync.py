@@ -277,7 +277,7 @@ def calls_of(kind):
 
 class BothApis(Case):
     async def test_they_offer_the_same_calls(self):
-        for name in ("Client", "Keys", "JsonKeys", "Lock", "Run", "Watch"):
+        for name in ("Client", "Keys", "JsonKeys", "Lock", "Run", "Watch", "Collection", "Scan", "Tx"):
             awaited = calls_of(getattr(quorate, name))
             awaited.pop("in_thread", None)
             self.assertEqual(calls_of(getattr(quorate.sync, name)), awaited, name)

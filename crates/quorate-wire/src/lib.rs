@@ -77,4 +77,4 @@ pub use frame_decoder::FrameDecoder;
 pub use node_handshake::{Hello, Refusal, Welcome, confirm, negotiate};
 pub use rejections::Rejections;
 pub use size_limits::Limit;
-pub use versions::{CLIENT_VERSIONS, TOO_OLD, Versions};
+pub use versions::{CLIENT_VERSION_WITH_SCANS, CLIENT_VERSIONS, TOO_OLD, Versions};

@@ -47,7 +47,10 @@ impl fmt::Display for Versions {
 }
 
 /// The versions of the client protocol that this build supports. The encoding of the messages never changes.
-pub const CLIENT_VERSIONS: Versions = Versions { min: 5, max: 5 };
+pub const CLIENT_VERSIONS: Versions = Versions { min: 5, max: CLIENT_VERSION_WITH_SCANS };
+
+/// The first version of the client protocol that has scans, counts and reads of many keys.
+pub const CLIENT_VERSION_WITH_SCANS: u8 = 6;
 
 /// Why a node or client is refused that is too old to run beside this release, and what to do.
 pub const TOO_OLD: &str = "a release before 0.1.2 can't run beside this one: upgrade all nodes and clients to 0.1.3 \

@@ -3,7 +3,10 @@
 pub use bytes::Bytes;
 pub use quorate_core::{Applied, ConsistencyLevel};
 #[cfg(feature = "tokio")]
-pub use quorate_dist_state::{Changes, Committed, Entry, IntoBytes, Session};
+pub use quorate_dist_state::{
+    Changes, Committed, Cursor, Entry, IntoBytes, ParseTokenError, Position, Row, RowChange,
+    RowChanges, RowPage, RowStream, Scan, Session,
+};
 pub use quorate_kv::{
     Condition, Expected, Item, KeyChange, Listing, Op, Page, Reply, Revision, Seen, SessionId,
     Staleness, Swapped, Tag, Watched, Written,

@@ -159,7 +159,9 @@ fn quorated_accepts_the_commands_in_the_manual() {
 #[test]
 fn each_recipe_is_the_code_of_a_short_example() {
     let guide = read("docs/guides/recipes.md");
-    for name in ["rate_limit", "idempotency_key", "outbox", "seat_hold", "semaphore"] {
+    for name in
+        ["rate_limit", "idempotency_key", "outbox", "status_index", "seat_hold", "semaphore"]
+    {
         let example = read(&format!("examples/examples/{name}.rs"));
         assert!(example.lines().count() <= 60, "{name} is too long");
         let (_, code) = example.split_once("\n\n").unwrap();

@@ -3,6 +3,7 @@
 mod backup_upload;
 mod cli;
 mod client_protocol;
+mod collections;
 mod common;
 mod deployment;
 mod embedded;

@@ -378,6 +378,11 @@ impl Problem {
             }
             Failure::Disabled => Self::disabled(app),
             Failure::Behind => Self::failed(app, (504, "deadline", "the node is behind"), detail),
+            Failure::NeedsUpgrade { .. } => Self::failed(
+                app,
+                (501, "needs_upgrade", "the leader runs an older release"),
+                detail,
+            ),
             Failure::LevelNotOffered { .. } | Failure::OlderRelease => {
                 Self::failed(app, (501, "feature_disabled", "not implemented"), detail)
             }
@@ -404,8 +409,23 @@ impl Problem {
             None if error.kind() == ErrorKind::Unavailable => {
                 Self::failed(app, (504, "deadline", "no time left"), error.to_string())
             }
+            None if error.kind() == ErrorKind::Rejected => {
+                Self::bad_request(app, error.to_string())
+            }
             None => Self::internal(app, error.to_string()),
         }
+    }
+
+    /// The delete of a prefix has ended early.
+    pub(crate) fn partly_deleted(app: &dyn Responder, detail: String) -> Self {
+        let what = (504, "deadline", "some keys may remain");
+        let hint = "repeat the request until it succeeds".to_owned();
+        Self::new(app, what, RequestOutcome::Unknown, detail).with_hint(Some(hint))
+    }
+
+    /// Whether the request was refused because the leader's release lacks its query.
+    pub(crate) fn needs_upgrade(&self) -> bool {
+        self.0.code == "needs_upgrade"
     }
 
     /// A lock that was not acquired.

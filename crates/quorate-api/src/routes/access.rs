@@ -13,6 +13,8 @@ pub(crate) enum Access {
     Public,
     /// `cluster.client_token` opens it too, because it grants the same on the cluster port.
     Data,
+    /// Like `Data`, but any method counts as a read.
+    DataRead,
     /// `api.read_token` opens it with any method, because it changes nothing but a metric.
     Backup,
     /// Nobody else.

@@ -16,7 +16,7 @@ use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::routing::{MethodRouter, delete, get, post};
 
-use self::access::Access::{Backup, Data, Operator, Public};
+use self::access::Access::{Backup, Data, DataRead, Operator, Public};
 use self::access::{AccessByPath, RouteTable};
 use self::cluster::{
     can_stop, config, ephemeral, failover, info, keyring, leader_transfer, member_changes, members,
@@ -24,7 +24,7 @@ use self::cluster::{
 };
 use self::monitoring::{dashboard, events, health, history, metrics, probes};
 use self::replication::{lag, rolled_back, write_status};
-use self::state::{backup, jobs, kv, locks, multi_master, sessions, ttl, txn, watch};
+use self::state::{backup, jobs, kv, locks, many_keys, multi_master, sessions, ttl, txn, watch};
 use crate::app::App;
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
@@ -83,7 +83,9 @@ fn table() -> RouteTable<App> {
         .route("/v1/keyring/use", Operator, post(keyring::use_key))
         .route("/v1/keyring/remove", Operator, post(keyring::remove))
         .route("/v1/keyring/plain", Operator, post(keyring::plain))
-        .route("/v1/kv", Data, get(kv::range))
+        .route("/v1/count", Data, get(many_keys::count))
+        .route("/v1/get-many", DataRead, post(many_keys::get_many))
+        .route("/v1/kv", Data, get(many_keys::page).delete(many_keys::delete_prefix))
         .route("/v1/kv/{key}", Data, get(kv::read).put(kv::put).delete(kv::remove))
         .route("/v1/kv/{key}/cas", Data, post(kv::compare_and_swap))
         .route("/v1/locks", Data, get(locks::list))

@@ -21,14 +21,18 @@ pub(super) fn refuse<B>(
         return None;
     }
     let access = routes.of(request.uri());
-    let is_read = request.method().is_safe();
+    let is_read = request.method().is_safe() || access == Access::DataRead;
     if access == Access::Public && is_read {
         return None;
     }
     let tokens = [
         ("`api.token`", config.token.as_ref(), true),
         ("`api.read_token`", config.read_token.as_ref(), is_read || access == Access::Backup),
-        ("`cluster.client_token`", app.client_token(), access == Access::Data),
+        (
+            "`cluster.client_token`",
+            app.client_token(),
+            matches!(access, Access::Data | Access::DataRead),
+        ),
     ];
     let accepted = tokens.into_iter().filter(|(.., is_accepted)| *is_accepted);
     let mut secrets = accepted.clone().filter_map(|(_, secret, _)| secret);

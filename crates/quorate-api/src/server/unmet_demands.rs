@@ -14,9 +14,10 @@ pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Result<(), Probl
     }
     refuse_conditions(app, request.headers())?;
     let path = request.uri().path();
-    // Only the writes of a key have parameters, and they check them.
+    // Only the routes of keys have parameters, and they check them.
+    let has_parameters = path.starts_with("/v1/kv/") || matches!(path, "/v1/kv" | "/v1/get-many");
     if let Some(query) = request.uri().query().filter(|query| !query.is_empty())
-        && !path.starts_with("/v1/kv/")
+        && !has_parameters
     {
         let hint = "send the arguments in the JSON body".to_owned();
         return Err(Problem::unknown_field(

@@ -150,6 +150,11 @@ impl Connection {
         Ok((connection, cluster))
     }
 
+    /// The version of the client protocol on which both sides have agreed.
+    pub(crate) const fn version(&self) -> u8 {
+        self.head.version
+    }
+
     fn new(node: NodeId, head: FrameHeader, now: Instant) -> Self {
         Self {
             node,

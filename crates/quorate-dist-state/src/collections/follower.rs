@@ -12,7 +12,7 @@ use super::Collection;
 use super::encoding::decode;
 use crate::error::Error;
 use crate::keys::feed::{Feed, FeedItem};
-use crate::keys::listing::{Pages, Part, Scan, ScanError};
+use crate::keys::listing::{ListError, Lister, Pages, Part};
 use crate::link::changes::{POLL, RETRY};
 
 /// The values of a collection by their keys, with an error for each one that cannot be decoded.
@@ -91,22 +91,22 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Follower<T> {
         let prefix = self.collection.full("");
         let (first, revision) = state.page(&prefix, None).await?;
         let changes = state.changes_beyond_drain(prefix.clone(), revision.into());
-        let mut scan = Scan::new(state, &prefix, &first, revision, changes);
+        let mut lister = Lister::new(state, &prefix, &first, revision, changes);
         let mut values = Values::new();
         let mut next = Some(Part { items: first.items, changes: Vec::new() });
         while let Some(part) = next {
             for (key, item) in &part.items {
                 values.insert(self.collection.short(key), (self.decoder)(key, &item.value));
             }
-            // Decoding only the last change of each key helps the scan to keep up with a hot one.
+            // Decoding only the last change of each key helps the lister to keep up with a hot one.
             let last: BTreeMap<_, _> = part.changes.iter().map(|it| (&it.key, it)).collect();
             for change in last.into_values() {
                 let (key, value) = self.decode(change);
                 apply(&mut values, key, value);
             }
-            next = scan.next().await.map_err(scan_error)?;
+            next = lister.next().await.map_err(list_error)?;
         }
-        (self.feed, self.pages) = scan.finish();
+        (self.feed, self.pages) = lister.finish();
         Ok(values)
     }
 
@@ -123,10 +123,10 @@ pub(super) fn apply<T>(values: &mut Values<T>, key: String, value: Option<Result
     };
 }
 
-fn scan_error(error: ScanError) -> Error {
+fn list_error(error: ListError) -> Error {
     match error {
-        ScanError::Read(error) => error,
-        ScanError::Behind => {
+        ListError::Read(error) => error,
+        ListError::Behind => {
             let why = "the watch has fallen behind the changes while it listed the collection";
             Error::new(ErrorKind::Unavailable, why)
         }

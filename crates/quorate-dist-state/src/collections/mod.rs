@@ -1,6 +1,6 @@
 //! [`Collection`]: typed values under a common prefix, stored as JSON.
 //!
-//! This file has the plain reads and writes. Atomic updates, transactions, watches, local caches and service
+//! This file has the plain reads and writes. Scans, atomic updates, transactions, watches, local caches and service
 //! registration build on them, each in a module of its own.
 
 mod ambiguous_nulls;
@@ -9,6 +9,9 @@ mod encoding;
 pub(crate) mod events;
 mod follower;
 pub(crate) mod mirror;
+pub(crate) mod prefixes;
+pub(crate) mod row_changes;
+pub(crate) mod scan;
 pub(crate) mod service_registration;
 pub(crate) mod transact;
 mod ttl;
@@ -26,7 +29,7 @@ use std::time::Duration;
 use crate::locks::Lock;
 use bytes::Bytes;
 use quorate_kv::internal::{set_op, swap_op};
-use quorate_kv::{ErrorKind, Expected, Reply};
+use quorate_kv::{ErrorKind, Expected, Listed, Reply};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -38,8 +41,8 @@ use crate::state::State;
 /// A map from text keys to values of type `T`, in the shared state. It is cheap to clone.
 ///
 /// A value is stored as plain JSON at the prefix followed by its key, so other languages and `quoratectl` can read it.
-/// Calls need a tokio runtime, and have the timeout of the handle that created the collection; `list` has it for each
-/// page of 1,000 keys. Writes are [retried safely](State::with_retries): `Ok` means that a write took effect exactly
+/// Calls need a tokio runtime, and have the timeout of the handle that created the collection; `list`, `clear` and
+/// streams have it for each page of 1,000 keys. Writes are [retried safely](State::with_retries): `Ok` means that a write took effect exactly
 /// once, [`Unknown`](ErrorKind::Unknown) at most once, and any other error not at all.
 ///
 /// A write is [`Rejected`](ErrorKind::Rejected) if its value could not be read back from JSON, for example because it
@@ -111,7 +114,27 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
         item.map(|item| decode(&key, &item.value)).transpose()
     }
 
-    /// All values by their keys, as they were at one moment during the call: see [`State::list`].
+    /// The value of each of `keys`, in the same order, as they were at one moment during the call. It takes one round trip.
+    ///
+    /// # Errors
+    ///
+    /// [`Rejected`](ErrorKind::Rejected) for more than 1,000 keys or 2 MiB, and as [`get`](Self::get). One undecodable value
+    /// fails the call.
+    pub fn get_many<K: IntoIterator<Item: AsRef<str>>>(
+        &self,
+        keys: K,
+    ) -> impl Future<Output = Result<Vec<Option<T>>, Error>> + Send + use<'_, T, K> {
+        let keys = self.all_full(keys);
+        async move {
+            reject_direct_call()?;
+            let found = self.state.get_listed(&keys).await?;
+            let value = |listed: Listed| decode(&listed.key, &listed.item.value);
+            found.into_iter().map(|found| found.map(value).transpose()).collect()
+        }
+    }
+
+    /// All values by their keys, as they were at one moment during the call: see [`State::list`]. They are all in memory at
+    /// once, so [`scan`](Self::scan) a collection that can grow.
     ///
     /// # Errors
     ///
@@ -170,6 +193,10 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
 
     fn full(&self, key: &str) -> Bytes {
         [self.prefix.as_bytes(), key.as_bytes()].concat().into()
+    }
+
+    fn all_full(&self, keys: impl IntoIterator<Item: AsRef<str>>) -> Vec<Bytes> {
+        keys.into_iter().map(|key| self.full(key.as_ref())).collect()
     }
 
     /// The full key and the JSON of `value`. They share one allocation, which offsets part of a session's cost.

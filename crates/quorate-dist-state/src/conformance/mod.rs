@@ -38,6 +38,7 @@ pub async fn check_link(one: &State, other: &State, prefix: &str) -> Result<(), 
         }
         transactions(one, other, &name("transaction/")).await?;
         ranges(one, other, &name("range/")).await?;
+        scans(one, other, &name("scan/")).await?;
         sessions::check(one, other, &name("session")).await?;
         locks::check(one, other, &name("lock/")).await?;
         let watches = watches::changes(one, other, &name("changes/")).await?;
@@ -171,6 +172,26 @@ async fn ranges(one: &State, other: &State, prefix: &String) -> Result<(), Strin
     let is_paged = first == (keys[..2].to_vec(), true) && rest == (keys[2..].to_vec(), false);
     expect(is_paged, "a range must return pages of keys in bytewise order")?;
     expect(page(keys[0].clone(), None, 9).await?.0 == keys[..1], "a prefix must be taken literally")
+}
+
+async fn scans(one: &State, other: &State, prefix: &str) -> Result<(), String> {
+    for (key, value) in [("a", 1), ("b", 2), ("c", 3)] {
+        ok(one.collection::<u32>(prefix).set(key, &value).await)?;
+    }
+    let rows = other.collection::<u32>(prefix);
+    let last = ok(rows.scan().reverse().page(2).await)?;
+    let rest = ok(rows.scan().reverse().after(last.next).page(2).await)?;
+    let values = last.rows.iter().chain(&rest.rows).map(|row| row.value);
+    expect(
+        values.eq([3, 2, 1]) && rest.next.is_none(),
+        "a reverse scan must begin with the highest key",
+    )?;
+    let found = ok(rows.get_many(["c", "x", "a"]).await)?;
+    expect(
+        found == [Some(3), None, Some(1)],
+        "`GetMany` must return the keys in the order of the query",
+    )?;
+    expect(ok(rows.count().await)? == 3, "a count must cover exactly the keys of its prefix")
 }
 
 /// Both links increment one counter with `update`, and another one with plain writes under a lock.

@@ -59,6 +59,7 @@ impl Feed {
                 // Reading everything again is right for a gap, and safe for anything else.
                 Ok(Progress::Watched(_)) => FeedItem::Gap,
                 Ok(Progress::Reached) => self.close(),
+                Ok(Progress::Advanced) => continue,
                 Ok(Progress::Quiet) => FeedItem::Quiet,
                 Err(error) => return Some(Err(error)),
             };

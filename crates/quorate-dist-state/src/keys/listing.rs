@@ -1,6 +1,6 @@
 //! Lists all keys with a prefix as they were at one revision.
 //!
-//! The store keeps no old values, so each page is read at a later revision than the one before. A [`Scan`] therefore
+//! The store keeps no old values, so each page is read at a later revision than the one before. A [`Lister`] therefore
 //! watches the prefix from its first page on, and brings the keys that it has already read up to date.
 
 use std::collections::BTreeMap;
@@ -37,8 +37,8 @@ impl State {
             }
             match Box::pin(state.list_from(&prefix, page, revision)).await {
                 Ok(listing) => return Ok(listing),
-                Err(ScanError::Read(error)) => return Err(error),
-                Err(ScanError::Behind) => {}
+                Err(ListError::Read(error)) => return Err(error),
+                Err(ListError::Behind) => {}
             }
             let now = BootClock.now();
             if now >= *retry_until.get_or_insert(now + self.wait) {
@@ -52,17 +52,17 @@ impl State {
         prefix: &Bytes,
         first: Page,
         revision: Revision,
-    ) -> Result<Listing, ScanError> {
+    ) -> Result<Listing, ListError> {
         let changes = self.link().changes(prefix.clone(), revision.into());
-        let mut scan = Scan::new(self, prefix, &first, revision, changes);
+        let mut lister = Lister::new(self, prefix, &first, revision, changes);
         let mut items = BTreeMap::from_iter(first.items);
-        while let Some(part) = scan.next().await? {
+        while let Some(part) = lister.next().await? {
             items.extend(part.items);
             for change in part.changes {
                 apply(&mut items, change);
             }
         }
-        Ok(Listing { items: items.into_iter().collect(), revision: scan.current_at })
+        Ok(Listing { items: items.into_iter().collect(), revision: lister.current_at })
     }
 }
 
@@ -76,7 +76,7 @@ fn apply(items: &mut BTreeMap<Bytes, Item>, KeyChange { revision, key, value }: 
 }
 
 /// The rest of a listing after its first page.
-pub(crate) struct Scan<'a> {
+pub(crate) struct Lister<'a> {
     state: &'a State,
     prefix: &'a Bytes,
     /// `None` if the link cannot watch.
@@ -110,13 +110,13 @@ pub(crate) struct Part {
     pub(crate) changes: Vec<KeyChange>,
 }
 
-pub(crate) enum ScanError {
+pub(crate) enum ListError {
     Read(Error),
     /// Changes are missing, so the listing has to start over.
     Behind,
 }
 
-impl<'a> Scan<'a> {
+impl<'a> Lister<'a> {
     /// `changes` begins at the `revision` of the `first` page.
     pub(crate) fn new(
         state: &'a State,
@@ -136,7 +136,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    pub(crate) async fn next(&mut self) -> Result<Option<Part>, ScanError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Part>, ListError> {
         let mut part = match std::mem::replace(&mut self.step, Step::Done) {
             Step::PageAfter(key) => self.next_page(key).await?,
             Step::LastChanges => Part { items: Vec::new(), changes: self.catch_up().await? },
@@ -154,10 +154,10 @@ impl<'a> Scan<'a> {
     }
 
     /// The feed is read along with each page, so that it doesn't fall behind however long the listing takes.
-    async fn next_page(&mut self, after: Bytes) -> Result<Part, ScanError> {
+    async fn next_page(&mut self, after: Bytes) -> Result<Part, ListError> {
         let page = self.state.page(self.prefix, Some(after.clone()));
         let (changes, page) = tokio::join!(biased; self.catch_up(), page);
-        let (page, revision) = page.map_err(ScanError::Read)?;
+        let (page, revision) = page.map_err(ListError::Read)?;
         self.pages.0.push((Some(after), revision));
         self.read_at = revision;
         self.step = Step::after(&page);
@@ -165,16 +165,16 @@ impl<'a> Scan<'a> {
     }
 
     /// The changes up to at least the newest page, in whole transactions.
-    async fn catch_up(&mut self) -> Result<Vec<KeyChange>, ScanError> {
+    async fn catch_up(&mut self) -> Result<Vec<KeyChange>, ListError> {
         let state = self.state;
         tokio::select! {
             biased;
             changes = self.read_feed() => changes,
-            () = state.sleep(state.wait) => Err(ScanError::Behind),
+            () = state.sleep(state.wait) => Err(ListError::Behind),
         }
     }
 
-    async fn read_feed(&mut self) -> Result<Vec<KeyChange>, ScanError> {
+    async fn read_feed(&mut self) -> Result<Vec<KeyChange>, ListError> {
         let mut changes = Vec::new();
         while self.current_at < self.read_at
             && let Some(feed) = &mut self.feed
@@ -192,7 +192,7 @@ impl<'a> Scan<'a> {
                 Some(Ok(FeedItem::Quiet)) => {}
                 Some(Err(error)) if error.kind() == ErrorKind::Rejected => self.feed = None,
                 // In an outage, the next page fails with the cause.
-                Some(Ok(FeedItem::Gap) | Err(_)) | None => return Err(ScanError::Behind),
+                Some(Ok(FeedItem::Gap) | Err(_)) | None => return Err(ListError::Behind),
             }
         }
         Ok(changes)

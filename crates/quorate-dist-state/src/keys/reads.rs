@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use quorate_kv::internal::{ttl_in, ttl_query};
-use quorate_kv::{Failure, Found, Item, Page, Query, ReadLevel, Revision, Staleness};
+use quorate_kv::{Failure, Found, Item, KeyScan, Page, Query, ReadLevel, Revision, Staleness};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
@@ -104,7 +104,10 @@ impl State {
         level: ReadLevel,
     ) -> Result<(Found, Revision), Error> {
         let key = || match &query {
-            Query::Get { key } | Query::Range { prefix: key, .. } => Some(key_field(key)),
+            Query::Get { key }
+            | Query::Range { prefix: key, .. }
+            | Query::Scan(KeyScan { prefix: key, .. })
+            | Query::Count { prefix: key } => Some(key_field(key)),
             _ => None,
         };
         let span = tracing::debug_span!(
@@ -201,6 +204,6 @@ pub fn read_with_revision(
 }
 
 /// The error for a read that got the response to another request, which is a bug.
-fn wrong_answer() -> Error {
+pub(crate) fn wrong_answer() -> Error {
     Failure::ForwardLost.into()
 }

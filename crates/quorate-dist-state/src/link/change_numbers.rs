@@ -18,8 +18,14 @@ pub const fn change_number(keys: Revision, holders: Revision) -> u64 {
 
 /// The locks that may have changed hands lately. Their positions are log indexes, so a client can take a number from one
 /// node to another.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct HolderChanges(WatchBuffer);
+
+impl Default for HolderChanges {
+    fn default() -> Self {
+        Self(WatchBuffer::for_last_changes())
+    }
+}
 
 impl HolderChanges {
     /// The entries up to `applied` have turned the locks `before` into those `after` by changing `tickets`.

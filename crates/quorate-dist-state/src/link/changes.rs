@@ -20,7 +20,7 @@ use crate::error::Error;
 #[must_use = "a stream does nothing until it is polled"]
 pub struct Changes {
     /// The responses of the source, each with the position after it.
-    responses: BoxStream<'static, (Result<Option<Watched>, Error>, Seen)>,
+    responses: BoxStream<'static, (Result<Progress, Error>, Seen)>,
     /// The revision at which the next request to the source should return, if there is no change before it.
     until: Arc<Mutex<Option<Revision>>>,
     outage_checks: BoxStream<'static, Result<(), Error>>,
@@ -44,6 +44,17 @@ pub trait ChangeSource: Send + 'static {
         revision: Revision,
     ) -> impl Future<Output = Option<Result<Option<Watched>, Error>>> + Send;
 
+    /// Like [`next_change`](Self::next_change), but may return `Ok(None)` when the changes of other keys have moved the
+    /// [position](Self::position) on. By default it never does.
+    ///
+    /// Implement this if your store forgets old changes, so that the client of a quiet prefix keeps a position at which
+    /// it can resume.
+    fn next_change_or_position(
+        &mut self,
+    ) -> impl Future<Output = Option<Result<Option<Watched>, Error>>> + Send {
+        async { Some(self.next_change().await?.map(Some)) }
+    }
+
     /// The position after the last change that was returned.
     fn position(&self) -> Seen;
 }
@@ -53,6 +64,8 @@ pub(crate) enum Progress {
     Watched(Watched),
     /// There is no further change up to the revision that the caller asked for.
     Reached,
+    /// Only other keys have changed, but the position may be newer.
+    Advanced,
     /// Nothing has changed lately, and there is no outage.
     Quiet,
 }
@@ -69,10 +82,11 @@ impl Changes {
             // A reader with a backlog never waits, but its job must still renew its lock and obey commands.
             tokio::task::coop::consume_budget().await;
             let revision = *until.lock();
-            let response = match revision {
-                Some(revision) => source.next_change_until(revision).await?,
-                None => source.next_change().await?.map(Some),
+            let (found, otherwise) = match revision {
+                Some(revision) => (source.next_change_until(revision).await?, Progress::Reached),
+                None => (source.next_change_or_position().await?, Progress::Advanced),
             };
+            let response = found.map(|found| found.map_or(otherwise, Progress::Watched));
             let has_failed = response.is_err();
             let seen = source.position();
             Some(((response, seen), (source, until, has_failed)))
@@ -100,7 +114,7 @@ impl Changes {
     /// The same stream, which passes the revision of each change to `note`.
     pub(crate) fn noting_revisions(self, note: impl Fn(Revision) + Send + 'static) -> Self {
         let responses = self.responses.inspect(move |(response, _)| {
-            if let Ok(Some(Watched::Changed(change))) = response {
+            if let Ok(Progress::Watched(Watched::Changed(change))) = response {
                 note(change.revision);
             }
         });
@@ -121,7 +135,8 @@ impl Changes {
         stream::StreamExt::next(self).await
     }
 
-    /// The position after the last item that the stream has yielded.
+    /// The position after the last item that the stream has yielded, and after any later changes of other keys that it
+    /// knows of.
     #[must_use]
     pub const fn seen(&self) -> Seen {
         self.seen
@@ -141,8 +156,7 @@ impl Changes {
             let Some((response, seen)) = next else { return Poll::Ready(None) };
             self.seen = seen;
             self.has_failed |= response.is_err();
-            let progress = response.map(|found| found.map_or(Progress::Reached, Progress::Watched));
-            return Poll::Ready(Some(progress));
+            return Poll::Ready(Some(response));
         }
         while let Some(check) = ready!(self.outage_checks.poll_next_unpin(cx)) {
             // Reads may work although the source keeps failing, so it must get through a whole interval.
@@ -162,7 +176,7 @@ impl Stream for Changes {
         loop {
             return Poll::Ready(match ready!(self.poll_progress(cx)) {
                 Some(Ok(Progress::Watched(watched))) => Some(Ok(watched)),
-                Some(Ok(Progress::Reached | Progress::Quiet)) => continue,
+                Some(Ok(Progress::Reached | Progress::Advanced | Progress::Quiet)) => continue,
                 Some(Err(error)) => Some(Err(error)),
                 None => None,
             });
@@ -184,7 +198,19 @@ impl ChangeSource for Changes {
             return Some(match self.progress(Some(revision)).await? {
                 Ok(Progress::Watched(watched)) => Ok(Some(watched)),
                 Ok(Progress::Reached) => Ok(None),
-                Ok(Progress::Quiet) => continue,
+                Ok(Progress::Advanced | Progress::Quiet) => continue,
+                Err(error) => Err(error),
+            });
+        }
+    }
+
+    async fn next_change_or_position(&mut self) -> Option<Result<Option<Watched>, Error>> {
+        let before = self.seen;
+        loop {
+            return Some(match self.progress(None).await? {
+                Ok(Progress::Watched(watched)) => Ok(Some(watched)),
+                Ok(_) if self.seen == before => continue,
+                Ok(_) => Ok(None),
                 Err(error) => Err(error),
             });
         }

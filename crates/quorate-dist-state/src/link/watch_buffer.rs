@@ -1,20 +1,23 @@
 //! [`WatchBuffer`]: the last changes of a store's keys, and their readers.
+//!
+//! A reader that stays subscribed is never pushed out by the changes of other keys. One that reconnects is, if its
+//! position is too old. The buffer therefore sets a *mark* each time it has taken in an eighth of its size, and then tells
+//! all readers to pass their position on.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
 use quorate_core::internal::limit;
-use quorate_core::{BootClock, Clock as _, Instant, mutant};
-use quorate_kv::{KeyChange, Query, Revision, Seen, Watched, is_reserved};
+use quorate_core::mutant;
+use quorate_kv::{KeyChange, Revision, Seen, Watched, is_reserved};
 use tokio::sync::Notify;
 
 /// The last changes of a node, or of a store in memory.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct WatchBuffer(Arc<RwLock<Recent>>);
 
 #[derive(Debug, Default)]
@@ -23,18 +26,37 @@ struct Recent {
     changes: VecDeque<KeyChange>,
     from: Revision,
     newest: Revision,
-    /// What `newest` was when the buffer last turned over. It turns over again once it has forgotten that revision.
-    turnover: Revision,
-    /// Invariant: the size of the keys and values in `changes`.
+    /// Invariant: between `from` and `newest`.
+    mark: Revision,
+    /// Invariant: the [`weight`] of `changes`, which is at most `bytes_max`.
     bytes: usize,
-    /// Until then, a listing may need more changes than the buffer usually keeps.
-    listing_until: Option<Instant>,
+    bytes_max: usize,
+    /// Invariant: the weight of the changes after `mark`, which is below [`MARK_EVERY`].
+    bytes_after_mark: usize,
+    /// Whether [`WatchBuffer::reached`] has yet to notify `advanced` of a new mark.
+    has_new_mark: bool,
+    advanced: Arc<Notify>,
     readers: Readers,
     /// The readers that [`WatchBuffer::reached`] wakes next.
     woken: Vec<Arc<Reader>>,
 }
 
+impl Default for WatchBuffer {
+    fn default() -> Self {
+        Self::with_size(BYTES_MAX)
+    }
+}
+
 impl WatchBuffer {
+    /// A buffer that keeps only what [`Reading::last`] needs.
+    pub(super) fn for_last_changes() -> Self {
+        Self::with_size(MARK_EVERY)
+    }
+
+    fn with_size(bytes_max: usize) -> Self {
+        Self(Arc::new(RwLock::new(Recent { bytes_max, ..Recent::default() })))
+    }
+
     /// Adds the changes of one command.
     pub fn add(&self, changes: Vec<KeyChange>) {
         let mut recent = self.0.write();
@@ -55,7 +77,7 @@ impl WatchBuffer {
     /// Wakes the readers of all changes since the last call.
     pub fn reached(&self, revision: Revision) {
         let known = self.0.read();
-        if known.newest == revision && known.woken.is_empty() {
+        if known.newest == revision && known.woken.is_empty() && !known.has_new_mark {
             return;
         }
         drop(known);
@@ -64,9 +86,13 @@ impl WatchBuffer {
             recent.forget_all(revision);
         }
         let woken = std::mem::take(&mut recent.woken);
+        let advanced = std::mem::take(&mut recent.has_new_mark).then(|| recent.advanced.clone());
         drop(recent);
         for reader in woken {
             reader.changed.notify_one();
+        }
+        if let Some(advanced) = advanced {
+            advanced.notify_waiters();
         }
     }
 
@@ -83,27 +109,28 @@ impl WatchBuffer {
         }
     }
 
-    /// Keeps more changes for a while if `query` continues a listing, which has to start over if it misses one.
-    pub fn prepare_for(&self, query: &Query) {
-        if matches!(query, Query::Range { after: Some(_), .. }) {
-            self.0.write().listing_until = Some(BootClock.now() + NEXT_PAGE_WITHIN);
-        }
-    }
-
     /// A reader of all keys that begin with `prefix`.
     pub fn read(&self, prefix: Bytes) -> Reading {
         let reader = Arc::new(Reader { unseen: AtomicU64::new(1), changed: Notify::new() });
         let mut recent = self.0.write();
         recent.readers.0.entry(prefix.clone()).or_default().push(reader.clone());
+        let advanced = recent.advanced.clone();
         drop(recent);
-        Reading { recent: self.0.clone(), prefix, reader }
+        Reading { recent: self.0.clone(), prefix, reader, advanced }
     }
 }
 
 impl Recent {
     fn push(&mut self, revision: Revision, changes: Vec<KeyChange>) {
         self.newest = revision;
-        self.bytes += changes.iter().map(change_size).sum::<usize>();
+        let bytes: usize = changes.iter().map(weight).sum();
+        self.bytes += bytes;
+        self.bytes_after_mark += bytes;
+        if self.bytes_after_mark >= MARK_EVERY {
+            self.mark = revision;
+            self.bytes_after_mark = 0;
+            self.has_new_mark = true;
+        }
         for change in &changes {
             self.note(change);
         }
@@ -131,27 +158,21 @@ impl Recent {
         }
         self.from = revision;
         self.newest = revision;
-        self.turnover = revision;
+        self.mark = revision;
         self.bytes = 0;
+        self.bytes_after_mark = 0;
         self.changes.clear();
     }
 
-    /// Forgets the oldest revisions beyond the limits.
+    /// Forgets the oldest revisions beyond the limit.
     fn trim(&mut self) {
-        self.listing_until.take_if(|until| BootClock.now() >= *until);
-        let changes_max =
-            if self.listing_until.is_some() { LISTING_CHANGES_MAX } else { CHANGES_MAX };
-        let changes_max = limit("small-buffer", changes_max, 8);
-        while self.changes.len() > changes_max || self.bytes > BYTES_MAX {
+        while self.bytes > self.bytes_max {
             let Some(revision) = self.changes.front().map(|change| change.revision) else { return };
             self.from = revision;
-            if revision >= self.turnover {
-                self.turnover = self.newest;
-            }
             while self.changes.front().is_some_and(|oldest| oldest.revision == revision)
                 && let Some(change) = self.changes.pop_front()
             {
-                self.bytes -= change_size(&change);
+                self.bytes -= weight(&change);
             }
         }
     }
@@ -163,12 +184,18 @@ pub struct Reading {
     recent: Arc<RwLock<Recent>>,
     prefix: Bytes,
     reader: Arc<Reader>,
+    advanced: Arc<Notify>,
 }
 
 impl Reading {
     /// Waits for a change that the reader has not seen.
     pub async fn changed(&self) {
         self.reader.changed.notified().await;
+    }
+
+    /// Waits until so many changes have been added that a client should get a newer [position](Self::seen).
+    pub async fn advanced(&self) {
+        self.advanced.notified().await;
     }
 
     /// Moves the position `seen` forward over the changes of other keys.
@@ -209,12 +236,13 @@ impl Reading {
     }
 
     /// A revision that differs from the result of an earlier call if a key has changed in between. It is that of the last
-    /// change, or else of the buffer's last turnover, which may have taken a change with it.
+    /// change, or of the last mark if that is newer.
     pub fn last(&self) -> Revision {
         let recent = self.recent.read();
         self.reader.unseen.store(0, Ordering::Relaxed);
-        let last = recent.changes.iter().rfind(|change| change.key.starts_with(&self.prefix));
-        last.map_or(recent.turnover, |change| change.revision)
+        let mut newer = recent.changes.iter().rev().take_while(|it| it.revision > recent.mark);
+        let last = newer.find(|change| change.key.starts_with(&self.prefix));
+        last.map_or(recent.mark, |change| change.revision)
     }
 }
 
@@ -270,22 +298,24 @@ impl Readers {
     }
 }
 
-/// The bytes that `change` takes in a buffer or a response.
+/// The bytes that `change` takes in a response.
 #[must_use]
 pub fn change_size(change: &KeyChange) -> usize {
     change.key.len() + change.value.as_ref().map_or(0, Bytes::len)
 }
 
-/// How many changes a node keeps for its readers.
-const CHANGES_MAX: usize = 4_096;
+/// The memory that `change` takes in a buffer. A simulation can shrink the buffer to eight changes.
+fn weight(change: &KeyChange) -> usize {
+    change_size(change) + limit("small-buffer", CHANGE_BYTES, BYTES_MAX / 9 + 1)
+}
 
-/// How many it keeps during a listing of several pages.
-const LISTING_CHANGES_MAX: usize = 65_536;
+/// The memory of a change beyond its key and value.
+const CHANGE_BYTES: usize = 128;
 
-const NEXT_PAGE_WITHIN: Duration = Duration::from_secs(5);
-
-/// The size of the changes that a node keeps for its readers, in bytes.
+/// The size of the changes that a node keeps for its readers.
 const BYTES_MAX: usize = 16 << 20;
+
+const MARK_EVERY: usize = BYTES_MAX / 8;
 
 #[cfg(test)]
 mod tests {
@@ -294,6 +324,9 @@ mod tests {
     use std::task::{Context, Waker};
 
     use super::*;
+
+    /// How many changes of the key `other` fit into 16 MiB.
+    const CHANGES_MAX: usize = 126_144;
 
     /// A node with one change of each of `keys`, in this order.
     fn add(changes: &WatchBuffer, keys: &[&'static str]) {
@@ -334,7 +367,7 @@ mod tests {
         let reading = changes.read(Bytes::from_static(b"mine"));
         let mut seen = Revision::ZERO.into();
         assert_eq!(reading.after(&mut seen), None);
-        add(&changes, &["other"; CHANGES_MAX + 1]);
+        add(&changes, &vec!["other"; CHANGES_MAX + 1]);
         add(&changes, &["mine", "other"]);
         let revision = Revision(CHANGES_MAX as u64 + 2);
         assert_eq!(reading.seen(seen), Revision(revision.0 - 1).into());
@@ -344,8 +377,8 @@ mod tests {
         assert_eq!(reading.after(&mut seen), None);
         assert_eq!(seen, revision.next().into());
         // A snapshot may hide changes of any key.
-        changes.reached(Revision(9_000));
-        let gap = Watched::Gap { from: revision.next(), to: Revision(9_000) };
+        changes.reached(Revision(900_000));
+        let gap = Watched::Gap { from: revision.next(), to: Revision(900_000) };
         assert!(is_woken(&reading));
         assert_eq!(reading.after(&mut seen), Some(gap));
     }
@@ -358,8 +391,34 @@ mod tests {
             let last = || changes.read(Bytes::from_static(b"mine")).last();
             let before = last();
             add(&changes, &["mine"]);
-            add(&changes, &["other"; CHANGES_MAX]);
+            add(&changes, &vec!["other"; CHANGES_MAX]);
             assert_ne!(last(), before, "after {others_before} other changes");
+        }
+    }
+
+    #[test]
+    fn a_reader_can_reconnect_until_16_mib_of_changes_have_followed_its_position() {
+        let changes = WatchBuffer::default();
+        let resume = || changes.read(Bytes::from_static(b"mine")).after(&mut Revision::ZERO.into());
+        add(&changes, &vec!["other"; CHANGES_MAX]);
+        assert_eq!(resume(), None);
+        add(&changes, &["other"]);
+        assert_eq!(resume(), Some(Watched::Gap { from: Revision::ZERO, to: Revision(1) }));
+    }
+
+    #[test]
+    fn a_quiet_reader_is_told_to_pass_its_position_on_after_an_eighth_of_the_buffer() {
+        let changes = WatchBuffer::default();
+        let reading = changes.read(Bytes::from_static(b"mine"));
+        for _ in 0..2 {
+            let mut advanced = pin!(reading.advanced());
+            let mut has_advanced =
+                || advanced.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
+            assert!(!has_advanced());
+            add(&changes, &vec!["other"; CHANGES_MAX / 8]);
+            assert!(!has_advanced());
+            add(&changes, &["other"]);
+            assert!(has_advanced());
         }
     }
 

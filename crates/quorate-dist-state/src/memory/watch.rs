@@ -37,10 +37,22 @@ impl MemoryWatch {
 impl ChangeSource for MemoryWatch {
     async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
         loop {
-            if let Some(change) = self.next_known() {
-                return Some(Ok(change));
+            if let Some(change) = self.next_change_or_position().await?.transpose() {
+                return Some(change);
             }
-            self.store.wait_for(&self.reading, Duration::MAX).await;
+        }
+    }
+
+    async fn next_change_or_position(&mut self) -> Option<Result<Option<Watched>, Error>> {
+        loop {
+            if let Some(change) = self.next_known() {
+                return Some(Ok(Some(change)));
+            }
+            tokio::select! {
+                biased;
+                () = self.store.wait_for(&self.reading, Duration::MAX) => {}
+                () = self.reading.advanced() => return Some(Ok(None)),
+            }
         }
     }
 

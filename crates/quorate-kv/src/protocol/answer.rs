@@ -8,7 +8,7 @@ use quorate_core::{
 use serde::{Deserialize, Serialize};
 
 use super::failure::{Failure, UnknownOutcome};
-use super::item::{Item, Revision};
+use super::item::{Item, Listed, Revision};
 use super::key_change::{Seen, Watched};
 use super::reply::Reply;
 use super::write_result::WriteResponse;
@@ -156,6 +156,9 @@ impl Answer {
             Self::Found { found: Found::Page { items, .. }, .. } => {
                 items.iter().map(|(key, item)| key.len() + item.value.len()).sum()
             }
+            Self::Found { found: Found::Listed { items, .. }, .. } => {
+                items.iter().map(|listed| listed.key.len() + listed.item.value.len()).sum()
+            }
             _ => 0,
         }
     }
@@ -194,6 +197,20 @@ pub enum Found {
         changes: Vec<Watched>,
         /// The client has seen all changes up to here.
         seen: Seen,
+    },
+    /// Keys with their items and TTLs.
+    Listed {
+        /// The keys, in the order of the query.
+        items: Vec<Listed>,
+        /// Whether further keys didn't fit.
+        more: bool,
+    },
+    /// The result of a count.
+    Count {
+        /// The number of keys.
+        keys: u64,
+        /// The total length of those keys and their values.
+        bytes: u64,
     },
 }
 

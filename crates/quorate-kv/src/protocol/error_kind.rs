@@ -82,6 +82,7 @@ impl From<&Failure> for ErrorKind {
             | Failure::LevelNotOffered { .. }
             | Failure::Unsupported(_)
             | Failure::Disabled
+            | Failure::NeedsUpgrade { .. }
             | Failure::OtherStateMachine(_) => Self::Rejected,
             _ => Self::Unavailable,
         }

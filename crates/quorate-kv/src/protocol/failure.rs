@@ -140,6 +140,14 @@ pub enum Failure {
     /// The node in this process has no shared state. Nodes never send this.
     #[error("the shared state is off: set `state.enabled`")]
     Disabled,
+    /// The query is [new](crate::Query::is_new_in_0_2), and the node that would get it can't decode it.
+    #[error(
+        "{node} runs quorate 0.1, which can't scan, count, clear or get many keys: upgrade all nodes first"
+    )]
+    NeedsUpgrade {
+        /// The leader, or the node to which the client is connected.
+        node: NodeId,
+    },
 }
 
 impl From<&Failure> for Unanswered {

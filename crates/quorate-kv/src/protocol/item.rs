@@ -1,6 +1,7 @@
 //! The value of a key, with its revisions and version.
 
 use std::fmt;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -60,6 +61,17 @@ impl Item {
             .word(self.version)
             .bytes(&self.value)
     }
+}
+
+/// A key with its item and its TTL, as a scan returns it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listed {
+    /// The key.
+    pub key: Bytes,
+    /// Its value and revisions.
+    pub item: Item,
+    /// The time until the key expires, which is at least 1 ms; `None` if it has no TTL.
+    pub ttl: Option<Duration>,
 }
 
 /// All keys with one prefix, ordered by their bytes.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use quorate_core::internal::limit;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,9 @@ pub const TXN_MAX: usize = 128;
 
 /// The largest size of all keys and values in a transaction.
 pub const TXN_BYTES_MAX: u64 = 2 << 20;
+
+/// The largest number of keys in a [`Query::GetMany`](crate::Query::GetMany).
+pub const GET_MANY_MAX: usize = 1_000;
 
 /// The default of [`Limits::value_bytes_max`].
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
@@ -216,6 +220,13 @@ impl Limits {
     /// [`Rejection::TooLarge`] with the limit.
     pub const fn check_key(&self, key: &[u8]) -> Result<(), Rejection> {
         at_most(LimitKind::Key, key.len(), self.key_bytes_max)
+    }
+
+    /// Checks the keys of a [`Query::GetMany`](crate::Query::GetMany).
+    pub(crate) fn check_many_keys(&self, keys: &[Bytes]) -> Result<(), Rejection> {
+        at_most(LimitKind::Keys, keys.len(), GET_MANY_MAX as u64)?;
+        keys.iter().try_for_each(|key| self.check_key(key))?;
+        at_most(LimitKind::KeyBytes, keys.iter().map(Bytes::len).sum(), self.page_bytes_max)
     }
 
     const fn check_value(&self, value: &[u8]) -> Result<(), Rejection> {

@@ -11,6 +11,7 @@ pub(crate) mod error_kind;
 pub(crate) mod failure;
 pub(crate) mod item;
 pub(crate) mod key_change;
+pub(crate) mod key_scan;
 pub(crate) mod limits;
 pub(crate) mod lock_error;
 pub(crate) mod lock_op;

@@ -363,8 +363,10 @@ pub enum LimitKind {
     Txn,
     /// All keys and values of a transaction, in bytes.
     TxnBytes,
-    /// The list of keys to expire, in elements.
+    /// The list of keys to expire or to read, in elements.
     Keys,
+    /// The list of keys to read, in bytes.
+    KeyBytes,
 }
 
 impl fmt::Display for LimitKind {
@@ -376,6 +378,7 @@ impl fmt::Display for LimitKind {
             Self::Txn => "transaction (conditions and operations)",
             Self::TxnBytes => "transaction (bytes)",
             Self::Keys => "list of keys",
+            Self::KeyBytes => "list of keys (bytes)",
         })
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::Command;
 use super::item::Revision;
+use super::key_scan::KeyScan;
 
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +106,34 @@ pub enum Query {
         /// Only locks after this one.
         after: Option<Bytes>,
     },
+    /// A page of keys with their TTLs. The result is [`Found::Listed`](crate::Found::Listed).
+    Scan(KeyScan),
+    /// Up to [`GET_MANY_MAX`](crate::GET_MANY_MAX) keys. The result is [`Found::Listed`](crate::Found::Listed), with those
+    /// that exist in the same order. It is cut off like a page if they are too large.
+    GetMany {
+        /// The keys.
+        keys: Vec<Bytes>,
+    },
+    /// The number and the size of the keys under a prefix. It takes O(keys).
+    Count {
+        /// The prefix; empty for all.
+        prefix: Bytes,
+    },
+}
+
+impl Query {
+    /// Whether a node of 0.1.3 can't decode the query. It would never respond, so it must not be sent one.
+    #[must_use]
+    pub const fn is_new_in_0_2(&self) -> bool {
+        match self {
+            Self::Get { .. }
+            | Self::Range { .. }
+            | Self::Revision
+            | Self::Ticket { .. }
+            | Self::Locks { .. } => false,
+            Self::Scan(_) | Self::GetMany { .. } | Self::Count { .. } => true,
+        }
+    }
 }
 
 /// The freshness of a read.

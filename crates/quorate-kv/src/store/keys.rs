@@ -11,8 +11,10 @@ use quorate_core::mutant;
 use super::inline_key::Key;
 use super::key_deadlines::KeyDeadlines;
 use crate::digest::Digest;
+use crate::protocol::answer::Found;
 use crate::protocol::command::Expected;
-use crate::protocol::item::{Item, Page, Revision};
+use crate::protocol::item::{Item, Revision};
+use crate::protocol::key_scan::KeyScan;
 use crate::reserved_keys::is_reserved;
 
 /// The items by key. The leaves of the map are often half empty, and a write copies a leaf that a snapshot shares.
@@ -32,6 +34,7 @@ pub(crate) struct Keys {
 }
 
 /// The keys of a store at one revision, without its locks and sessions. It shares their memory.
+#[derive(Clone)]
 pub struct KeysView {
     pub(super) keys: Keys,
     pub(super) deadlines: Option<KeyDeadlines>,
@@ -48,6 +51,18 @@ impl KeysView {
     #[must_use]
     pub fn has_deadline(&self, key: &[u8]) -> bool {
         self.deadlines.as_ref().is_some_and(|deadlines| deadlines.of(key).is_some())
+    }
+
+    /// Whether more than `count` keys begin with `prefix`. O(count).
+    #[must_use]
+    pub fn has_more_than(&self, count: usize, prefix: &Bytes) -> bool {
+        self.keys.within(&KeyScan::of(prefix.clone())).nth(count).is_some()
+    }
+
+    /// The result of a [`Query::Count`](crate::Query::Count).
+    #[must_use]
+    pub fn count(&self, prefix: &Bytes) -> Found {
+        self.keys.count(prefix)
     }
 
     /// As [`Store::revision`](crate::Store::revision).
@@ -172,33 +187,23 @@ impl Keys {
         }
     }
 
-    /// The first keys with `prefix` after the key `after`, without [reserved](is_reserved) ones. O(log keys +
-    /// page + reserved keys).
-    pub(crate) fn page(
-        &self,
-        prefix: &[u8],
-        after: Option<&[u8]>,
-        items_max: usize,
-        bytes_max: u64,
-    ) -> Page {
-        let from = match after {
-            Some(after) if after >= prefix => Bound::Excluded(after),
-            _ => Bound::Included(prefix),
-        };
-        let mut page = Page::default();
-        let mut bytes = 0_u64;
-        let found = self.map.range::<_, [u8]>((from, Bound::Unbounded));
-        let found = found.take_while(|(key, _)| key.starts_with(prefix));
-        for (key, item) in found.filter(|(key, _)| !is_reserved(key)) {
+    /// The keys within the bounds of `scan` in ascending order, without [reserved](is_reserved) ones.
+    pub(crate) fn within(&self, scan: &KeyScan) -> impl DoubleEndedIterator<Item = (&Key, &Item)> {
+        let (low, high) = scan.bounds();
+        let high = high.map_or(Bound::Unbounded, |high| Bound::Excluded(Key::from(&*high)));
+        let entries = self.map.range((Bound::Included(Key::from(&*low)), high));
+        entries.filter(|(key, _)| !is_reserved(key)).map(|(key, item)| (key, &**item))
+    }
+
+    /// The result of a count. O(keys with `prefix`).
+    pub(crate) fn count(&self, prefix: &Bytes) -> Found {
+        let mut keys = 0;
+        let mut bytes = 0;
+        for (key, item) in self.within(&KeyScan::of(prefix.clone())) {
+            keys += 1;
             bytes += (key.len() + item.value.len()) as u64;
-            let full = page.items.len() >= items_max || bytes > bytes_max;
-            if full && !page.items.is_empty() {
-                page.more = !mutant!("page-claims-all");
-                break;
-            }
-            page.items.push((key.to_bytes(), Item::clone(item)));
         }
-        page
+        Found::Count { keys, bytes }
     }
 }
 

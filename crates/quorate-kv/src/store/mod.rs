@@ -39,6 +39,7 @@ use self::sessions::{Session, Sessions};
 use crate::digest::Digest;
 use crate::protocol::command::{Command, Op, SessionId, Tag};
 use crate::protocol::item::{Item, Page, Revision};
+use crate::protocol::key_scan::KeyScan;
 use crate::protocol::limits::Limits;
 use crate::protocol::reply::{Rejection, Reply};
 use crate::protocol::state_machine::{RunStateMachine, StateMachineOp, StateMachineRecord};
@@ -258,8 +259,11 @@ impl Store {
     /// page limits. [Reserved](crate::is_reserved) keys are left out. O(log keys + page + reserved keys).
     #[must_use]
     pub fn range(&self, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Page {
-        let items_max = usize::try_from(self.limits.page_items_max).unwrap_or(usize::MAX);
-        self.keys.page(prefix, after, limit.min(items_max), self.limits.page_bytes_max)
+        self.page(&KeyScan {
+            after: after.map(Bytes::copy_from_slice),
+            limit: u32::try_from(limit).unwrap_or(u32::MAX),
+            ..KeyScan::of(Bytes::copy_from_slice(prefix))
+        })
     }
 
     /// The number of keys.

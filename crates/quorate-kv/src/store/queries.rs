@@ -1,17 +1,19 @@
-//! Answers read queries from a store: keys, ranges, and pages of locks.
+//! Answers read queries from a store: keys, pages, counts and locks.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::ClusterTime;
+use quorate_core::{ClusterTime, mutant};
 
 use super::Store;
 use crate::protocol::answer::{Found, LockInfo};
-use crate::protocol::item::Item;
-use crate::protocol::limits::Limits;
+use crate::protocol::item::{Item, Listed, Page};
+use crate::protocol::key_scan::KeyScan;
+use crate::protocol::limits::{GET_MANY_MAX, Limits};
 use crate::protocol::reply::Rejection;
 use crate::protocol::request::Query;
 use crate::protocol::ttl_query::{ttl_item, ttl_subject};
+use crate::reserved_keys::is_reserved;
 
 /// The maximum number of locks in one page.
 const LOCKS_MAX: usize = 1_000;
@@ -23,8 +25,11 @@ const LOCK_BYTES_MAX: usize = 1 << 20;
 pub fn check_query(query: &Query, limits: &Limits) -> Result<(), Rejection> {
     match query {
         Query::Get { key } => limits.check_key(ttl_subject(key).unwrap_or(key)),
-        Query::Ticket { name, .. } => limits.check_key(name),
-        Query::Range { prefix, after, .. } | Query::Locks { prefix, after } => {
+        Query::GetMany { keys } => limits.check_many_keys(keys),
+        Query::Ticket { name: key, .. } | Query::Count { prefix: key } => limits.check_key(key),
+        Query::Range { prefix, after, .. }
+        | Query::Scan(KeyScan { prefix, after, .. })
+        | Query::Locks { prefix, after } => {
             let after = after.as_ref().map_or(Ok(()), |after| limits.check_key(after));
             limits.check_key(prefix).and(after)
         }
@@ -50,13 +55,60 @@ impl Store {
                 Found::Ticket(self.lock_image().state_of(name, *ticket))
             }
             Query::Locks { prefix, after } => self.page_of_locks(prefix, after.as_ref(), now),
+            Query::Scan(scan) => self.with_ttls(self.page(scan), now),
+            Query::GetMany { keys } => self.with_ttls(self.get_many(keys), now),
+            Query::Count { prefix } => self.keys.count(prefix),
         }
     }
 
     fn ttl(&self, key: &[u8], now: ClusterTime) -> Option<Item> {
-        let deadline = self.key_deadlines()?.of(key)?;
-        let left = Duration::from_micros(deadline.0.saturating_sub(now.0));
+        let left = self.time_left(key, now)?;
         Some(ttl_item(&self.get(key)?, left))
+    }
+
+    /// A key that is still visible has at least 1 ms left, so the result is always a valid TTL.
+    fn time_left(&self, key: &[u8], now: ClusterTime) -> Option<Duration> {
+        let deadline = self.key_deadlines()?.of(key)?;
+        Some(Duration::from_millis((deadline.0.saturating_sub(now.0) / 1_000).max(1)))
+    }
+
+    /// The keys of `scan`, within the store's page limits. O(log keys + page + reserved keys).
+    #[must_use]
+    pub fn page(&self, scan: &KeyScan) -> Page {
+        let items = self.keys.within(scan).map(|(key, item)| {
+            let value = if scan.keys_only { Bytes::new() } else { item.value.clone() };
+            (key.to_bytes(), Item { value, ..*item })
+        });
+        let limit = self.limits.page_items_max.min(scan.limit.into());
+        if scan.reverse { self.first_of(items.rev(), limit) } else { self.first_of(items, limit) }
+    }
+
+    fn get_many(&self, keys: &[Bytes]) -> Page {
+        let keys = keys.iter().filter(|key| !is_reserved(key));
+        let items = keys.filter_map(|key| Some((key.clone(), self.get(key)?)));
+        self.first_of(items, GET_MANY_MAX as u64)
+    }
+
+    /// Up to `limit` of `items`, as far as they fit into a page. The first one always does.
+    fn first_of(&self, items: impl Iterator<Item = (Bytes, Item)>, limit: u64) -> Page {
+        let mut page = Page::default();
+        let mut bytes = 0;
+        for (key, item) in items {
+            bytes += (key.len() + item.value.len()) as u64;
+            let is_full = page.items.len() as u64 >= limit || bytes > self.limits.page_bytes_max;
+            if is_full && !page.items.is_empty() {
+                page.more = !mutant!("page-claims-all");
+                break;
+            }
+            page.items.push((key, item));
+        }
+        page
+    }
+
+    fn with_ttls(&self, Page { items, more }: Page, now: ClusterTime) -> Found {
+        let listed =
+            |(key, item): (Bytes, Item)| Listed { ttl: self.time_left(&key, now), key, item };
+        Found::Listed { items: items.into_iter().map(listed).collect(), more }
     }
 
     fn page_of_locks(&self, prefix: &Bytes, after: Option<&Bytes>, now: ClusterTime) -> Found {

@@ -22,7 +22,7 @@ use quorate_core::{
 };
 use quorate_kv::internal::all_changes;
 use quorate_kv::internal::{ImageItems, flip_a_byte, replace_items, take_items};
-use quorate_kv::{Command, Found, KeyChange, Limits, Op, Query, Reply, StateMachineOp, Store};
+use quorate_kv::{Command, KeyChange, Limits, Op, Reply, StateMachineOp, Store};
 
 pub(crate) use self::batch::Batch;
 use self::batch::Mode;
@@ -85,10 +85,6 @@ impl Applier {
     /// The digest of the whole state.
     pub(crate) fn digest(&self) -> u64 {
         self.store.digest() ^ self.active_own().map_or(0, |own| own.digest(self.applied))
-    }
-
-    pub(crate) fn query(&self, query: &Query, now: ClusterTime) -> Found {
-        self.store.query(query, now)
     }
 
     /// Takes the key changes that the last applied entry made; `None` if it did not raise the revision.

@@ -121,6 +121,11 @@ impl Peers {
         self.membership.member(id).is_some_and(|member| member.state == State::Left)
     }
 
+    /// Whether `id` is known to run a release without these [features](membership::Protocol).
+    pub(crate) fn lacks(&self, id: &NodeId, features: u8) -> bool {
+        self.membership.member(id).is_some_and(|member| !member.info.protocol.has(features))
+    }
+
     pub(crate) fn has_live_witness(&self) -> bool {
         let mut live = self.membership.members().filter(|(_, member)| member.state.is_live());
         live.any(|(_, member)| member.info.tags.kind == MemberKind::Witness)

@@ -15,6 +15,7 @@ use crate::replica::raft::RaftReplica;
 use crate::request_id::RequestId;
 use crate::requests::context::RequestContext;
 use crate::requests::forwarding::Waiting;
+use crate::requests::long_counts::Finding;
 use crate::requests::read_view::{Freshness, minus};
 
 /// How many reads may wait for the state to catch up.
@@ -79,7 +80,7 @@ impl FollowerReads {
         query: &Query,
         level: ReadLevel,
         raft: &RaftReplica,
-    ) -> Option<Answer> {
+    ) -> Option<Finding> {
         // A lease read may have to wait until overdue keys are deleted.
         if level == ReadLevel::Lease && raft.applier().earliest_deadline().is_some() {
             return None;

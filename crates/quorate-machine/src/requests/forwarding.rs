@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use quorate_core::{Change, Instant, NodeId, Outbox, Term, buggify, mutant};
 use quorate_kv::{Answer, Failure, Found, ReadLevel, Request, UnknownOutcome};
+use quorate_membership::Protocol;
 
 use crate::cluster::vote_transfer::VOTE_MOVES_MAX;
 use crate::effect::Effect;
@@ -255,6 +256,12 @@ impl Requests {
         };
         let wait_ms = u32::try_from((wait - margin).as_millis()).unwrap_or(u32::MAX);
         let request = confirm(leader_request(&waiting.request), &to, ctx.raft);
+        if let Request::Read { query, .. } = &request
+            && query.is_new_in_0_2()
+            && ctx.peers.lacks(&to, Protocol::SCANS)
+        {
+            return ctx.answer(waiting.client, Answer::Failed(Failure::NeedsUpgrade { node: to }));
+        }
         let id = self.forwards.sent(ctx.now, ctx.raft.voter().term(), to.clone(), waiting);
         let message = PeerMessage::Forward { id, wait_ms, request };
         ctx.out.push(Effect::Send { to, lane: FORWARD_LANE, message });

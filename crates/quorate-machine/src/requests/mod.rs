@@ -13,6 +13,7 @@ mod follower_reads;
 mod forwarding;
 mod key_expiry;
 mod leadership_loss;
+pub(crate) mod long_counts;
 mod pending;
 mod queued_commands;
 pub(crate) mod read_confirmation;
@@ -394,10 +395,10 @@ impl Requests {
         let applied = ctx.raft.applier().applied().index;
         while let Some(open) = self.pending.take_readable(ctx.now, applied) {
             if let Stage::Reading { query, arrived } = &open.stage {
-                let answer = ctx.raft.find(ctx.now, query);
-                self.pending.found(ctx.now, answer.bytes());
-                if self.key_expiry.may_return(query, &answer, *arrived, ctx) {
-                    ctx.reply(open.origin, answer);
+                let finding = ctx.raft.find(ctx.now, query);
+                self.pending.found(ctx.now, finding.bytes());
+                if self.key_expiry.may_return(query, &finding, *arrived, ctx) {
+                    ctx.reply(open.origin, finding);
                 } else {
                     self.pending.postpone_read(open);
                 }

@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use quorate_core::{Instant, LogId, LogIndex, NodeId};
+use quorate_core::{Instant, Lane, LogId, LogIndex, NodeId};
+use quorate_kv::{Answer, Found};
 use quorate_replication::ConsistencyLevel;
 
+use crate::effect::Effect;
+use crate::message::{FORWARD_LANE, PeerMessage};
 use crate::request_id::RequestId;
 
 /// The sender of a request, to which the answer goes.
@@ -15,6 +18,24 @@ pub(crate) enum Origin {
     Client(RequestId),
     /// A node that forwarded its client's request.
     Peer { node: NodeId, id: u64 },
+}
+
+impl Origin {
+    /// The effect that delivers `answer`.
+    pub(crate) fn response(self, answer: Answer) -> Effect {
+        match self {
+            Self::Client(id) => Effect::Reply { id, answer },
+            Self::Peer { node, id } => {
+                // Large pages must not delay new entries.
+                let is_page = matches!(
+                    answer,
+                    Answer::Found { found: Found::Page { .. } | Found::Listed { .. }, .. }
+                );
+                let lane = if is_page { Lane::CatchUp } else { FORWARD_LANE };
+                Effect::Send { to: node, lane, message: PeerMessage::Answer { id, answer } }
+            }
+        }
+    }
 }
 
 /// The progress of a request.

@@ -51,7 +51,12 @@ impl ReadView {
                 Found::Item(self.keys.get(key))
             }
             Query::Revision => Found::Revision,
-            Query::Range { .. } | Query::Ticket { .. } | Query::Locks { .. } => return None,
+            Query::Range { .. }
+            | Query::Ticket { .. }
+            | Query::Locks { .. }
+            | Query::Scan(_)
+            | Query::GetMany { .. }
+            | Query::Count { .. } => return None,
         };
         Some((found, self.keys.revision()))
     }

@@ -20,12 +20,14 @@ impl Protocol {
     pub const FORMAT_4: u8 = 2;
     /// The process can apply writes of keys with a TTL.
     pub const KEY_TTL: u8 = 4;
+    /// The process serves scans, counts and reads of many keys.
+    pub const SCANS: u8 = 8;
 
     /// The features without which a node can't run beside this release. 0.1.3 checks each of them.
     pub const REQUIRED: u8 = Self::FORMAT_3 | Self::FORMAT_4 | Self::KEY_TTL;
 
     /// The versions and features of this build.
-    pub const SUPPORTED: Self = Self { min: 1, max: 1, features: Self::REQUIRED };
+    pub const SUPPORTED: Self = Self { min: 1, max: 1, features: Self::REQUIRED | Self::SCANS };
 
     /// Whether all of `features` are supported.
     #[must_use]

@@ -82,6 +82,17 @@ impl Lane {
         self.send(routine, params, Access::Read).await.map_err(Fault::without_effect)
     }
 
+    /// Like [`read`](Self::read), for a function that may take `patience`. It holds up the other lanes of its connection.
+    pub(crate) async fn read_slowly(
+        &self,
+        routine: &'static str,
+        params: &[Param<'_>],
+        patience: Duration,
+    ) -> Result<Vec<Row>, Fault> {
+        let access = Access::SlowRead { patience: patience.max(RESPONSE_WITHIN) };
+        self.send(routine, params, access).await.map_err(Fault::without_effect)
+    }
+
     /// Calls a procedure without output parameters.
     pub(crate) async fn run(
         &self,

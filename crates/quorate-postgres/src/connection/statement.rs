@@ -24,6 +24,8 @@ type Reply = oneshot::Sender<Result<Vec<Row>, Fault>>;
 pub(super) enum Access {
     /// A function. If the connection dies, it is repeated once over the next one.
     Read,
+    /// A function that may work for `patience` before it responds, so its silence is no reason to send it twice.
+    SlowRead { patience: Duration },
     /// A procedure.
     Write,
     /// A procedure that is repeated like a read, and whose response may take `patience`.
@@ -63,7 +65,10 @@ impl Statement {
             params.push(schema.clone());
             *first = format!("quorate_in_schema($1, ${})", params.len());
         }
-        let verb = if self.access == Access::Read { "SELECT * FROM" } else { "CALL" };
+        let verb = match self.access {
+            Access::Read | Access::SlowRead { .. } => "SELECT * FROM",
+            Access::Write | Access::Heartbeat { .. } => "CALL",
+        };
         (format!("{verb} {}({})", self.routine, arguments.join(", ")), params)
     }
 
@@ -71,7 +76,7 @@ impl Statement {
     pub(super) fn patience(&self) -> Duration {
         match self.access {
             Access::Read | Access::Write => RESPONSE_WITHIN + self.upload_time(),
-            Access::Heartbeat { patience } => patience,
+            Access::SlowRead { patience } | Access::Heartbeat { patience } => patience,
         }
     }
 

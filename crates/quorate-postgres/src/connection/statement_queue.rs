@@ -58,9 +58,11 @@ impl StatementQueue {
             && !opened.session.client().is_closed()
             && database.is_at(opened.server)
         {
-            // A write over a connection that has died while idle would end as unknown, so it waits for a sign of life.
+            // Over a connection that has died while idle, a write would end as unknown and a slow read would time out. Both
+            // therefore wait for a sign of life.
             let is_idle = heard_at.elapsed() >= IDLE_AFTER;
-            let sendable = self.next.take_if(|next| !is_idle || next.access() != Access::Write);
+            let needs_probe = |access| matches!(access, Access::Write | Access::SlowRead { .. });
+            let sendable = self.next.take_if(|next| !is_idle || !needs_probe(next.access()));
             let statement = sendable.unwrap_or_else(Statement::probe);
             match exchange(database, &mut opened, &statement).await {
                 Some(Ok(rows)) => statement.answer(Ok(rows)),
@@ -74,7 +76,7 @@ impl StatementQueue {
         }
     }
 
-    /// After a probe, its write is still next.
+    /// After a probe, its statement is still next.
     fn lose(&mut self, statement: Statement, fault: Fault) {
         if let Some(repeated) = statement.lost(fault) {
             self.next.get_or_insert(repeated);

@@ -48,11 +48,9 @@ BEGIN
     PERFORM quorate_end_read('quorate_keys');
 END $$;
 
--- The newest commit and the first keys of a range, in the columns of quorate_load_keys.
---
--- `hides_overdue` is unused. Without it, the SETUP of 0.1.3 would add a second function, and each call would be ambiguous.
-CREATE OR REPLACE FUNCTION quorate_range_keys(
-    first_key bytea, last_key bytea, keys_max bigint, bytes_max bigint, hides_overdue boolean DEFAULT false
+-- The newest commit and the first or last keys from `low` to just below `high`, in the columns of quorate_load_keys.
+CREATE OR REPLACE FUNCTION quorate_page_keys(
+    low bytea, high bytea, keys_max bigint, bytes_max bigint, is_reverse boolean, keys_only boolean
 ) RETURNS TABLE (
     kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint,
     deadline timestamptz, clock timestamptz
@@ -61,14 +59,76 @@ CREATE OR REPLACE FUNCTION quorate_range_keys(
 BEGIN
     RETURN QUERY
     SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, revision, stamp, NULL::bigint, NULL::timestamptz, now()
-    FROM quorate_head()
-    UNION ALL
+    FROM quorate_head();
+    IF is_reverse THEN
+        RETURN QUERY
+        SELECT 'key', key, wanted, create_revision, mod_revision, version, session, expires_at, now() FROM (
+            SELECT *, sum(length(key) + length(wanted))
+                OVER (ORDER BY key DESC ROWS UNBOUNDED PRECEDING) - length(key) - length(wanted) AS bytes_before
+            FROM quorate_keys, LATERAL (SELECT CASE WHEN keys_only THEN '' ELSE value END AS wanted) AS w
+            WHERE key >= low AND key < high ORDER BY key DESC LIMIT keys_max
+        ) AS page WHERE bytes_before <= bytes_max;
+    ELSE
+        RETURN QUERY
+        SELECT 'key', key, wanted, create_revision, mod_revision, version, session, expires_at, now() FROM (
+            SELECT *, sum(length(key) + length(wanted))
+                OVER (ORDER BY key ROWS UNBOUNDED PRECEDING) - length(key) - length(wanted) AS bytes_before
+            FROM quorate_keys, LATERAL (SELECT CASE WHEN keys_only THEN '' ELSE value END AS wanted) AS w
+            WHERE key >= low AND key < high ORDER BY key LIMIT keys_max
+        ) AS page WHERE bytes_before <= bytes_max;
+    END IF;
+    PERFORM quorate_end_read('quorate_keys');
+END $$;
+
+-- Only 0.1.3 calls this. `hides_overdue` is unused, but without it, the SETUP of 0.1.3 would add a second function, and each
+-- call would be ambiguous.
+CREATE OR REPLACE FUNCTION quorate_range_keys(
+    first_key bytea, last_key bytea, keys_max bigint, bytes_max bigint, hides_overdue boolean DEFAULT false
+) RETURNS TABLE (
+    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint,
+    deadline timestamptz, clock timestamptz
+) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY SELECT * FROM quorate_page_keys(first_key, last_key || '\x00'::bytea, keys_max, bytes_max, false, false);
+END $$;
+
+-- The newest commit and those of `keys` that exist, in the columns of quorate_load_keys. They end like a page.
+CREATE OR REPLACE FUNCTION quorate_get_keys(keys bytea[], bytes_max bigint) RETURNS TABLE (
+    kind text, key bytea, value bytea, create_revision bigint, mod_revision bigint, version bigint, session bigint,
+    deadline timestamptz, clock timestamptz
+) LANGUAGE plpgsql STABLE AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
+    SELECT 'revision', NULL::bytea, NULL::bytea, NULL::bigint, revision, stamp, NULL::bigint, NULL::timestamptz, now()
+    FROM quorate_head();
+    RETURN QUERY
     SELECT 'key', key, value, create_revision, mod_revision, version, session, expires_at, now() FROM (
-        SELECT *, sum(length(key) + length(value)) OVER (ORDER BY key ROWS UNBOUNDED PRECEDING)
-            - length(key) - length(value) AS bytes_before
-        FROM quorate_keys WHERE key BETWEEN first_key AND last_key
-        ORDER BY key LIMIT keys_max
+        SELECT k.*, sum(length(k.key) + length(k.value))
+            OVER (ORDER BY n.place ROWS UNBOUNDED PRECEDING) - length(k.key) - length(k.value) AS bytes_before
+        FROM unnest(keys) WITH ORDINALITY AS n (key, place),
+            LATERAL (SELECT * FROM quorate_keys k WHERE k.key = n.key LIMIT 1) AS k
     ) AS page WHERE bytes_before <= bytes_max;
+    PERFORM quorate_end_read('quorate_keys');
+END $$;
+
+-- The newest commit, the number and size of the keys from `low` to just below `high`, and the first of them that are overdue.
+CREATE OR REPLACE FUNCTION quorate_count_keys(low bytea, high bytea) RETURNS TABLE (
+    kind text, mod_revision bigint, version bigint, keys bigint, bytes bigint, key bytea, deadline timestamptz,
+    clock timestamptz
+) LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    counted record;
+BEGIN
+    SELECT count(*) AS keys, sum(length(k.key) + length(k.value)) AS bytes, min(k.expires_at) AS earliest INTO counted
+    FROM quorate_keys k WHERE k.key >= low AND k.key < high;
+    RETURN QUERY
+    SELECT 'revision', revision, stamp, counted.keys, counted.bytes, NULL::bytea, NULL::timestamptz, now() FROM quorate_head();
+    IF counted.earliest <= now() THEN
+        RETURN QUERY
+        SELECT 'key', NULL::bigint, NULL::bigint, NULL::bigint, NULL::bigint, k.key, k.expires_at, now()
+        FROM quorate_keys k WHERE k.expires_at <= now() AND k.key >= low AND k.key < high ORDER BY k.expires_at LIMIT 1000;
+    END IF;
     PERFORM quorate_end_read('quorate_keys');
 END $$;
 

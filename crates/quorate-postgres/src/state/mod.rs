@@ -6,6 +6,7 @@ mod get_batching;
 mod key_expiry;
 mod lock_queue;
 mod locks;
+mod pages;
 mod reads;
 mod rows;
 mod watches;
@@ -23,7 +24,7 @@ use quorate_dist_state::internal::{
     Backend, LinkProfile, Process, check_read_wait, check_write_wait,
 };
 use quorate_dist_state::{Changes, Error, Link, State, TakeLock, TakenLock};
-use quorate_kv::internal::ttl_subject;
+use quorate_kv::internal::{check_query, ttl_subject};
 use quorate_kv::{
     Command, Failure, Found, NotDone, Op, Query, ReadLevel, Reply, Revision, Seen, UnknownOutcome,
     WriteResponse, is_reserved,
@@ -40,8 +41,8 @@ use self::write_batching::Writer;
 use crate::connection::{Connection, Database, Fault, Kind, Lane, RESPONSE_WITHIN, Tasks};
 use crate::locks::{PostgresLocks, TICK};
 
-/// The link of a [`State`] to its database. Clones share their connections: one for writes, one for reads, and those of
-/// [`PostgresLocks`].
+/// The link of a [`State`] to its database. Clones share their connections: one for writes, one for reads, one that
+/// opens with the first count, and those of [`PostgresLocks`].
 #[derive(Clone)]
 pub(crate) struct Postgres(Arc<Shared>);
 
@@ -51,6 +52,7 @@ struct Shared {
     lock_queues: LockQueues,
     getter: Getter,
     ranges: Lane,
+    counts: Lane,
     writer: Writer,
     expirer: Arc<Expirer>,
     watches: Watches,
@@ -72,6 +74,7 @@ impl Postgres {
             lock_queues: LockQueues::default(),
             getter: start_getter(tasks, &reads),
             ranges: reads.lane(RANGES_MAX),
+            counts: Connection::to(&database).lane(1),
             writer: Writer::start(tasks, &writes, Arc::clone(&expirer)),
             expirer,
             watches: Watches::start(tasks, &reads),
@@ -216,9 +219,9 @@ impl Postgres {
     }
 
     async fn run_query(&self, query: &Query, wait: Duration) -> Result<(Found, Revision), NotDone> {
-        if let Query::Get { key } | Query::Range { prefix: key, .. } = query {
-            let key = ttl_subject(key).unwrap_or(key);
-            limits().check_key(key).map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
+        // The names of locks have other limits.
+        if !matches!(query, Query::Ticket { .. } | Query::Locks { .. }) {
+            check_query(query, &limits()).map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
         }
         let deadline = deadline(wait);
         let is_own = match query {
@@ -227,7 +230,7 @@ impl Postgres {
             _ => false,
         };
         let read = || async {
-            timeout_at(attempt_deadline(is_own, deadline), self.0.read(query))
+            timeout_at(attempt_deadline(is_own, deadline), self.0.read(query, wait))
                 .await
                 .unwrap_or_else(|_| Err(Fault::late(Kind::Unavailable)))
         };

@@ -1,17 +1,21 @@
 //! Reads. Each is one statement on the primary, so every level is linearizable.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use quorate_kv::internal::{ttl_item, ttl_subject};
-use quorate_kv::{Found, Page, Query, Revision, Store, TicketState, is_reserved};
+use quorate_kv::{Found, KeyScan, Query, Revision, TicketState, is_reserved};
 
 use super::Shared;
-use super::key_expiry::Deadlines;
-use super::rows::{Commit, Loaded, bytes, deadline, item, limits};
-use crate::connection::{Fault, Param, param};
-use crate::sql_values::bigint;
+use super::rows::Commit;
+use crate::connection::Fault;
 
 impl Shared {
-    pub(super) async fn read(&self, query: &Query) -> Result<(Found, Revision), Fault> {
+    pub(super) async fn read(
+        &self,
+        query: &Query,
+        wait: Duration,
+    ) -> Result<(Found, Revision), Fault> {
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
         let found = match query {
             Query::Get { key } => match ttl_subject(key) {
@@ -20,8 +24,13 @@ impl Shared {
                 None => return self.get(key).await,
             },
             Query::Range { prefix, after, limit } => {
-                return self.range(prefix, after.as_ref(), *limit).await;
+                let scan =
+                    KeyScan { after: after.clone(), limit: *limit, ..KeyScan::of(prefix.clone()) };
+                return self.page(query, &scan).await;
             }
+            Query::Scan(scan) => return self.page(query, scan).await,
+            Query::GetMany { keys } => return self.get_many(query, keys).await,
+            Query::Count { prefix } => return self.count(prefix, wait).await,
             Query::Revision => return Ok((Found::Revision, self.revision().await?)),
             Query::Ticket { name, ticket } => {
                 Found::Ticket(match self.locks.held(&text(name)).await? {
@@ -56,44 +65,8 @@ impl Shared {
     }
 
     /// A watch may continue from this read, and must notice if the database loses its commit.
-    fn read_at(&self, head: Commit) -> Revision {
+    pub(super) fn read_at(&self, head: Commit) -> Revision {
         *self.last_read.lock() = head;
         head.revision
-    }
-
-    /// Loads one row more than can fit, and lets [`Store`] cut the page.
-    async fn range(
-        &self,
-        prefix: &Bytes,
-        after: Option<&Bytes>,
-        limit: u32,
-    ) -> Result<(Found, Revision), Fault> {
-        let limits = limits();
-        let first = after.map_or_default(|after| [after, &b"\0"[..]].concat()).max(prefix.to_vec());
-        // No key is long enough to follow this.
-        let last = [prefix, &vec![u8::MAX; limits.key_bytes_max as usize][..]].concat();
-        let count = bigint(u64::from(limit).clamp(1, limits.page_items_max) + 1);
-        let size = bigint(limits.page_bytes_max);
-        let params = [param(&first), param(&last), param(&count), param(&size)];
-        let (Loaded { head, rows, .. }, _) =
-            self.expirer.load_live(|| self.load_page(&params)).await?;
-        let revision = self.read_at(head);
-        let store = Store::from_rows(limits, revision, rows);
-        let Page { items, more } = store.range(prefix, after.map(|key| &key[..]), limit as usize);
-        Ok((Found::Page { items, more }, revision))
-    }
-
-    async fn load_page(&self, params: &[Param<'_>]) -> Result<(Loaded, Deadlines), Fault> {
-        let mut loaded = Loaded::default();
-        let mut deadlines = Deadlines::new();
-        for row in self.ranges.read("quorate_range_keys", params).await? {
-            if row.get::<_, &str>("kind") == "key" {
-                loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), None));
-                deadlines.extend(deadline(&row));
-            } else {
-                loaded.head = Commit::of(&row);
-            }
-        }
-        Ok((loaded, deadlines))
     }
 }

@@ -40,7 +40,7 @@ pub(super) struct Commit {
 }
 
 impl Commit {
-    /// Reads the row of the kind `revision` from `quorate_load_keys` or `quorate_range_keys`.
+    /// Reads the row of the kind `revision` from `quorate_load_keys`, or from another function with its columns.
     pub(super) fn of(row: &Row) -> Self {
         let revision = Revision(unsigned(row, "mod_revision"));
         Self { revision, stamp: bigint(unsigned(row, "version")) }

@@ -32,7 +32,7 @@ fn callers_that_give_up_neither_replace_the_connection_nor_fill_it() {
         }
         assert_eq!(state.within(PATIENCE).get("a").await.unwrap().unwrap().value, "1");
         assert_eq!(proxy.traffic().connections, 2, "one for reads, and one for the sweeper");
-        let sent = proxy.calls("quorate_range_keys");
+        let sent = proxy.calls("quorate_page_keys");
         assert!(sent < 20, "{sent} abandoned listings were sent");
     });
 }

@@ -146,6 +146,29 @@ async fn entries_read(database: &Database, table: &str) -> i64 {
 const ROWS: i64 = 100_000;
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_page_a_count_and_get_many_each_take_one_statement_and_read_only_their_rows() {
+    let Some(database) = Database::start() else { return };
+    database.state().await.set("first", "").await.unwrap();
+    let fill = format!(
+        "INSERT INTO quorate_keys SELECT (n % 100 || '/' || n)::bytea, '1', 1, 1, 1 FROM generate_series(1, {ROWS}) n"
+    );
+    database.run(&fill).await;
+    let before = entries_read(&database, "quorate_keys").await;
+    let proxy = database.proxy().await;
+    let state = connect(&proxy.postgres_url()).await.unwrap().within(PATIENCE);
+    let all = state.collection::<u32>("");
+    for scan in [all.scan(), all.sub("5").scan().reverse()] {
+        assert_eq!(scan.page(50).await.unwrap().rows.len(), 50);
+    }
+    assert_eq!(all.sub("5").count().await.unwrap(), 1_000);
+    assert_eq!(all.get_many(["5/5", "5/6"]).await.unwrap(), [Some(1), None]);
+    let calls = ["page", "count", "get"].map(|name| proxy.calls(&format!("quorate_{name}_keys")));
+    assert_eq!(calls, [2, 1, 1]);
+    let read = entries_read(&database, "quorate_keys").await - before;
+    assert!((1_100..1_200).contains(&read), "{read}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn plans_that_were_made_for_empty_tables_read_few_rows_of_full_ones() {
     let Some(database) = Database::start() else { return };
     database.configure("autovacuum", "off").await;

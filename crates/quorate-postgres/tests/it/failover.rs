@@ -106,6 +106,9 @@ async fn every_statement_refuses_a_read_only_server() {
     for statement in [
         "SELECT quorate_load_keys('{}', '{}', '{}', '{}', '{}', '{}')",
         "SELECT quorate_range_keys('', 'z', 1, 1)",
+        "SELECT quorate_page_keys('', 'z', 1, 1, true, false)",
+        "SELECT quorate_get_keys('{a}', 1)",
+        "SELECT quorate_count_keys('', 'z')",
         "SELECT quorate_scan(0, 0, 1, '{}', '{}', '{}', '{}', 1, 1)",
         "SELECT quorate_held('', 'z', NULL, 1)",
         "SELECT quorate_read_versions('{a}', '{z}')",

@@ -31,10 +31,12 @@ from ._merged import Merged
 from ._mirror import JsonMirror, Mirror
 from ._node import Failover, Node
 from ._remote_client import connect
+from ._rows import Page, Row, RowChange
+from ._scans import RowStream, Scan
 from ._spread import Spread
 from ._status import Component, FailoverStatus, Health, Info, Leader, Move, Replication
 from ._transactions import JsonTx, Tx
-from ._watch import Change, Gap, Watch
+from ._watch import Change, Gap, RowChanges, Watch
 
 __all__ = [
     "Change",
@@ -68,9 +70,15 @@ __all__ = [
     "Mirror",
     "Move",
     "Node",
+    "Page",
     "PastRun",
     "Replication",
+    "Row",
+    "RowChange",
+    "RowChanges",
+    "RowStream",
     "Run",
+    "Scan",
     "Spread",
     "Tx",
     "TxCollection",

@@ -17,7 +17,7 @@ from ._keys import Keys
 from ._locks import Lock, LockRequest
 from ._mirror import Mirror
 from ._spread import Spread
-from ._watch import Watch
+from ._watch import Watch, item_of
 
 
 class Client(Keys):
@@ -77,7 +77,7 @@ class Client(Keys):
         async def opening() -> _native.Call:
             return (await self._ready()).watch(start)
 
-        return Watch(opening)
+        return Watch(opening, item_of)
 
     def mirror(self, prefix: Data = "") -> Mirror:
         """A local copy of the keys that begin with `prefix`. Create it once, and keep it."""

@@ -1,10 +1,17 @@
 """Typed values below a prefix."""
 
-from collections.abc import Callable
+import builtins
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import TYPE_CHECKING, Generic, TypeVar
 
+from . import _bridge, _native
+from ._common import _arguments
+from ._rows import ScanPlan, change_of
+from ._scans import Scan
 from ._transactions import Tx, must_be_awaited
 from ._typed._schema import Schema
+from ._watch import RowChanges
 
 if TYPE_CHECKING:
     from ._keys import Keys
@@ -30,12 +37,45 @@ class Collection(Generic[T]):
         """This collection as a part of the transaction."""
         return TxCollection(tx, self._schema)
 
+    def sub(self, name: str) -> "Collection[T]":
+        """The part below `name` and `/`. `name` is escaped, so no part sees the rows of another."""
+        return Collection(self._keys, self._schema.sub(name))
+
     def unfenced(self) -> "Collection[T]":
         """See `Keys.unfenced`."""
         return Collection(self._keys.unfenced(), self._schema)
 
     async def get(self, key: str) -> T | None:
         return self._schema.decode_optional(key, await self._keys.get(self._schema.key(key)))
+
+    async def get_many(self, keys: Iterable[str]) -> builtins.list[T | None]:
+        """The value of each key at one moment. Raises `Failed` above 1,000 keys or 2 MiB."""
+        wanted = _arguments.many("keys", keys)
+        stored = await self._keys.get_many(map(self._schema.key, wanted))
+        return self._schema.decode_each(wanted, stored)
+
+    def scan(self) -> Scan[T]:
+        """Begins a read in pages or as a stream, as in `await rows.scan().reverse().page(50)`."""
+        return Scan(self._keys, ScanPlan(self._schema))
+
+    async def count(self) -> int:
+        """The number of keys at one moment. No value is transferred."""
+        state = await self._keys._ready()
+        return int(await _bridge.run(state.count(self._schema.prefix.encode())))
+
+    def changes(self, position: str | None = None) -> RowChanges[T]:
+        """Each change after `position`, or from now: `async with`, and then `async for`.
+
+        The first item is a checkpoint, or a gap if `position` is from another cluster or database.
+        Entering the block raises `ValueError` if it is no position at all.
+        """
+        prefix = self._schema.prefix.encode()
+        since = _arguments.optional_text("position", position)
+
+        async def opening() -> _native.Call:
+            return (await self._keys._ready()).changes(prefix, since)
+
+        return RowChanges(opening, partial(change_of, self._schema))
 
     async def list(self) -> dict[str, T]:
         """All values by their keys without the prefix, as they were at one moment."""
@@ -67,6 +107,11 @@ class Collection(Generic[T]):
     async def delete(self, key: str) -> bool:
         return await self._keys.delete(self._schema.key(key))
 
+    async def clear(self) -> int:
+        """Like `Keys.delete_prefix`. Raises `Failed` if the prefix ends in a letter or digit."""
+        state = await self._keys._ready()
+        return int(await _bridge.run(state.clear(self._schema.prefix)))
+
     async def ttl(self, key: str) -> float | None:
         return await self._keys.ttl(self._schema.key(key))
 
@@ -88,6 +133,14 @@ class TxCollection(Generic[T]):
 
     async def get(self, key: str) -> T | None:
         return self._schema.decode_optional(key, await self._tx.get(self._schema.key(key)))
+
+    async def get_many(self, keys: Iterable[str]) -> list[T | None]:
+        wanted = _arguments.many("keys", keys)
+        stored = await self._tx.get_many(map(self._schema.key, wanted))
+        return self._schema.decode_each(wanted, stored)
+
+    async def ttl(self, key: str) -> float | None:
+        return await self._tx.ttl(self._schema.key(key))
 
     @must_be_awaited
     async def set(self, key: str, value: T) -> None:

@@ -1,6 +1,7 @@
 """The replicated keys, with values as bytes or as JSON."""
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+import builtins
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, TypeVar
 
@@ -45,6 +46,13 @@ class Keys:
         value: bytes | None = await _bridge.run(state.get(data("key", key)))
         return value
 
+    async def get_many(self, keys: Iterable[Data]) -> builtins.list[bytes | None]:
+        """The value of each key at one moment. Raises `Failed` above 1,000 keys or 2 MiB."""
+        wanted = _arguments.keys(keys)
+        state = await self._ready()
+        values: list[bytes | None] = await _bridge.run(state.get_many(wanted))
+        return values
+
     async def get_dirty(self, key: Data) -> bytes | None:
         """Like `get`, but also sees `eventual` writes, which may yet be rolled back."""
         state = await self._ready()
@@ -84,6 +92,15 @@ class Keys:
         """Deletes the key, and returns whether it existed."""
         state = await self._ready()
         return bool(await _bridge.run(state.delete(data("key", key))))
+
+    async def delete_prefix(self, prefix: Data) -> int:
+        """Deletes all keys that begin with `prefix`, which can't be empty. Returns their number.
+
+        The call is not atomic, and is safe to repeat. After `Unknown`, some keys may be gone.
+        """
+        prefix = data("prefix", prefix)
+        state = await self._ready()
+        return int(await _bridge.run(state.delete_prefix(prefix)))
 
     async def list(self, prefix: Data = "") -> dict[bytes, bytes]:
         """All keys that begin with `prefix`, in order, with their values.
@@ -180,6 +197,9 @@ class JsonKeys:
     async def get(self, key: Data) -> Any:
         return _json.decode(await self._keys.get(key))
 
+    async def get_many(self, keys: Iterable[Data]) -> builtins.list[Any]:
+        return [_json.decode(value) for value in await self._keys.get_many(keys)]
+
     async def get_dirty(self, key: Data) -> Any:
         return _json.decode(await self._keys.get_dirty(key))
 
@@ -200,6 +220,9 @@ class JsonKeys:
 
     async def delete(self, key: Data) -> bool:
         return await self._keys.delete(key)
+
+    async def delete_prefix(self, prefix: Data) -> int:
+        return await self._keys.delete_prefix(prefix)
 
     async def list(self, prefix: Data = "") -> dict[str, Any]:
         return _json.decode_all(await self._keys.list(prefix))

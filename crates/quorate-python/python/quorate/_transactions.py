@@ -3,7 +3,7 @@
 import asyncio
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from typing import Any, TypeVar, cast
 
 from . import _bridge, _native
@@ -51,6 +51,15 @@ class Tx:
     async def get(self, key: Data) -> bytes | None:
         return self._attempt.value(await self._load(key))
 
+    async def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
+        """Reads the keys concurrently. Each counts towards the limit of 128 reads and writes."""
+        wanted = _arguments.keys(keys)
+        await self._attempt.load(wanted)
+        return [self._attempt.value(key) for key in wanted]
+
+    async def ttl(self, key: Data) -> float | None:
+        return await self._attempt.ttl(await self._load(key))
+
     @must_be_awaited
     async def set(self, key: Data, value: Data, *, ttl: float | None = None) -> None:
         self._attempt.set(data("key", key), data("value", value), _arguments.ttl(ttl))
@@ -72,7 +81,7 @@ class Tx:
 
     async def _load(self, key: Data) -> bytes:
         loaded = data("key", key)
-        await self._attempt.load(loaded)
+        await self._attempt.load([loaded])
         return loaded
 
 
@@ -85,6 +94,12 @@ class JsonTx:
 
     async def get(self, key: Data) -> Any:
         return _json.decode(await self._tx.get(key))
+
+    async def get_many(self, keys: Iterable[Data]) -> list[Any]:
+        return [_json.decode(value) for value in await self._tx.get_many(keys)]
+
+    async def ttl(self, key: Data) -> float | None:
+        return await self._tx.ttl(key)
 
     @must_be_awaited
     async def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:

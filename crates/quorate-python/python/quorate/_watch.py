@@ -3,10 +3,13 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Any, Self
+from typing import Any, Generic, Self, TypeVar
 
 from . import _bridge, _native
 from ._errors import Failed
+from ._rows import RowChange
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -26,10 +29,13 @@ class Gap:
     until: int
 
 
-class Watch:
-    """Yields every change since `async with`, in order. A cancelled read loses nothing."""
+class Feed(Generic[T]):
+    """Reads a native watch inside `async with`. A cancelled read loses nothing."""
 
-    def __init__(self, opening: Callable[[], Awaitable[_native.Call]]) -> None:
+    def __init__(
+        self, opening: Callable[[], Awaitable[_native.Call]], convert: Callable[[list[Any]], T]
+    ) -> None:
+        self._convert = convert
         self._opening: Callable[[], Awaitable[_native.Call]] | None = opening
         self._watch: _native.Watch | None = None
         self._reading: tuple[_native.Call, asyncio.Future[_bridge.Outcome]] | None = None
@@ -51,10 +57,10 @@ class Watch:
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> Change | Gap:
+    async def __anext__(self) -> T:
         while True:
             if self._watch is None:
-                raise Failed("this watch is not open: read it inside `async with node.watch(..)`")
+                raise Failed("this watch is not open: read it inside `async with`")
             if self._reading is None:
                 call = self._watch.next()
                 self._reading = (call, _bridge.begin(call))
@@ -65,8 +71,16 @@ class Watch:
                 break
         self._reading = None
         if fields := _bridge.unwrap(outcome):
-            return item_of(fields)
+            return self._convert(fields)
         raise StopAsyncIteration
+
+
+class Watch(Feed[Change | Gap]):
+    """Yields every change since `async with`, in order. A cancelled read loses nothing."""
+
+
+class RowChanges(Feed[RowChange[T]]):
+    """The result of `Collection.changes`. After a `Failed`, you can iterate over it again."""
 
 
 def item_of(fields: list[Any]) -> Change | Gap:
@@ -74,4 +88,4 @@ def item_of(fields: list[Any]) -> Change | Gap:
 
 
 def used_watch() -> Failed:
-    return Failed("this watch has been used: call watch() again")
+    return Failed("this watch has been used: open a new one")

@@ -1,6 +1,7 @@
 //! Results and errors, as plain data that Rust threads can build without the interpreter.
 
 use std::error::Error as _;
+use std::time::Duration;
 
 use bytes::Bytes;
 use pyo3::IntoPyObjectExt as _;
@@ -31,6 +32,10 @@ impl Value {
 
     pub(crate) fn bytes(bytes: impl Into<Option<Bytes>>) -> Self {
         Self::Bytes(bytes.into().map(Binary))
+    }
+
+    pub(crate) fn ttl(left: Option<Duration>) -> Self {
+        Self::Seconds(left.map(|left| left.as_secs_f64()))
     }
 
     pub(crate) fn object(class: impl for<'py> IntoPyObject<'py> + Send + 'static) -> Self {

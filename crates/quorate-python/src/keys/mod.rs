@@ -3,6 +3,7 @@
 pub(crate) mod attempts;
 pub(crate) mod mirror;
 pub(crate) mod registration;
+pub(crate) mod rows;
 pub(crate) mod transaction;
 pub(crate) mod unknown_fields;
 pub(crate) mod update;

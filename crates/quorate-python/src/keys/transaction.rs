@@ -3,13 +3,14 @@
 use std::sync::{Arc, Weak};
 
 use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
 use quorate_dist_state::internal::BytesTx;
 
 use crate::bridge::call::Call;
 use crate::bridge::fork_safety::Owned;
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::keys::attempts::{Attempts, Function, Response};
-use crate::state::{copy, seconds};
+use crate::state::{copy, copy_all, seconds};
 
 pub(crate) fn start(state: quorate::State) -> Attempts {
     Attempts::start(|function| async move { state.transact(|tx| run(function.clone(), tx)).await })
@@ -33,13 +34,19 @@ pub(crate) struct TxAttempt {
 
 #[pymethods]
 impl TxAttempt {
-    fn load(&self, key: &[u8]) -> Result<Call, Raise> {
-        let key = copy(key);
+    fn load(&self, keys: Vec<PyBackedBytes>) -> Result<Call, Raise> {
+        let keys = copy_all(keys);
         let tx = self.tx()?;
         Ok(Call::new(async move {
-            tx.load(&key).await.map_err(|_| interrupted())?;
+            tx.load(&keys).await.map_err(|_| interrupted())?;
             Ok(Value::NONE)
         }))
+    }
+
+    fn ttl(&self, key: &[u8]) -> Result<Call, Raise> {
+        let key = copy(key);
+        let tx = self.tx()?;
+        Ok(Call::new(async move { tx.ttl(&key).await.map(Value::ttl).map_err(|_| interrupted()) }))
     }
 
     fn value(&self, key: &[u8]) -> CallResult {

@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
+use futures_util::stream::{BoxStream, StreamExt as _};
 use pyo3::prelude::*;
-use quorate::state::{Changes, Watched};
+use quorate::state::Watched;
 use tokio::time::timeout;
 
 use crate::bridge::call::Call;
@@ -15,6 +16,9 @@ use crate::state::seconds;
 
 #[pyclass(frozen)]
 pub(crate) struct Watch(Owned<Arc<Reader>>);
+
+/// Each change as a list of its fields.
+type Changes = BoxStream<'static, CallResult>;
 
 struct Reader {
     connection: Arc<Connection>,
@@ -35,7 +39,7 @@ impl Watch {
 
 #[pymethods]
 impl Watch {
-    /// A change as key, value and revision; a gap as two revisions; or `None` at the end.
+    /// The fields of the next change, or `None` at the end.
     fn next(&self) -> Result<Call, Raise> {
         let reader = self.0.get()?.clone();
         Ok(Call::new(
@@ -71,18 +75,23 @@ async fn next(connection: &Connection, changes: &mut Changes) -> CallResult {
         () = connection.drained() => None,
         next = changes.next() => next,
     };
-    Ok(match next.transpose()? {
-        Some(Watched::Changed(change)) => Value::List(vec![
+    match next {
+        Some(next) => next,
+        None => connection.end_of_watch().await,
+    }
+}
+
+/// A change as key, value and revision, or a gap as two revisions.
+pub(crate) fn fields_of(watched: Watched) -> CallResult {
+    match watched {
+        Watched::Changed(change) => Ok(Value::List(vec![
             Value::bytes(change.key),
             Value::bytes(change.value),
             Value::Number(change.revision.0),
-        ]),
-        Some(Watched::Gap { from, to }) => {
-            Value::List(vec![Value::Number(from.0), Value::Number(to.0)])
+        ])),
+        Watched::Gap { from, to } => {
+            Ok(Value::List(vec![Value::Number(from.0), Value::Number(to.0)]))
         }
-        Some(_) => {
-            return Err(Raise("Failed", "the watch has an unknown kind of change".to_owned()));
-        }
-        None => connection.end_of_watch().await?,
-    })
+        _ => Err(Raise("Failed", "the watch has an unknown kind of change".to_owned())),
+    }
 }

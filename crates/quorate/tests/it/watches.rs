@@ -123,7 +123,8 @@ async fn a_slow_reader_gets_an_explicit_gap() {
         let state = state.clone();
         writes.spawn(async move {
             for _ in 0..300 {
-                set(&state, "k", "v").await;
+                // With its key and 128 bytes, this is a 4,096th of the 16 MiB that a node keeps.
+                state.set("k", vec![0; 3_967]).await.expect("a write");
             }
         });
     }

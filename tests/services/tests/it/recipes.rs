@@ -27,6 +27,9 @@ mod seat_hold;
 #[path = "../../../../examples/examples/semaphore.rs"]
 #[allow(dead_code, reason = "the simulation replaces `main`")]
 mod semaphore;
+#[path = "../../../../examples/examples/status_index.rs"]
+#[allow(dead_code, reason = "the simulation replaces `main`")]
+mod status_index;
 
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -111,6 +114,7 @@ fn a_repeated_deposit_takes_effect_once_and_gets_the_same_response() {
 struct Warehouse {
     calls: u32,
     announced: BTreeSet<String>,
+    has_skipped: bool,
 }
 
 const ORDERS: usize = 20;
@@ -118,9 +122,12 @@ const ORDERS: usize = 20;
 async fn order_and_relay(me: Me<Warehouse>, state: State) {
     let reader = state.clone();
     let outside = me.outside();
-    let deliver = async move |id: String| {
+    let deliver = async move |number: String, message: String| {
+        let id = message.trim_start_matches("ship order ").to_owned();
         assert!(reader.get(format!("order/{id}")).await?.is_some(), "{id} was never stored");
-        let receive = |warehouse: &mut Warehouse| {
+        let number: usize = number.parse()?;
+        let receive = move |warehouse: &mut Warehouse| {
+            warehouse.has_skipped |= number > warehouse.announced.len() + 1;
             warehouse.calls += 1;
             if warehouse.calls.is_multiple_of(7) {
                 return Err("the warehouse is busy");
@@ -130,9 +137,9 @@ async fn order_and_relay(me: Me<Warehouse>, state: State) {
         };
         Ok(outside.call(receive).await?)
     };
-    let send = move |id, _| {
+    let send = move |number, message| {
         let deliver = deliver.clone();
-        async move { deliver(id).await }
+        async move { deliver(number, message).await }
     };
     let relay = outbox::relay(&state, send).run_until(std::future::pending::<()>());
     let order = async {
@@ -154,9 +161,32 @@ async fn order_and_relay(me: Me<Warehouse>, state: State) {
 fn the_outbox_announces_exactly_the_stored_orders() {
     let hunt = cluster(order_and_relay)
         .settle_within(Duration::from_secs(90))
+        .always("the messages arrive in order", |warehouse| !warehouse.has_skipped)
         .finally("every order is announced", |warehouse| warehouse.announced.len() == ORDERS)
         .seeds(seeds(20));
     assert!(hunt.found.is_none(), "{hunt}");
+}
+
+#[test]
+fn an_index_entry_follows_the_status_of_its_row_and_expires_with_it() {
+    use status_index::{KEPT_FOR, newest, set_status};
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    let check = async {
+        let state = &quorate::connect("memory://").await?;
+        for id in ["1", "2", "3"] {
+            set_status(state, id, "pending").await?;
+        }
+        sleep(KEPT_FOR / 2).await;
+        set_status(state, "2", "failed").await?;
+        assert_eq!(newest(state, "pending", None).await?.0, ["3", "1"]);
+        assert_eq!(newest(state, "failed", None).await?.0, ["2"]);
+        assert_eq!(state.list("delivery-status/").await?.items.len(), 3);
+        sleep(KEPT_FOR / 2 + PAUSE).await;
+        assert_eq!(state.list("delivery").await?.items, []);
+        anyhow::Ok(())
+    };
+    runtime.expect("a runtime").block_on(check).expect("no call fails");
 }
 
 /// When each export was seen running. The processes share its memory, so that the order of their steps is exact.

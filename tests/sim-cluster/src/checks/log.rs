@@ -7,6 +7,7 @@ use quorate_kv::{Limits, Store};
 use quorate_sim_engine::internal::digest;
 use quorate_sim_engine::{Seat, Violation};
 
+use super::past_keys::PastKeys;
 use super::reference_store::ReferenceStore;
 use crate::node::program::NodeProgram;
 
@@ -338,6 +339,10 @@ impl LogCheck {
 
     pub(super) const fn revision(&self) -> u64 {
         self.revision
+    }
+
+    pub(super) const fn past_keys(&self) -> &PastKeys {
+        self.reference.past_keys()
     }
 
     /// E4: a new leader holds all entries that were committed in earlier terms.

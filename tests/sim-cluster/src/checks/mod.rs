@@ -15,6 +15,7 @@ mod fault_atlas;
 mod gossip;
 pub(crate) mod locks;
 mod log;
+mod past_keys;
 mod promotion;
 mod reference_store;
 mod replication_lag;
@@ -39,6 +40,7 @@ use crate::settings::Settings;
 use divergence::States;
 use fault_atlas::Atlas;
 pub(crate) use gossip::membership_errors;
+use past_keys::PastKeys;
 
 /// All checks of all nodes. Each one looks only at the changes of a step.
 #[derive(Debug)]
@@ -542,6 +544,10 @@ impl Checks {
     /// The highest revision that any node has applied. No later read may return an older one.
     pub(super) const fn revision(&self) -> u64 {
         self.log.revision()
+    }
+
+    pub(super) const fn past_keys(&self) -> &PastKeys {
+        self.log.past_keys()
     }
 
     /// Whether the command at `id` was applied, there or after it was submitted again.

@@ -7,12 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{Applied, ClusterTime, Entry, LogId, LogIndex, Payload, Term};
 use quorate_kv::{
-    Command, CommandOutcome, Expected, Item, Limits, Op, Reply, SessionId, StateMachineOp, Store,
-    Tag,
+    Command, CommandOutcome, Expected, Item, KeyChange, Limits, Op, Reply, SessionId,
+    StateMachineOp, Store, Tag,
 };
 use quorate_sim_engine::Violation;
 
 use super::locks::AppliedLocks;
+use super::past_keys::PastKeys;
 
 /// The id of a violated invariant, and what the command did wrong.
 pub(super) type Breach = (&'static str, &'static str);
@@ -21,6 +22,7 @@ pub(super) type Breach = (&'static str, &'static str);
 #[derive(Debug)]
 pub(super) struct ReferenceStore {
     store: Store,
+    past_keys: PastKeys,
     /// The digest of the state at each index, from 1.
     digests: Vec<u64>,
     /// Entries from the logs that are not applied here yet.
@@ -46,6 +48,7 @@ impl ReferenceStore {
         let digests = vec![store.digest()];
         Self {
             store,
+            past_keys: PastKeys::default(),
             digests,
             waiting: BTreeMap::new(),
             acted: BTreeSet::new(),
@@ -67,6 +70,10 @@ impl ReferenceStore {
     /// The state after the last applied entry.
     pub(super) const fn store(&self) -> &Store {
         &self.store
+    }
+
+    pub(super) const fn past_keys(&self) -> &PastKeys {
+        &self.past_keys
     }
 
     /// The last applied index.
@@ -114,6 +121,10 @@ impl ReferenceStore {
                 quorate_raft::encode(&self.counted).expect("it is a number")
             }
         });
+        let revision = self.store.revision();
+        if revision != before.revision() {
+            self.past_keys.add(revision, KeyChange::of(&command.op, &reply, revision));
+        }
         self.check_command(at, &before, command, &reply).map_err(|(invariant, what)| {
             let message =
                 format!("the entry {} {what}: {command:?} was answered {reply:?}", entry.id);

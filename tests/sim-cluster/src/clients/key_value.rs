@@ -15,7 +15,7 @@ use quorate_replication::ConsistencyLevel;
 use quorate_sim_engine::internal::digest;
 use quorate_sim_engine::{Context, FaultKind, Plan, Seat, SeatSet, TraceKind, Violation};
 
-use crate::checks::Acknowledged;
+use crate::checks::{Acknowledged, Checks};
 use crate::clients::describe::{describe_call, ended};
 use crate::clients::operation::{Act, KINDS, KvOperation};
 use crate::clients::revision_swaps;
@@ -212,6 +212,7 @@ impl Clients {
                 least = seen;
                 Some(request)
             }
+            Act::List => Some(side_requests::read_of_many(op.client, op.key, &self.keys)),
             act => side_requests::request(act, op.key, session, ids),
         };
         let Some(request) = request else { return };
@@ -219,7 +220,7 @@ impl Clients {
             cx.struck(FaultKind::Transfer);
         }
         let mut reads = Vec::new();
-        if op.act == Act::List {
+        if let Request::Read { query: Query::Range { .. }, .. } = request {
             let process = self.new_process();
             for key in &self.keys {
                 reads.push((*key, self.history.invoke(process, *key, Access::Read)));
@@ -489,7 +490,7 @@ impl Clients {
     /// A timer fired: a try timed out, or a pause before a retry is over.
     pub(crate) fn timer(&mut self, token: u64, cx: &mut Context<KvRequest>) {
         if token & PAUSE == 0 {
-            self.side_requests.answered(token, None, self.revision, &mut self.history, cx);
+            self.side_requests.answered(token, None, &mut self.history, cx);
             if let Some(tried) = self.tries.get(&token).copied() {
                 self.finish_try(tried, token, TryOutcome::Unknown, cx);
             }
@@ -509,7 +510,7 @@ impl Clients {
 
     /// The connection was refused, so the request had no effect.
     pub(crate) fn refused(&mut self, id: u64, cx: &mut Context<KvRequest>) {
-        self.side_requests.answered(id, None, self.revision, &mut self.history, cx);
+        self.side_requests.answered(id, None, &mut self.history, cx);
         if let Some(tried) = self.tries.remove(&id) {
             self.finish_try(tried, id, TryOutcome::NoEffect, cx);
         }
@@ -520,14 +521,14 @@ impl Clients {
         &mut self,
         id: u64,
         answer: Answer,
-        newest: u64,
+        checks: &Checks,
         cx: &mut Context<KvRequest>,
     ) -> Result<(), Violation> {
         if let Answer::Rejected(tails) = &answer {
             self.resubmit(tails, cx);
         }
         let side_request =
-            self.side_requests.answered(id, Some(&answer), newest, &mut self.history, cx);
+            self.side_requests.answered(id, Some((&answer, checks)), &mut self.history, cx);
         if let Some(result) = side_request {
             return result;
         }

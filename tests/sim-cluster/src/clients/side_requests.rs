@@ -1,16 +1,17 @@
 //! Single requests beside a client's operations: local reads, lists, keep-alives, leadership
 //! transfers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::NodeId;
-use quorate_kv::{Answer, Command, Found, Op, Query, ReadLevel, Request, SessionId};
+use quorate_kv::{Answer, Command, Found, KeyScan, Op, Query, ReadLevel, Request, SessionId};
 use quorate_lin::{Answer as LinAnswer, Pending};
 use quorate_replication::{ConsistencyLevel, WriteState};
 use quorate_sim_engine::{Context, Seat, Violation};
 
+use crate::checks::Checks;
 use crate::clients::key_value::KvHistory;
 use crate::clients::operation::Act;
 use crate::node::program::KvRequest;
@@ -18,7 +19,7 @@ use crate::settings::Settings;
 
 /// Side requests without an answer, by request id.
 #[derive(Debug, Default)]
-pub(crate) struct SideRequests(BTreeMap<u64, SideRequest>);
+pub(crate) struct SideRequests(BTreeMap<u64, (Request, SideRequest)>);
 
 /// What is needed to check the response to a side request.
 #[derive(Debug)]
@@ -45,27 +46,25 @@ impl SideRequests {
     ) {
         cx.began(side.act.kind());
         let wait = Duration::from_millis(wait_ms.into());
-        cx.ask(seat, id, KvRequest { request, wait });
+        cx.ask(seat, id, KvRequest { request: request.clone(), wait });
         cx.after((u64::from(wait_ms) + 5) * MILLISECOND, id);
-        self.0.insert(id, side);
+        self.0.insert(id, (request, side));
     }
 
-    /// Checks the answer to the side request `id`; `None` if there is none of this id. `newest` is
-    /// the highest revision that any node has applied.
+    /// Checks the answer to the side request `id`; `None` if there is none of this id.
     pub(crate) fn answered(
         &mut self,
         id: u64,
-        answer: Option<&Answer>,
-        newest: u64,
+        answer: Option<(&Answer, &Checks)>,
         history: &mut KvHistory,
         cx: &mut Context<KvRequest>,
     ) -> Option<Result<(), Violation>> {
-        let SideRequest { act, reads, least } = self.0.remove(&id)?;
+        let (request, SideRequest { act, reads, least }) = self.0.remove(&id)?;
         cx.ended(act.kind());
-        if let Some(Answer::TransferCompleted { .. }) = answer {
+        if let Some((Answer::TransferCompleted { .. }, _)) = answer {
             cx.mark("leadership was transferred");
         }
-        if let Some(Answer::Status(status)) = answer {
+        if let Some((Answer::Status(status), _)) = answer {
             cx.mark(match status.state {
                 WriteState::Pending => "a write status was pending",
                 WriteState::Committed => "a write status was committed",
@@ -73,7 +72,7 @@ impl SideRequests {
                 WriteState::Unknown => "a write status was unknown",
             });
         }
-        let Some(Answer::Found { found, revision, .. }) = answer else {
+        let Some((Answer::Found { found, revision, .. }, checks)) = answer else {
             for (_, pending) in reads {
                 history.fail(pending);
             }
@@ -82,7 +81,7 @@ impl SideRequests {
         if act == Act::ReadLocal {
             cx.mark("a node served a local read");
         }
-        if revision.0 > newest {
+        if revision.0 > checks.revision() {
             let message = format!("a node returned {revision:?}, which no node has applied");
             return Some(Err(Violation::new("K3", message)));
         }
@@ -99,6 +98,11 @@ impl SideRequests {
             let message = format!(
                 "a list returned {revision:?}, although a node had applied {least} before it began"
             );
+            return Some(Err(Violation::new("K1", message)));
+        }
+        if let Request::Read { query, .. } = &request
+            && let Err(message) = checks.past_keys().check(query, found, *revision)
+        {
             return Some(Err(Violation::new("K1", message)));
         }
         if let Found::Page { items, more } = found {
@@ -123,6 +127,22 @@ impl SideRequests {
     }
 }
 
+/// A page, a count or a read of all `keys`, depending on the `client` and the `key` of the operation.
+pub(crate) fn read_of_many(client: u8, key: u8, keys: &BTreeSet<u8>) -> Request {
+    let prefix = Settings::prefix();
+    // Key 0 asks for all keys, the others for a truncated page.
+    let limit = if key == 0 { 1_000 } else { key.into() };
+    let after = (client % 2 == 1).then(|| Settings::key(client));
+    let query = match client.wrapping_add(key) % 5 {
+        0 => Query::Range { prefix, after: None, limit },
+        1 => Query::Count { prefix },
+        2 => Query::Scan(KeyScan { after, limit, reverse: true, ..KeyScan::of(prefix) }),
+        3 => Query::Scan(KeyScan { after, limit, ..KeyScan::of(prefix) }),
+        _ => Query::GetMany { keys: keys.iter().rev().copied().map(Settings::key).collect() },
+    };
+    Request::Read { query, level: ReadLevel::Linearizable }
+}
+
 /// The request for `act`; `None` if it needs a session and the client has none.
 pub(crate) fn request(
     act: Act,
@@ -136,12 +156,6 @@ pub(crate) fn request(
         Act::ReadLocal => {
             let query = Query::Get { key: Settings::key(key) };
             Some(Request::Read { query, level: ReadLevel::Local })
-        }
-        Act::List => {
-            // Key 0 asks for all keys, the others for a truncated page.
-            let limit = if key == 0 { 1_000 } else { key.into() };
-            let query = Query::Range { prefix: Settings::prefix(), after: None, limit };
-            Some(Request::Read { query, level: ReadLevel::Linearizable })
         }
         Act::KeepAlive => session.and_then(|session| {
             let name = Bytes::from(format!("of a session {}", key / 2));
@@ -161,6 +175,7 @@ pub(crate) fn request(
         | Act::Delete
         | Act::Cas
         | Act::ReadBounded
+        | Act::List
         | Act::QueryOutcome
         | Act::Lock => None,
     }

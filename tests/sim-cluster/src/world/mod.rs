@@ -261,7 +261,7 @@ impl World for Cluster {
             if let Some(final_checks) = &mut self.final_checks {
                 final_checks.answered(id, Some(answer), &mut self.clients.history, cx);
             }
-        } else if let Err(violation) = self.clients.answered(id, answer, self.checks.revision(), cx)
+        } else if let Err(violation) = self.clients.answered(id, answer, &self.checks, cx)
             && !self.checks.may_have_diverged()
         {
             self.found.get_or_insert(violation);

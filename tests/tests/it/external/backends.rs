@@ -141,6 +141,14 @@ async fn ttls_keep_their_rules_on_postgres() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn collections_keep_their_rules_on_postgres() -> anyhow::Result<()> {
+    let Some(mut server) = postgres() else { return Ok(()) };
+    start_postgres(&mut server);
+    let url = format!("postgresql://postgres@127.0.0.1:{}/postgres", server.port);
+    crate::collections::check(connected(&url).await?).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_failed_connect_names_its_cause_and_no_secret() {
     let nobody = format!("127.0.0.1:{}", free_port());
     for (url, kind, cause) in [

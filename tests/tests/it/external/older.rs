@@ -8,6 +8,7 @@ use quorate_tests::{
     wait_until,
 };
 
+use super::backends::connected;
 use super::store_options::{failover, settled};
 use crate::common::{exit_of, finish, prepared, sigterm};
 use crate::ttl::{hours_left, put_for_hours};
@@ -79,6 +80,42 @@ fn deadlines_survive_an_upgrade_and_a_rollback() {
     }
     let left = ["before", "upgraded", "rolled-back"].map(|key| hours_left(&cluster.client(0), key));
     assert_eq!(left, [Some(5), Some(7), Some(7)]);
+}
+
+#[test]
+fn new_reads_name_the_node_that_needs_an_upgrade_and_listings_keep_working() {
+    let Some(older) = older() else { return };
+    let mut cluster = prepared(ClusterOptions::of(2));
+    cluster.install(Some(older));
+    cluster.start_node(0).expect("the process starts");
+    cluster.install(None);
+    cluster.start_node_with(1, &["--priority=0".to_owned()]).expect("the process starts");
+    cluster.ready();
+    let new = cluster.client(1);
+    put_for_hours(&new, "row/1", 1);
+    let (status, page) = new.call_with_retry("GET", "/v1/kv?prefix=row/", None);
+    assert!(status == 200 && page["items"][0]["key"] == "row/1", "{page}");
+    assert_eq!(page["items"][0].get("ttl_ms"), None, "an unknown TTL is not `null`");
+    for path in ["/v1/kv?reverse=true", "/v1/count"] {
+        assert_eq!(new.call_with_retry("GET", path, None).1["code"], "needs_upgrade", "{path}");
+    }
+
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    // One client reaches the old node itself, and the other one as the leader of the new node.
+    for node in 0..2 {
+        let url = format!("quorate://{}/test", cluster.cluster_address(node));
+        let state = runtime.block_on(connected(&url)).expect("it connects").within(PATIENCE);
+        let rows = state.collection::<u32>("number/");
+        runtime.block_on(rows.set("1", &1)).expect("an old call");
+        assert_eq!(runtime.block_on(rows.list()).expect("an old call").len(), 1);
+        let error = runtime.block_on(rows.count()).expect_err("a new call").to_string();
+        assert!(error.contains(&format!("{} runs quorate 0.1", cluster.id(0))), "{error}");
+    }
+
+    stop(&mut cluster, 0);
+    cluster.start_node(0).expect("the node restarts");
+    cluster
+        .until(|| (new.call("GET", "/v1/count?prefix=row/", None)?.1["keys"] == 1).then_some(()));
 }
 
 #[test]

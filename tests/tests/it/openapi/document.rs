@@ -69,7 +69,7 @@ impl Operation {
             let Some(text) = text else { continue };
             let schema = resolve(&DOCUMENT, &parameter["schema"]);
             let value = match serde_json::from_str::<Value>(text) {
-                Ok(number) if schema["type"] == "integer" => number,
+                Ok(value) if schema["type"] == "integer" || schema["type"] == "boolean" => value,
                 _ => Value::from(text),
             };
             validate(&DOCUMENT, schema, &value)?;

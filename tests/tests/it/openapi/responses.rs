@@ -79,6 +79,9 @@ fn keys(api: &Checked<'_>) {
     let changes =
         r#""then":[{"delete":{"key":"b"}}],"otherwise":[{"set":{"key":"b","value":"2"}}]"#;
     api.ok(&format!(r#"POST /v1/txn {{"conditions":{conditions},{changes}}}"#));
+    api.ok("GET /v1/kv?reverse=true");
+    api.ok(r#"POST /v1/get-many {"keys":["t","absent"]}"#);
+    api.ok("DELETE /v1/kv?prefix=t");
     api.ok("DELETE /v1/kv/c");
     api.stream("/v1/watch?after=0", "deleted");
     api.stream("/v1/events?after=0", "became_leader");

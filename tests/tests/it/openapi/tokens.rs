@@ -12,8 +12,10 @@ const OPERATOR: &str = "token-of-the-operator";
 const READER: &str = "token-of-the-readers";
 const APPLICATION: &str = "token-of-the-applications";
 
-const DATA: [&str; 9] = [
+const DATA: [&str; 11] = [
     "/v1/kv",
+    "/v1/count",
+    "/v1/get-many",
     "/v1/ttl/",
     "/v1/writes/",
     "/v1/txn",
@@ -56,7 +58,7 @@ fn each_route_accepts_only_its_tokens() {
             ("", is_public),
             ("token-of-nobody-at-all", is_public),
             (OPERATOR, true),
-            (READER, method == "GET" || *path == "/v1/backup/completed"),
+            (READER, method == "GET" || ["/v1/backup/completed", "/v1/get-many"].contains(path)),
             (APPLICATION, is_public || is_data),
         ] {
             assert_eq!(opens(&cluster, token, method, path), expected, "{method} {path}: {token}");

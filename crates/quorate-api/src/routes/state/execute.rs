@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use axum::http::HeaderMap;
+use quorate::State;
 use quorate::errors::Failure;
 use quorate::parts::{Command, Found, Query, ReadLevel, WriteResponse};
 use quorate::state::{ConsistencyLevel, Op, Revision};
@@ -103,17 +104,27 @@ pub(super) async fn write_command(
     level: Option<ConsistencyLevel>,
 ) -> Result<WriteResponse, Problem> {
     let tag = command.tag;
-    refuse_forwarding(app, headers)?;
-    let mut state = as_relay(app.node.state()).within(deadline(app, headers)?);
-    if let Some(level) = level {
-        state = state.at_level(level);
-    }
+    let state = writer(app, headers, level)?;
     gather_requests().await;
     state.write(command).await.map_err(|error| {
         let problem = Problem::of_error(app, &error);
         // An earlier attempt with this sequence number may have taken effect. Only the state machine knows.
         let is_certain = tag.is_none() || matches!(error.failure(), Some(Failure::Rejected(_)));
         if is_certain { problem } else { problem.with_unknown_outcome() }
+    })
+}
+
+/// The handle for the writes of a request.
+pub(super) fn writer(
+    app: &App,
+    headers: &HeaderMap,
+    level: Option<ConsistencyLevel>,
+) -> Result<State, Problem> {
+    refuse_forwarding(app, headers)?;
+    let state = as_relay(app.node.state()).within(deadline(app, headers)?);
+    Ok(match level {
+        Some(level) => state.at_level(level),
+        None => state,
     })
 }
 

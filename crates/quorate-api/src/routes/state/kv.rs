@@ -1,4 +1,4 @@
-//! `/v1/kv`: reads and writes of the key-value state.
+//! `/v1/kv/{key}`: reads and writes of single keys.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use quorate::parts::{Found, Query, ReadLevel};
+use quorate::parts::{Found, Query};
 use quorate::state::{ConsistencyLevel, Expected, Item, Op, Reply, Revision};
 use quorate_kv::SessionId;
 use quorate_kv::internal::swap_op;
@@ -15,12 +15,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::execute::{read_large, write, wrong_reply};
+use super::read_levels::{Consistency, Freshness};
 use super::response_bodies::{CopiesBody, ItemBody};
 use super::ttl::{one_ttl, set_op};
 use crate::app::App;
-use crate::http::encoding::{
-    Encoding, KeyEncoding, bytes_of, item_size, key_of, key_text, one_key,
-};
+use crate::http::encoding::{Encoding, KeyEncoding, bytes_of, item_size, key_text, one_key};
 use crate::http::meta::{ok, ok_at};
 use crate::http::problem::Problem;
 use crate::http::{body, params};
@@ -28,9 +27,6 @@ use crate::memory_budget::Reserved;
 
 /// The media type of a body that is the value itself, without JSON.
 const RAW: &str = "application/octet-stream";
-
-/// The maximum number of items in a page.
-const PAGE_MAX: u32 = 1_000;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -41,58 +37,6 @@ struct ReadParams {
     max_entries: Option<u64>,
     session: Option<u64>,
     revision: Option<u64>,
-}
-
-/// The parameters that only some read levels accept.
-#[derive(Debug)]
-struct Freshness {
-    max_age_ms: Option<u64>,
-    max_entries: Option<u64>,
-    session: Option<u64>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Consistency {
-    #[default]
-    Linearizable,
-    Local,
-    Lease,
-    Bounded,
-    Session,
-    Dirty,
-}
-
-impl Consistency {
-    fn level(
-        self,
-        app: &App,
-        Freshness { max_age_ms, max_entries, session }: Freshness,
-    ) -> Result<ReadLevel, Problem> {
-        let invalid = |detail: &str| Err(Problem::bad_request(app, detail));
-        if max_entries.is_some() && self != Self::Bounded {
-            return invalid("`max_entries` requires `consistency=bounded`");
-        }
-        match (self, max_age_ms, session) {
-            (Self::Bounded, Some(max_age_ms), None) => {
-                Ok(ReadLevel::Bounded { max_age_ms, max_entries: max_entries.unwrap_or(0) })
-            }
-            (Self::Session, None, Some(seen)) => Ok(ReadLevel::Session { seen: Revision(seen) }),
-            (Self::Bounded, ..) => {
-                invalid("`consistency=bounded` takes `max_age_ms`, and no `session`")
-            }
-            (Self::Session, ..) => invalid(
-                "`consistency=session` takes `session`, the highest `meta.revision` that you have \
-                 received, and no `max_age_ms`",
-            ),
-            (_, Some(_), _) => invalid("`max_age_ms` requires `consistency=bounded`"),
-            (_, _, Some(_)) => invalid("`session` requires `consistency=session`"),
-            (Self::Linearizable, ..) => Ok(ReadLevel::Linearizable),
-            (Self::Local, ..) => Ok(ReadLevel::Local),
-            (Self::Lease, ..) => Ok(ReadLevel::Lease),
-            (Self::Dirty, ..) => Ok(ReadLevel::Dirty),
-        }
-    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -109,19 +53,6 @@ struct PutParams {
     key_encoding: KeyEncoding,
     consistency: Option<ConsistencyLevel>,
     ttl_ms: Option<u64>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct RangeParams {
-    prefix: String,
-    limit: Option<u32>,
-    after: Option<String>,
-    consistency: Consistency,
-    max_age_ms: Option<u64>,
-    max_entries: Option<u64>,
-    session: Option<u64>,
-    key_encoding: KeyEncoding,
 }
 
 #[derive(Debug, Deserialize)]
@@ -176,12 +107,6 @@ struct SwappedBody<'a> {
     current: Option<ItemBody<'a>>,
     #[serde(flatten)]
     copies: CopiesBody,
-}
-
-#[derive(Debug, Serialize)]
-struct PageBody<'a> {
-    items: Vec<ItemBody<'a>>,
-    more: bool,
 }
 
 /// `GET /v1/kv/{key}`
@@ -243,42 +168,6 @@ fn raw_item(item: Item) -> Response {
         response.headers_mut().insert(name, HeaderValue::from(number));
     }
     response
-}
-
-/// `GET /v1/kv?prefix=`
-pub(crate) async fn range(
-    State(app): State<App>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Result<Response, Problem> {
-    let RangeParams {
-        prefix,
-        limit,
-        after,
-        consistency,
-        max_age_ms,
-        max_entries,
-        session,
-        key_encoding,
-    } = params::query(&app, &uri)?;
-    let level = consistency.level(&app, Freshness { max_age_ms, max_entries, session })?;
-    let prefix = key_of(&app, prefix, key_encoding)?;
-    let after = after.map(|after| key_of(&app, after, key_encoding)).transpose()?;
-    let limit = limit.unwrap_or(PAGE_MAX).min(PAGE_MAX);
-    let query = Query::Range { prefix, after, limit };
-    let (found, revision, reserved) = read_large(&app, &headers, query, level, page_size).await?;
-    let Found::Page { items, more } = found else {
-        return Err(wrong_reply(&app).without_effect());
-    };
-    let items = items.iter().map(|(key, item)| ItemBody::of(key, item, key_encoding)).collect();
-    let mut response = ok_at(&app, revision.0, PageBody { items, more });
-    response.headers_mut().insert("quorate-revision", HeaderValue::from(revision.0));
-    Ok(reserved.until_sent(response))
-}
-
-fn page_size(found: &Found) -> usize {
-    let Found::Page { items, .. } = found else { return 0 };
-    items.iter().map(|(key, item)| item_size(key, &item.value)).sum()
 }
 
 /// `PUT /v1/kv/{key}`
@@ -345,7 +234,10 @@ pub(crate) async fn remove(
 
 /// The consistency level in the body of a `DELETE`. Some clients send a body with every request, so anything else is
 /// ignored, except for a condition, which the caller would rely on.
-fn read_delete_body(app: &App, bytes: &[u8]) -> Result<Option<ConsistencyLevel>, Problem> {
+pub(super) fn read_delete_body(
+    app: &App,
+    bytes: &[u8],
+) -> Result<Option<ConsistencyLevel>, Problem> {
     let fields: Value = match serde_json::from_slice(bytes) {
         Err(error) if bytes.trim_ascii_start().starts_with(b"{") => {
             return Err(Problem::bad_request(app, format!("the body is not valid JSON: {error}")));
@@ -365,7 +257,7 @@ fn read_delete_body(app: &App, bytes: &[u8]) -> Result<Option<ConsistencyLevel>,
         .map_err(|error| Problem::bad_request(app, error.to_string()))
 }
 
-fn write_level(
+pub(super) fn write_level(
     app: &App,
     in_query: Option<ConsistencyLevel>,
     in_body: Option<ConsistencyLevel>,

@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 
 use quorate::NodeId;
-use quorate::parts::WriteResponse;
+use quorate::parts::{Listed, WriteResponse};
 use quorate::state::{ConsistencyLevel, Item};
+use quorate_core::millis;
 use serde::Serialize;
 
 use crate::http::encoding::{Encoding, KeyEncoding, key_text, text_of};
@@ -22,6 +23,9 @@ pub(super) struct ItemBody<'a> {
     create_revision: u64,
     mod_revision: u64,
     version: u64,
+    /// `null` if the key has no TTL, and missing if the response doesn't say.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl_ms: Option<Option<u64>>,
 }
 
 impl<'a> ItemBody<'a> {
@@ -36,7 +40,12 @@ impl<'a> ItemBody<'a> {
             create_revision: item.create_revision.0,
             mod_revision: item.mod_revision.0,
             version: item.version,
+            ttl_ms: None,
         }
+    }
+
+    pub(super) fn with_ttl(Listed { key, item, ttl }: &'a Listed, keys: KeyEncoding) -> Self {
+        Self { ttl_ms: Some(ttl.map(millis)), ..Self::of(key, item, keys) }
     }
 }
 

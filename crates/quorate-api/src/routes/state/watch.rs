@@ -14,7 +14,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::{once, unfold};
 use quorate::Node;
 use quorate::errors::Failure;
-use quorate::parts::{Query, ReadLevel};
+use quorate::parts::{ChangeSource as _, Query, ReadLevel};
 use quorate::state::{Changes, KeyChange, Seen, Watched};
 use quorate_dist_state::internal::{Backend, read_with_revision};
 use serde::Deserialize;
@@ -108,8 +108,12 @@ impl Events {
     async fn next(&mut self) -> Option<Bytes> {
         let watched = tokio::select! {
             biased;
-            watched = self.watch.next() => watched?.ok()?,
+            watched = self.watch.next_change_or_position() => watched?.ok()?,
             _ = self.keep_alive.tick() => return Some(Bytes::from_static(b":\n\n")),
+        };
+        // An ID without data is no event, but a browser resumes from it.
+        let Some(watched) = watched else {
+            return Some(format!("id: {}\n\n", self.watch.seen()).into());
         };
         let size = match &watched {
             Watched::Changed(change) => {

@@ -3,6 +3,8 @@
 //! The closure only requests reads, and the call performs them. So a future that the closure drops or stops polling can't
 //! hold up its other reads, and it never sees the error of one.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_kv::{ErrorKind, Rejection, TXN_MAX, is_reserved};
@@ -11,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::interruption::{Interrupter, Interruption};
 use super::misuse::{attempt_has_ended, check_handles};
 use super::safety::SnapshotReader;
-use super::workspace::Workspace;
+use super::workspace::{Lifetime, Workspace};
 use crate::collections::contention::deadlines::Deadlines;
 use crate::collections::contention::turns::Access;
 use crate::error::Error;
@@ -24,9 +26,11 @@ pub(super) struct Attempt {
     reads: mpsc::Sender<ReadRequest>,
 }
 
-pub(super) struct ReadRequest {
-    key: Bytes,
-    loaded: oneshot::Sender<()>,
+pub(super) enum ReadRequest {
+    /// Adds a key to the workspace.
+    Item { key: Bytes, loaded: oneshot::Sender<()> },
+    /// Reads the TTL of a key that the workspace has read.
+    Ttl { key: Bytes, found: oneshot::Sender<Option<Duration>> },
 }
 
 impl Attempt {
@@ -50,13 +54,8 @@ impl Attempt {
             let mut batch = Vec::new();
             // The channel never closes, because `self` has its sender.
             requests.recv_many(&mut batch, TXN_MAX).await;
-            let keys = batch.iter().map(|request| request.key.clone()).collect();
-            if let Err(why) = reader.load(keys).await {
+            if let Err(why) = serve_batch(&mut reader, batch).await {
                 return why;
-            }
-            for request in batch {
-                // An error means that the closure has dropped this call.
-                let _ = request.loaded.send(());
             }
         }
     }
@@ -104,14 +103,54 @@ impl Attempt {
         self.workspace()?.note_use(key, access)
     }
 
-    /// Waits until the workspace knows `key`. Fails if the attempt ends first.
-    pub(super) async fn load(&self, key: &Bytes) -> Result<(), Error> {
-        if self.workspace()?.knows(key) {
-            return Ok(());
+    /// Waits until the workspace knows `keys`, which are read concurrently. Fails if the attempt ends first.
+    pub(super) async fn load(&self, keys: &[Bytes]) -> Result<(), Error> {
+        let mut responses = Vec::new();
+        for key in keys {
+            if !self.workspace()?.knows(key) {
+                let (loaded, response) = oneshot::channel();
+                // If this fails, it drops `loaded`.
+                let _ = self.reads.send(ReadRequest::Item { key: key.clone(), loaded }).await;
+                responses.push(response);
+            }
         }
-        let (loaded, response) = oneshot::channel();
-        // If this fails, it drops `loaded`.
-        let _ = self.reads.send(ReadRequest { key: key.clone(), loaded }).await;
+        for response in responses {
+            response.await.map_err(|_| attempt_has_ended())?;
+        }
+        Ok(())
+    }
+
+    /// The TTL of a loaded key, after the writes so far.
+    pub(super) async fn ttl(&self, key: &Bytes) -> Result<Option<Duration>, Error> {
+        if let Lifetime::Known(ttl) = self.workspace()?.lifetime(key) {
+            return Ok(ttl);
+        }
+        let (found, response) = oneshot::channel();
+        // If this fails, it drops `found`.
+        let _ = self.reads.send(ReadRequest::Ttl { key: key.clone(), found }).await;
         response.await.map_err(|_| attempt_has_ended())
     }
+}
+
+/// A response that can't be sent belongs to a call that the closure has dropped.
+async fn serve_batch(
+    reader: &mut SnapshotReader<'_>,
+    batch: Vec<ReadRequest>,
+) -> Result<(), Interruption> {
+    let mut items = Vec::new();
+    let mut ttls = Vec::new();
+    for request in batch {
+        match request {
+            ReadRequest::Item { key, loaded } => items.push((key, loaded)),
+            ReadRequest::Ttl { key, found } => ttls.push((key, found)),
+        }
+    }
+    reader.load(items.iter().map(|(key, _)| key.clone()).collect()).await?;
+    for (_, loaded) in items {
+        let _ = loaded.send(());
+    }
+    for (key, found) in ttls {
+        let _ = found.send(Box::pin(reader.ttl(key)).await?);
+    }
+    Ok(())
 }

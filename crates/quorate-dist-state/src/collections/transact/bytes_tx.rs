@@ -20,10 +20,17 @@ impl BytesTx {
         Self(tx.into_attempt())
     }
 
-    /// Reads `key`, unless the attempt knows it already.
-    pub async fn load(&self, key: &Bytes) -> Result<(), Error> {
-        self.0.admit_key(key, Access::Read)?;
-        self.0.load(key).await
+    /// Reads those of `keys` that the attempt doesn't know yet.
+    pub async fn load(&self, keys: &[Bytes]) -> Result<(), Error> {
+        for key in keys {
+            self.0.admit_key(key, Access::Read)?;
+        }
+        self.0.load(keys).await
+    }
+
+    /// The TTL of a loaded key, after the writes so far.
+    pub async fn ttl(&self, key: &Bytes) -> Result<Option<Duration>, Error> {
+        self.0.ttl(key).await
     }
 
     /// The value of a loaded key, after the writes so far.

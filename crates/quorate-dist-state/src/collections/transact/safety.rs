@@ -6,6 +6,8 @@
 //! 3. The closure runs again only if its commit is known to have written nothing.
 
 use std::collections::BTreeSet;
+use std::slice;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
@@ -54,6 +56,16 @@ impl<'a> SnapshotReader<'a> {
         Ok(())
     }
 
+    /// The TTL of a key that was read. Only a write of the key changes its deadline, so the item has to be the same.
+    pub(super) async fn ttl(&self, key: Bytes) -> Result<Option<Duration>, Interruption> {
+        let state = self.state.within(self.deadlines.until_end());
+        let found = state.get_listed(slice::from_ref(&key)).await;
+        let listed = found.map_err(|error| error.at(&key))?.pop().flatten();
+        let read = self.workspace.lock().read_revision(&key);
+        let same = listed.filter(|listed| listed.item.mod_revision == read);
+        same.map(|listed| listed.ttl).ok_or(Interruption::Conflict)
+    }
+
     async fn read(&self, key: Bytes) -> Result<Read, Error> {
         let state = self.state.within(self.deadlines.until_end());
         let found = state.get_with_revision(key.clone()).await;
@@ -100,7 +112,7 @@ pub(super) async fn commit(
     }
     let sent = send(state.clone(), workspace.conditions(), workspace.changes(), deadlines);
     if mutant!("transaction-reruns-unknown-commit") {
-        let overdue = std::time::Duration::from_millis(50);
+        let overdue = Duration::from_millis(50);
         let response = tokio::time::timeout(overdue, sent).await;
         return response.unwrap_or(Err(Interruption::Conflict)).map(drop);
     }

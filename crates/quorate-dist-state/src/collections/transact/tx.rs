@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::fmt;
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ use crate::error::Error;
 /// reach it: `transact` drops the closure's future, and then retries or fails. A `Tx` that outlives that future fails as
 /// [`Rejected`](ErrorKind::Rejected).
 ///
-/// There is no `list`, because the commit couldn't detect a key that was added meanwhile. Keep an index or a count in
+/// There is no `list`, `scan` or `count`, because the commit couldn't detect a key that was added meanwhile. Keep an index or a count in
 /// a key instead.
 pub struct Tx {
     attempt: Arc<Attempt>,
@@ -52,6 +53,51 @@ impl Tx {
         let key = collection.full(key);
         self.load(collection, &key, Access::Read).await?;
         self.attempt.workspace()?.value(&key).map(|json| decode(&key, json)).transpose()
+    }
+
+    /// The value of each of `keys`, in the same order. They are read concurrently, and each counts towards the
+    /// transaction's limit of 128 reads and writes.
+    ///
+    /// # Errors
+    ///
+    /// [`Decode`](ErrorKind::Decode).
+    pub fn get_many<'a, T, K>(
+        &'a self,
+        collection: &'a Collection<T>,
+        keys: K,
+    ) -> impl Future<Output = Result<Vec<Option<T>>, Error>> + Send + use<'a, T, K>
+    where
+        T: Serialize + DeserializeOwned + Send + Sync + 'static,
+        K: IntoIterator<Item: AsRef<str>>,
+    {
+        let keys = collection.all_full(keys);
+        async move {
+            for key in &keys {
+                self.attempt.admit(&collection.state, key, Access::Read).await?;
+            }
+            self.attempt.load(&keys).await?;
+            let workspace = self.attempt.workspace()?;
+            let value = |key| workspace.value(key).map(|json| decode(key, json)).transpose();
+            keys.iter().map(value).collect()
+        }
+    }
+
+    /// The time until `key` expires, after the writes so far; `None` if it has no TTL or doesn't exist. Like
+    /// [`get`](Self::get), this makes the transaction depend on the key.
+    ///
+    /// Give the result to [`with_ttl`](Collection::with_ttl) for a key that should last as long, such as an index entry.
+    /// That key then expires a moment later, because its TTL starts with the commit.
+    pub async fn ttl<T>(
+        &self,
+        collection: &Collection<T>,
+        key: &str,
+    ) -> Result<Option<Duration>, Error>
+    where
+        T: Serialize + DeserializeOwned + Send + Sync + 'static,
+    {
+        let key = collection.full(key);
+        self.load(collection, &key, Access::Read).await?;
+        self.attempt.ttl(&key).await
     }
 
     /// Sets `key` to `value`. It replaces any old value without reading it.
@@ -217,7 +263,7 @@ impl Tx {
         access: Access,
     ) -> Result<(), Error> {
         self.attempt.admit(&collection.state, key, access).await?;
-        self.attempt.load(key).await
+        self.attempt.load(slice::from_ref(key)).await
     }
 }
 

@@ -38,6 +38,14 @@ impl Put {
     }
 }
 
+/// When a key expires.
+pub(super) enum Lifetime {
+    /// After this TTL, or never.
+    Known(Option<Duration>),
+    /// At the deadline, if any, of the item that was read.
+    Stored,
+}
+
 /// What a retry should know about a key.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct KeyUse {
@@ -74,6 +82,20 @@ impl Workspace {
             Some(written) => written.as_ref().map(|put| &put.value),
             None => self.reads[key].as_ref().map(|item| &item.value),
         }
+    }
+
+    /// The lifetime of a known key, after the writes so far.
+    pub(super) fn lifetime(&self, key: &Bytes) -> Lifetime {
+        match self.writes.get(key) {
+            Some(Some(Put { updates: None, ttl, .. })) => Lifetime::Known(*ttl),
+            _ if self.value(key).is_none() => Lifetime::Known(None),
+            _ => Lifetime::Stored,
+        }
+    }
+
+    /// The last change of a key that was read.
+    pub(super) fn read_revision(&self, key: &Bytes) -> Revision {
+        revision_of(self.reads[key].as_ref())
     }
 
     /// The revision that created a key which was read; `None` if it doesn't exist.

@@ -19,6 +19,7 @@ use crate::effect::Effect;
 use crate::replica::apply_lag::ApplyLag;
 use crate::replica::command_window::CommandWindow;
 use crate::replica::recent_lock_tickets::RecentTickets;
+use crate::requests::long_counts::Finding;
 use crate::state_machine::Unreadable;
 
 /// How many unapplied entries a read may include. It blocks all other requests.
@@ -244,28 +245,28 @@ impl State {
     }
 
     /// The answer to `query`.
-    pub(crate) fn find(&self, query: &Query, now: ClusterTime) -> Answer {
+    pub(crate) fn find(&self, query: &Query, now: ClusterTime) -> Finding {
         if self.applier.is_unloaded() {
-            return Answer::Failed(Failure::Behind);
+            return Answer::Failed(Failure::Behind).into();
         }
-        let revision = self.applier.store().revision();
-        Answer::Found { found: self.applier.query(query, now), revision }
+        let store = self.applier.store();
+        Finding::of(store, query, now, store.revision())
     }
 
     /// The answer to `query` after all entries in `log`, also those that are not committed.
-    pub(crate) fn find_ahead(&self, query: &Query, log: &Log, now: ClusterTime) -> Answer {
+    pub(crate) fn find_ahead(&self, query: &Query, log: &Log, now: ClusterTime) -> Finding {
         let applied = self.applier.applied().index;
         let tip = log.tip().index;
         if applied < log.first_index().previous() {
-            return Answer::Failed(Failure::Behind);
+            return Answer::Failed(Failure::Behind).into();
         }
         if tip.0 - applied.0 > DIRTY_MAX {
-            return Answer::Failed(Failure::Overloaded);
+            return Answer::Failed(Failure::Overloaded).into();
         }
         let ahead = self.applier.ahead(log.entries(applied.next()..=tip));
         // Report the revision of the committed state, which is never rolled back, so that clients can
         // use it for session reads.
         let revision = self.applier.store().revision();
-        Answer::Found { found: ahead.query(query, now), revision }
+        Finding::of(ahead.store(), query, now, revision)
     }
 }

@@ -15,7 +15,7 @@ use quorate_core::{
 use quorate_election::{
     self as election, PeerMemory, RollbackCheck, RollbackCheckInput, RollbackCheckOutput, Voter,
 };
-use quorate_kv::{Answer, Command, KeyChange, Query, Reply};
+use quorate_kv::{Command, KeyChange, Query, Reply};
 use quorate_raft::Elected;
 use quorate_replication::internal::{replace_silent_leader, replicator_mut};
 use quorate_replication::{
@@ -30,6 +30,7 @@ use crate::message::PeerMessage;
 use crate::replica::applied_state::State;
 use crate::replica::disk_trust::DiskTrust;
 use crate::replica::witness::check_kind;
+use crate::requests::long_counts::Finding;
 use crate::setup::{NodeError, NodeSetup};
 
 /// The election, the log and the shared state, on one disk.
@@ -168,7 +169,7 @@ impl RaftReplica {
     }
 
     /// The answer to `query` from the applied state.
-    pub(crate) fn find(&self, now: Instant, query: &Query) -> Answer {
+    pub(crate) fn find(&self, now: Instant, query: &Query) -> Finding {
         self.state.find(query, self.replicator().cluster_time(now))
     }
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::{ClusterTime, Entry, Instant, LogIndex, LogView as _, Payload, millis, mutant};
 use quorate_kv::internal::ttl_subject;
-use quorate_kv::{Answer, Command, Failure, Found, Op, Query};
+use quorate_kv::{Answer, Command, EXPIRE_MAX, Failure, Found, KeyScan, Op, Query, Store};
 
 use self::batch::Batch;
 use self::downtime::DowntimeMeter;
@@ -28,6 +28,7 @@ use crate::event::NodeEvent;
 use crate::replica::raft::RaftReplica;
 use crate::requests::admission::is_upkeep;
 use crate::requests::context::RequestContext;
+use crate::requests::long_counts::Finding;
 
 /// The shortest time between two sweeps, unless a backlog or a read waits.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -108,27 +109,30 @@ impl KeyExpiry {
         op.has_ttl() || (may_have_deadlines && op.changes_a_key() && !is_upkeep(op))
     }
 
-    /// Whether `answer` may be the response to a read that `arrived` at this time. If not, read again after the next
+    /// Whether `finding` may be the response to a read that `arrived` at this time. If not, read again after the next
     /// sweep.
     pub(crate) fn may_return(
         &mut self,
         query: &Query,
-        answer: &Answer,
+        finding: &Finding,
         arrived: Instant,
         ctx: &RequestContext<'_>,
     ) -> bool {
         let applier = ctx.raft.applier();
-        let Some(deadlines) = applier.store().key_deadlines() else { return true };
-        let mut keys = keys_in(query, answer);
+        let store = applier.store();
+        let Some(deadlines) = store.key_deadlines() else { return true };
         if applier.expiry_term() != Some(ctx.raft.voter().term()) {
             // Until the downtime is counted, any deadline may have passed.
-            return keys.iter().all(|key| deadlines.of(key).is_none());
+            return match query {
+                Query::Count { .. } => deadlines.earliest().is_none(),
+                _ => keys_in(query, finding, store).iter().all(|key| deadlines.of(key).is_none()),
+            };
         }
         // Later deadlines don't count, or a listing might never catch up with a steady stream of them.
         let waited = ctx.now.since(arrived).as_micros() as u64;
         let now = ctx.raft.replicator().cluster_time(ctx.now);
         let arrived = ClusterTime(now.0.saturating_sub(waited));
-        keys.retain(|key| deadlines.is_overdue(key, arrived));
+        let keys = overdue_in(query, finding, store, arrived);
         if keys.is_empty() || mutant!("read-sees-overdue-key") {
             return true;
         }
@@ -236,14 +240,39 @@ fn has_applied_own_term(raft: &RaftReplica) -> bool {
     raft.applier().applied().term == raft.voter().term()
 }
 
-/// The keys that `answer` shows to exist.
-fn keys_in(query: &Query, answer: &Answer) -> Vec<Bytes> {
-    let Answer::Found { found, .. } = answer else { return Vec::new() };
+/// The keys that are overdue at `time`, and have to be deleted before a read may return `finding`.
+fn overdue_in(query: &Query, finding: &Finding, store: &Store, time: ClusterTime) -> Vec<Bytes> {
+    let Some(deadlines) = store.key_deadlines() else { return Vec::new() };
+    let Query::Count { prefix } = query else {
+        let mut keys = keys_in(query, finding, store);
+        keys.retain(|key| deadlines.is_overdue(key, time));
+        return keys;
+    };
+    let mut keys: Vec<Bytes> = deadlines.overdue(time).take(EXPIRE_MAX).collect();
+    // Searching a larger backlog for the prefix would stall the loop, so the count waits until it has shrunk.
+    if keys.len() < EXPIRE_MAX {
+        keys.retain(|key| key.starts_with(prefix));
+    }
+    keys
+}
+
+/// The keys that `finding` shows to exist.
+fn keys_in(query: &Query, finding: &Finding, store: &Store) -> Vec<Bytes> {
+    let Finding::Answer(Answer::Found { found, .. }) = finding else { return Vec::new() };
     match (query, found) {
         (Query::Get { key }, Found::Item(Some(_))) => {
             vec![key.slice_ref(ttl_subject(key).unwrap_or(key))]
         }
         (_, Found::Page { items, .. }) => items.iter().map(|(key, _)| key.clone()).collect(),
+        (_, Found::Listed { items, .. }) => {
+            let mut keys: Vec<Bytes> = items.iter().map(|listed| listed.key.clone()).collect();
+            // A page also tells that a further key follows.
+            if let (Query::Scan(scan), Some(last)) = (query, keys.last()) {
+                let rest = KeyScan { after: Some(last.clone()), limit: 1, ..scan.clone() };
+                keys.extend(store.page(&rest).items.into_iter().map(|(key, _)| key));
+            }
+            keys
+        }
         _ => Vec::new(),
     }
 }

@@ -4,17 +4,21 @@ mod inboxes;
 mod scan;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorate_dist_state::{ChangeSource, Error};
 use quorate_kv::{NotDone, Revision, Seen, Watched};
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use self::inboxes::{Inbox, InboxId, Inboxes, Next};
 use super::Postgres;
 use crate::connection::{Connection, Lane, Tasks};
+
+/// How often a quiet watch reports its position: a tenth of the time for which the database retains changes.
+const POSITION_EVERY: Duration = Duration::from_secs(30);
 
 /// The watches of a process.
 pub(super) struct Watches {
@@ -88,6 +92,13 @@ impl ChangeSource for Watch {
         revision: Revision,
     ) -> Option<Result<Option<Watched>, Error>> {
         self.next(Some(revision)).await
+    }
+
+    async fn next_change_or_position(&mut self) -> Option<Result<Option<Watched>, Error>> {
+        match timeout(POSITION_EVERY, self.next(None)).await {
+            Ok(next) => next,
+            Err(_) => self.next(Some(self.seen.revision)).await,
+        }
     }
 
     fn position(&self) -> Seen {

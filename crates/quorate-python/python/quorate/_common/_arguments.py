@@ -2,8 +2,9 @@
 
 import inspect
 from collections.abc import Callable, Iterable
-from typing import TypeAlias
+from typing import TypeAlias, TypeVar
 
+T = TypeVar("T")
 Data: TypeAlias = str | bytes | bytearray | memoryview
 
 _SECONDS_MAX = 1e9
@@ -23,6 +24,17 @@ def optional_data(name: str, value: object) -> bytes | None:
     return None if value is None else data(name, value)
 
 
+def many(name: str, values: Iterable[T]) -> list[T]:
+    """Text is iterable too, but would mean one key for each character."""
+    if isinstance(values, (str, bytes, bytearray, memoryview)) or not isinstance(values, Iterable):
+        raise TypeError(f"{name} must be a list, not {type(values).__name__}")
+    return list(values)
+
+
+def keys(values: Iterable[Data]) -> list[bytes]:
+    return [data("key", key) for key in many("keys", values)]
+
+
 def integer(name: str, value: object, least: int = -(2**63), most: int = 2**63 - 1) -> int:
     if isinstance(value, bool) or not isinstance(value, int):
         raise TypeError(f"{name} must be int, not {type(value).__name__}")
@@ -35,6 +47,10 @@ def text(name: str, value: object) -> str:
     if not isinstance(value, str):
         raise TypeError(f"{name} must be str, not {type(value).__name__}")
     return value
+
+
+def optional_text(name: str, value: object) -> str | None:
+    return None if value is None else text(name, value)
 
 
 def seconds(name: str, value: object, *, may_be_zero: bool = False) -> float:

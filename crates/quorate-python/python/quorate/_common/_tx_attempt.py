@@ -12,7 +12,7 @@ from ._updates import Transform
 
 
 class Attempt:
-    """Only `load` waits. The other calls work on Rust's cache of reads and buffer of writes."""
+    """Only `load` and `ttl` wait. The other calls work on Rust's cache of reads and buffer of writes."""
 
     def __init__(self, attempts: _native.Attempts) -> None:
         self._call = FunctionCall(attempts)
@@ -39,13 +39,23 @@ class Attempt:
     def interrupt(self) -> None:
         self._is_interrupted = True
 
-    async def load(self, key: bytes) -> None:
+    async def load(self, keys: list[bytes]) -> None:
         with self._using() as native:
-            await _bridge.run(native.load(key))
+            await _bridge.run(native.load(keys))
 
-    def load_blocking(self, key: bytes) -> None:
+    def load_blocking(self, keys: list[bytes]) -> None:
         with self._using() as native:
-            wait(native.load(key))
+            wait(native.load(keys))
+
+    async def ttl(self, key: bytes) -> float | None:
+        with self._using() as native:
+            left: float | None = await _bridge.run(native.ttl(key))
+        return left
+
+    def ttl_blocking(self, key: bytes) -> float | None:
+        with self._using() as native:
+            left: float | None = wait(native.ttl(key))
+        return left
 
     def value(self, key: bytes) -> bytes | None:
         with self._using() as native:

@@ -1,7 +1,8 @@
 """The keys and the JSON of a collection, which both APIs share."""
 
+import copy
 from collections.abc import Callable
-from typing import Generic, TypeVar, cast
+from typing import Generic, Self, TypeVar, cast
 
 from .. import _native
 from .._common import _arguments, _json, _updates
@@ -24,6 +25,14 @@ class Schema(Generic[T]):
 
     def key(self, key: str) -> str:
         return self.prefix + _arguments.text("key", key)
+
+    def short(self, stored_key: bytes) -> str:
+        return stored_key.decode(errors="surrogateescape").removeprefix(self.prefix)
+
+    def sub(self, name: str) -> Self:
+        part = copy.copy(self)
+        part.prefix = _native.sub_prefix(self.prefix, _arguments.text("name", name))
+        return part
 
     def required_ttl(self) -> float:
         if self.ttl is None:
@@ -62,8 +71,11 @@ class Schema(Generic[T]):
     def decode_optional(self, key: str, stored: bytes | None) -> T | None:
         return None if stored is None else self.decode(key, stored)
 
+    def decode_each(self, keys: list[str], stored: list[bytes | None]) -> list[T | None]:
+        return [self.decode_optional(key, it) for key, it in zip(keys, stored, strict=True)]
+
     def decode_all(self, items: dict[bytes, bytes]) -> dict[str, T]:
-        keys = (key.decode(errors="surrogateescape").removeprefix(self.prefix) for key in items)
+        keys = map(self.short, items)
         return {key: self.decode(key, it) for key, it in zip(keys, items.values(), strict=True)}
 
     def transform(

@@ -21,16 +21,19 @@ from .._common._cached_property import cached_property
 from .._common._held_lock import lock_arguments
 from .._common._mirror_cache import Mirrors
 from .._common._runs import JobSettings, Missed
+from .._watch import item_of
 from . import _jobs
 from ._collections import Collection, TxCollection
 from ._job_commands import Jobs
 from ._jobs import Connection, Job
-from ._keys import JsonKeys, Keys, Watch
+from ._keys import JsonKeys, Keys
 from ._locks import Lock, LockRequest, Run
 from ._mirror import JsonMirror, Mirror
 from ._registration import Registration
+from ._scans import RowStream, Scan
 from ._spread import Spread
 from ._transactions import JsonTx, Tx
+from ._watch import RowChanges, Watch
 
 __all__ = [
     "Client",
@@ -44,7 +47,10 @@ __all__ = [
     "Lock",
     "Mirror",
     "Registration",
+    "RowChanges",
+    "RowStream",
     "Run",
+    "Scan",
     "Spread",
     "Tx",
     "TxCollection",
@@ -92,7 +98,7 @@ class Client(Keys):
     def watch(self, prefix: Data = "") -> Watch:
         """Watches the keys that begin with `prefix`: `with`, and then `for`."""
         start = _arguments.data("prefix", prefix)
-        return Watch(lambda: self._state().watch(start))
+        return Watch(lambda: self._state().watch(start), item_of)
 
     def mirror(self, prefix: Data = "") -> Mirror:
         """A local copy of the keys that begin with `prefix`. Create it once, and keep it."""

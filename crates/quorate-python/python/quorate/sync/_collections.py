@@ -1,10 +1,17 @@
 """The collections of the blocking client."""
 
-from collections.abc import Callable
+import builtins
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import TYPE_CHECKING, Generic, TypeVar
 
+from .._bridge._blocking import wait
+from .._common import _arguments
+from .._rows import ScanPlan, change_of
 from .._typed._schema import Schema
+from ._scans import Scan
 from ._transactions import Tx
+from ._watch import RowChanges
 
 if TYPE_CHECKING:
     from ._keys import Keys
@@ -25,11 +32,32 @@ class Collection(Generic[T]):
     def inside(self, tx: Tx) -> "TxCollection[T]":
         return TxCollection(tx, self._schema)
 
+    def sub(self, name: str) -> "Collection[T]":
+        return Collection(self._keys, self._schema.sub(name))
+
     def unfenced(self) -> "Collection[T]":
         return Collection(self._keys.unfenced(), self._schema)
 
     def get(self, key: str) -> T | None:
         return self._schema.decode_optional(key, self._keys.get(self._schema.key(key)))
+
+    def get_many(self, keys: Iterable[str]) -> builtins.list[T | None]:
+        wanted = _arguments.many("keys", keys)
+        stored = self._keys.get_many(map(self._schema.key, wanted))
+        return self._schema.decode_each(wanted, stored)
+
+    def scan(self) -> Scan[T]:
+        return Scan(self._keys, ScanPlan(self._schema))
+
+    def count(self) -> int:
+        return int(wait(self._keys._state().count(self._schema.prefix.encode())))
+
+    def changes(self, position: str | None = None) -> RowChanges[T]:
+        prefix = self._schema.prefix.encode()
+        since = _arguments.optional_text("position", position)
+        return RowChanges(
+            lambda: self._keys._state().changes(prefix, since), partial(change_of, self._schema)
+        )
 
     def list(self) -> dict[str, T]:
         return self._schema.decode_all(self._keys.list(self._schema.prefix))
@@ -52,6 +80,9 @@ class Collection(Generic[T]):
     def delete(self, key: str) -> bool:
         return self._keys.delete(self._schema.key(key))
 
+    def clear(self) -> int:
+        return int(wait(self._keys._state().clear(self._schema.prefix)))
+
     def ttl(self, key: str) -> float | None:
         return self._keys.ttl(self._schema.key(key))
 
@@ -71,6 +102,14 @@ class TxCollection(Generic[T]):
 
     def get(self, key: str) -> T | None:
         return self._schema.decode_optional(key, self._tx.get(self._schema.key(key)))
+
+    def get_many(self, keys: Iterable[str]) -> list[T | None]:
+        wanted = _arguments.many("keys", keys)
+        stored = self._tx.get_many(map(self._schema.key, wanted))
+        return self._schema.decode_each(wanted, stored)
+
+    def ttl(self, key: str) -> float | None:
+        return self._tx.ttl(self._schema.key(key))
 
     def set(self, key: str, value: T) -> None:
         schema = self._schema

@@ -1,25 +1,21 @@
-"""The keys and watches of the blocking client."""
+"""The keys of the blocking client."""
 
-from collections.abc import Callable
-from typing import Any, Self, TypeVar
+import builtins
+from collections.abc import Callable, Iterable
+from typing import Any, TypeVar
 
 from .. import _native
-from .._bridge._blocking import refuse_event_loop, wait
+from .._bridge._blocking import wait
 from .._common import _arguments, _json, _misuse, _scope, _updates
 from .._common._arguments import Data, data, optional_data
 from .._common._cached_property import cached_property
-from .._errors import Failed
 from .._typed._schema import Schema
-from .._watch import Change, Gap, item_of, used_watch
 from . import _transactions
 from ._collections import Collection
 from ._registration import Registration
 from ._transactions import JsonTx, Tx
 
 T = TypeVar("T")
-
-#: How often a waiting watch lets Python handle signals, and notices that it was closed.
-_POLL = 0.05
 
 
 class Keys:
@@ -42,6 +38,11 @@ class Keys:
 
     def get(self, key: Data) -> bytes | None:
         return self._read(_native.State.get, data("key", key))
+
+    def get_many(self, keys: Iterable[Data]) -> builtins.list[bytes | None]:
+        wanted = _arguments.keys(keys)
+        values: list[bytes | None] = wait(self._state().get_many(wanted))
+        return values
 
     def get_dirty(self, key: Data) -> bytes | None:
         return self._read(_native.State.get_dirty, data("key", key))
@@ -69,6 +70,10 @@ class Keys:
     def delete(self, key: Data) -> bool:
         key = data("key", key)
         return bool(wait(self._state().delete(key)))
+
+    def delete_prefix(self, prefix: Data) -> int:
+        prefix = data("prefix", prefix)
+        return int(wait(self._state().delete_prefix(prefix)))
 
     def list(self, prefix: Data = "") -> dict[bytes, bytes]:
         prefix = data("prefix", prefix)
@@ -120,6 +125,9 @@ class JsonKeys:
     def get(self, key: Data) -> Any:
         return _json.decode(self._keys.get(key))
 
+    def get_many(self, keys: Iterable[Data]) -> builtins.list[Any]:
+        return [_json.decode(value) for value in self._keys.get_many(keys)]
+
     def get_dirty(self, key: Data) -> Any:
         return _json.decode(self._keys.get_dirty(key))
 
@@ -140,6 +148,9 @@ class JsonKeys:
 
     def delete(self, key: Data) -> bool:
         return self._keys.delete(key)
+
+    def delete_prefix(self, prefix: Data) -> int:
+        return self._keys.delete_prefix(prefix)
 
     def list(self, prefix: Data = "") -> dict[str, Any]:
         return _json.decode_all(self._keys.list(prefix))
@@ -170,37 +181,3 @@ class JsonKeys:
 
     def register(self, key: Data, value: object) -> Registration:
         return self._keys.register(key, _json.encode(value))
-
-
-class Watch:
-    """Yields every change since `with`, in order. An interrupted wait loses nothing."""
-
-    def __init__(self, opening: Callable[[], _native.Call]) -> None:
-        self._opening: Callable[[], _native.Call] | None = opening
-        self._watch: _native.Watch | None = None
-
-    def __enter__(self) -> Self:
-        opening = self._opening
-        if opening is None:
-            raise used_watch()
-        self._opening = None
-        self._watch = wait(opening())
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._watch = None
-
-    def __iter__(self) -> Self:
-        return self
-
-    def __next__(self) -> Change | Gap:
-        refuse_event_loop()
-        if self._watch is None:
-            raise Failed("this watch is not open: read it inside `with cluster.watch(..)`")
-        while watch := self._watch:
-            watch.wait(_POLL)
-            if (fields := watch.take()) is None:
-                break
-            if fields:
-                return item_of(fields)
-        raise StopIteration

@@ -1,6 +1,6 @@
 """The transactions of the blocking client."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 from .. import _native
@@ -25,6 +25,14 @@ class Tx:
     def get(self, key: Data) -> bytes | None:
         return self._attempt.value(self._load(key))
 
+    def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
+        wanted = _arguments.keys(keys)
+        self._attempt.load_blocking(wanted)
+        return [self._attempt.value(key) for key in wanted]
+
+    def ttl(self, key: Data) -> float | None:
+        return self._attempt.ttl_blocking(self._load(key))
+
     def set(self, key: Data, value: Data, *, ttl: float | None = None) -> None:
         self._attempt.set(data("key", key), data("value", value), _arguments.ttl(ttl))
 
@@ -42,7 +50,7 @@ class Tx:
 
     def _load(self, key: Data) -> bytes:
         loaded = data("key", key)
-        self._attempt.load_blocking(loaded)
+        self._attempt.load_blocking([loaded])
         return loaded
 
 
@@ -54,6 +62,12 @@ class JsonTx:
 
     def get(self, key: Data) -> Any:
         return _json.decode(self._tx.get(key))
+
+    def get_many(self, keys: Iterable[Data]) -> list[Any]:
+        return [_json.decode(value) for value in self._tx.get_many(keys)]
+
+    def ttl(self, key: Data) -> float | None:
+        return self._tx.ttl(key)
 
     def set(self, key: Data, value: object, *, ttl: float | None = None) -> None:
         self._tx.set(key, _json.encode(value), ttl=ttl)

@@ -151,9 +151,6 @@ async fn ask(
     let Some(request) = call.into_request(inner.current_config.consistency()) else {
         return Err(client.count_violation("client_forbidden"));
     };
-    if let Request::Read { query, .. } = &request {
-        inner.waits.keys().prepare_for(query);
-    }
     let needs_leader = match &request {
         Request::Read { level, .. } => matches!(level, ReadLevel::Linearizable | ReadLevel::Lease),
         _ => true,

@@ -10,7 +10,9 @@ use quorate_core::{Instant, Lane, NodeId, Record, Token};
 use quorate_election::BootstrapStatus;
 use quorate_kv::{Answer, Failure};
 use quorate_machine::internal::{is_applying_on_time, other_state_cap, state_machine_conflict};
-use quorate_machine::{Effect, EventDescription, NodeEvent, NodeMachine, NodeStatus, PeerMessage};
+use quorate_machine::{
+    Effect, EventDescription, NodeEvent, NodeMachine, NodeStatus, PeerMessage, RequestId,
+};
 use quorate_membership::{self as membership, Channel};
 use quorate_replication::Distrust;
 use quorate_status::Problem;
@@ -27,6 +29,7 @@ use tracing::Level;
 use super::disk_lease::DiskLease;
 use super::dns_lookups::{Lookups, resolve};
 use super::known_peers::KnownPeers;
+use super::long_counts::LongCounts;
 use super::lost_writes;
 use super::peer_discovery::mark_record_settled;
 use super::power_loss::PowerMark;
@@ -44,6 +47,7 @@ pub(super) struct Performer {
     pub(super) lookups: Arc<Mutex<Lookups>>,
     pub(super) size_log: SizeLog,
     pub(super) snapshots: Snapshots,
+    pub(super) counts: LongCounts,
     /// Whether the cluster was created since the last turn.
     pub(super) has_created_cluster: bool,
     /// Whether the configured priority has been compared with the one in the cluster.
@@ -99,22 +103,31 @@ impl Drop for Storage {
 /// How long a runtime that shuts down waits for a disk that hangs.
 const DISK_MAX: Duration = Duration::from_secs(5);
 
-impl Performer {
-    /// Sends a message. If its queue is full the message is lost, and the transport counts it.
-    fn send(&self, to: &NodeId, lane: Lane, message: &PeerMessage) {
-        let sent = match quorate_wire::encode(message) {
-            Ok(bytes) => self.inner.network.transport().send(to, lane, Bytes::from(bytes)),
-            Err(error) => return tracing::error!(%error, %to, "could not encode a message"),
-        };
-        // Without a response, the peer's client would wait until its deadline.
-        if let Err(error) = sent
-            && let PeerMessage::Answer { id, answer } = message
-            && let Some(answer) = answer.instead(error == SendError::TooLarge)
-        {
-            self.send(to, lane, &PeerMessage::Answer { id: *id, answer });
-        }
+/// Sends a message. If its queue is full the message is lost, and the transport counts it.
+pub(super) fn send(inner: &Inner, to: &NodeId, lane: Lane, message: &PeerMessage) {
+    let sent = match quorate_wire::encode(message) {
+        Ok(bytes) => inner.network.transport().send(to, lane, Bytes::from(bytes)),
+        Err(error) => return tracing::error!(%error, %to, "could not encode a message"),
+    };
+    // Without a response, the peer's client would wait until its deadline.
+    if let Err(error) = sent
+        && let PeerMessage::Answer { id, answer } = message
+        && let Some(answer) = answer.instead(error == SendError::TooLarge)
+    {
+        send(inner, to, lane, &PeerMessage::Answer { id: *id, answer });
     }
+}
 
+/// Responds to a caller at this node.
+pub(super) fn reply(inner: &Inner, id: RequestId, answer: Answer) {
+    if matches!(answer, Answer::Failed(Failure::Overloaded)) {
+        let text = "requests are refused because too many are waiting: reduce the load, or check the disks";
+        inner.symptoms.incident(Problem::Overloaded, text, Duration::from_secs(10));
+    }
+    inner.calls.answer(id, answer);
+}
+
+impl Performer {
     /// Logs an event, records what the health summary needs of it, and publishes it.
     fn handle_event(&mut self, now: Instant, event: NodeEvent) -> Result<(), StopReason> {
         self.log_rate_limited(now, &event);
@@ -267,7 +280,7 @@ impl Perform<NodeMachine> for Performer {
                 let ended = |error: StorageEnded| StopReason::Storage(error.to_string());
                 self.storage.submit(token, record, on_disk).map_err(ended)?;
             }
-            Effect::Send { to, lane, message } => self.send(&to, lane, &message),
+            Effect::Send { to, lane, message } => send(&self.inner, &to, lane, &message),
             Effect::Packet { to, over, packet } => match encode_packet(&packet) {
                 Ok(bytes) => match over {
                     Channel::Datagram => self.inner.network.transport().send_datagram(to, &bytes),
@@ -282,6 +295,7 @@ impl Perform<NodeMachine> for Performer {
             }
             Effect::Encode(image) => self.snapshots.take(now, image, self.inner.clone()),
             Effect::Decode(work) => self.start_work(work),
+            Effect::Count(count) => self.counts.start(*count, self.inner.clone()),
             Effect::Disk(task) => self.run_on_disk(now, task)?,
             Effect::Discard(state) => drop(tokio::spawn(blocking(|| drop(state)))),
             Effect::Connect { peer, address } => {
@@ -289,17 +303,7 @@ impl Perform<NodeMachine> for Performer {
             }
             Effect::Disconnect { peer } => self.inner.network.transport().remove_peer(&peer),
             Effect::Belong { cluster } => self.inner.network.transport().set_cluster(cluster),
-            Effect::Reply { id, answer } => {
-                if matches!(answer, Answer::Failed(Failure::Overloaded)) {
-                    let text = "requests are refused because too many are waiting: reduce the load, or check the disks";
-                    self.inner.symptoms.incident(
-                        Problem::Overloaded,
-                        text,
-                        Duration::from_secs(10),
-                    );
-                }
-                self.inner.calls.answer(id, answer);
-            }
+            Effect::Reply { id, answer } => reply(&self.inner, id, answer),
             Effect::Changed(changes) => self.inner.waits.keys().add(changes),
             Effect::Event(event) => self.handle_event(now, event)?,
         }

@@ -8,6 +8,7 @@ mod effects;
 mod event_loop;
 mod known_peers;
 mod load_progress;
+mod long_counts;
 mod lost_writes;
 mod named_master;
 mod peer_discovery;

@@ -69,7 +69,6 @@ impl Link for Embedded {
         Box::pin(async move {
             self.check_enabled()?;
             check_read_wait(level, wait)?;
-            self.inner.waits.keys().prepare_for(&query);
             let answer = self.inner.calls.read(query, level, wait).await;
             read_result(answer, |answer| match answer {
                 Answer::Found { found, revision } => Some((found, revision)),

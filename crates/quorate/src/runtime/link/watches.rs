@@ -23,6 +23,14 @@ pub(crate) struct NodeWatch {
 
 impl ChangeSource for NodeWatch {
     async fn next_change(&mut self) -> Option<Result<Watched, Error>> {
+        loop {
+            if let Some(change) = self.next().await? {
+                return Some(Ok(change));
+            }
+        }
+    }
+
+    async fn next_change_or_position(&mut self) -> Option<Result<Option<Watched>, Error>> {
         self.next().await.map(Ok)
     }
 
@@ -59,20 +67,20 @@ impl NodeWatch {
         self.reading.seen(self.seen)
     }
 
-    /// The next change; `None` once the node has stopped. Each node keeps the
-    /// last 4,096 changes, up to 16 MiB, for its readers. A reader that falls further behind gets a [`Watched::Gap`].
+    /// The next change, or `Some(None)` if the changes of other keys have moved the position on; `None` once the node has
+    /// stopped. A reader that falls out of the node's buffer gets a [`Watched::Gap`].
     ///
     /// # Cancel safety
     ///
     /// Safe: no change is lost.
-    async fn next(&mut self) -> Option<Watched> {
+    async fn next(&mut self) -> Option<Option<Watched>> {
         let mut stopped = self.inner.stop.ended().subscribe();
         loop {
             if let Some(gap) = self.check_position().await {
-                return Some(gap);
+                return Some(Some(gap));
             }
             if let Some(found) = self.reading.after(&mut self.seen) {
-                return Some(found);
+                return Some(Some(found));
             }
             if stopped.borrow_and_update().is_some() {
                 return None;
@@ -80,6 +88,7 @@ impl NodeWatch {
             tokio::select! {
                 biased;
                 () = self.reading.changed() => {}
+                () = self.reading.advanced() => return Some(None),
                 // An outage has kept the position from being checked.
                 () = self.check_again(), if !self.is_reached => {}
                 changed = stopped.changed() => changed.ok()?,
@@ -116,11 +125,11 @@ impl NodeWatch {
         Some(Watched::Gap { from, to })
     }
 
-    /// The next changes that are known already, or the next one within `wait`. `None` once the node has
-    /// stopped.
+    /// The next changes that are known already, or the next one within `wait`. It returns early if the client should learn
+    /// a newer position. `None` once the node has stopped.
     pub(crate) async fn next_some(&mut self, wait: Duration) -> Option<Vec<Watched>> {
         let mut changes = match tokio::time::timeout(wait, self.next()).await {
-            Ok(first) => vec![first?],
+            Ok(first) => Vec::from_iter(first?),
             // A change may have arrived just now. The client continues after it, so it must be returned.
             Err(_) => Vec::new(),
         };

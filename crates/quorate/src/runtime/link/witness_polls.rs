@@ -39,7 +39,6 @@ pub(crate) fn serve_poll(inner: &Arc<Inner>, from: &NodeId, message: &PeerMessag
     let Some(Ok(seen)) = cursor.strip_prefix(CURSOR_PREFIX).map(quorate_wire::decode) else {
         return false;
     };
-    inner.waits.keys().prepare_for(query);
     let mut watch = NodeWatch::new(Arc::clone(inner), prefix.clone(), seen);
     let changes = watch.catch_up();
     let answer = watch.response(changes);

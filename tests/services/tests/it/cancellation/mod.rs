@@ -5,6 +5,7 @@
 mod collections;
 mod lossy;
 mod rows;
+mod scans;
 mod transactions;
 
 use std::future::poll_fn;
@@ -178,6 +179,9 @@ fn the_table_has_a_row_for_every_public_async_fn() {
         ("State", "quorate-dist-state/src/locks/lock_tokens.rs"),
         ("State", "quorate-dist-state/src/keys/reads.rs"),
         ("State", "quorate-dist-state/src/keys/writes.rs"),
+        ("State", "quorate-dist-state/src/keys/prefix_delete.rs"),
+        ("Collection", "quorate-dist-state/src/collections/prefixes.rs"),
+        ("RowChanges", "quorate-dist-state/src/collections/row_changes.rs"),
         ("State", "quorate-dist-state/src/keys/compare_and_swap.rs"),
         ("Client", "quorate-client/src/client.rs"),
         ("State", "quorate-dist-state/src/locks/mod.rs"),

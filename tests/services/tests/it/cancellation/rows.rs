@@ -56,6 +56,7 @@ pub(super) fn table() -> Vec<Row> {
         sessions(),
         failover(),
         super::collections::table(),
+        super::scans::table(),
         super::transactions::table(),
     ]
     .concat()

@@ -56,6 +56,8 @@ pub(super) fn table() -> Vec<Row> {
             t.took_effect(t.writes().await - 1);
         },
         "Tx::get" => in_transaction!(t, |tx, numbers| tx.get(&numbers, ""), Some(7)),
+        "Tx::get_many" => in_transaction!(t, |tx, numbers| tx.get_many(&numbers, ["", "/other"]), Some(7)),
+        "Tx::ttl" => in_transaction!(t, |tx, numbers| tx.ttl(&numbers, ""), Some(7)),
         "Tx::set" => in_transaction!(t, |tx, numbers| tx.set(&numbers, "", &1), Some(1)),
         "Tx::create" => in_transaction!(t, |tx, numbers| tx.create(&numbers, "", &1), Some(7)),
         "Tx::delete" => in_transaction!(t, |tx, numbers| tx.delete(&numbers, ""), None),

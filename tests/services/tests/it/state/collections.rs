@@ -204,11 +204,9 @@ fn a_reader_that_falls_behind_gets_the_contents_again() {
         let mut events = numbers.watch();
         assert_eq!(events.next().await.expect("the node runs")?, Event::Reset(map(&[])));
         numbers.set("a", &1).await?;
-        // A node keeps 4,096 changes.
-        for _ in 0..70 {
-            let others =
-                (0..64).fold(state.transaction(), |txn, key| txn.set(format!("other/{key}"), ""));
-            assert!(others.commit().await?.succeeded);
+        // A node keeps 16 MiB of changes.
+        for _ in 0..16 {
+            state.set("other", vec![0; 1 << 20]).await?;
         }
         let again = timeout(SECOND, events.next()).await?.expect("the node runs")?;
         assert_eq!(again, Event::Reset(map(&[("a", 1)])));

@@ -121,7 +121,6 @@ fn a_listing_finishes_although_thousands_of_keys_change_in_each_round_trip() {
     async fn check(state: State) -> anyhow::Result<()> {
         try_join_all((0..11).map(|number| commit(&state, number))).await?;
         let mut listing = pin!(state.list("k/"));
-        // The first attempt may miss changes, because only its second page shows that it is a long one.
         for _ in 0..8 {
             if let Some(listed) = unconstrained(listing.as_mut()).now_or_never() {
                 assert_eq!(listed?.items.len(), 1_100);

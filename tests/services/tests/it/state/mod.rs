@@ -13,6 +13,7 @@ mod readers;
 pub(crate) mod reads_in_the_loop;
 mod refused_writes;
 mod retried_writes;
+mod scans;
 mod session_pool;
 mod transactions;
 mod ttl;

@@ -124,8 +124,9 @@ impl NodeProgram {
         let term = self.machine.voter().term();
         self.reads.note_confirmed(me, term, self.machine.log().configuration());
         let mut outbox = std::mem::take(&mut self.outbox);
-        for effect in outbox.drain() {
+        for effect in outbox.drain().map(with_count_done) {
             match effect {
+                NodeEffect::Count(_) => unreachable!("a count returns its response"),
                 NodeEffect::Persist { token, record, .. } => {
                     if let Record::Ballot(ballot) = &record {
                         self.check_vote(ballot);
@@ -646,5 +647,13 @@ impl Program for NodeProgram {
 
     fn leads(&self) -> bool {
         self.machine.voter().role() == quorate_election::Role::Leader
+    }
+}
+
+/// The simulated driver counts at once. The simulation of the product has the real one, with its delays.
+fn with_count_done(effect: NodeEffect) -> NodeEffect {
+    match effect {
+        NodeEffect::Count(count) => count.run(),
+        effect => effect,
     }
 }

@@ -27,6 +27,7 @@ use crate::runtime::driver::disk_lease::DiskLease;
 use crate::runtime::driver::effects::{Performer, Storage, storage_failed};
 use crate::runtime::driver::event_loop::{Resources, StoppedOnDrop, run};
 use crate::runtime::driver::known_peers::{KnownPeers, Writer};
+use crate::runtime::driver::long_counts::LongCounts;
 use crate::runtime::driver::power_loss::PowerMark;
 use crate::runtime::driver::snapshots::Snapshots;
 use crate::runtime::driver::start_error::StartError;
@@ -184,6 +185,7 @@ impl WiredNode {
             resolver: Resolver::new(inner.network.transport().local_addr()),
             lookups: Arc::default(),
             snapshots: Snapshots::default(),
+            counts: LongCounts::default(),
             size_log: SizeLog::new(self.started_at),
             has_created_cluster: false,
             priority_checked: false,

@@ -138,6 +138,9 @@ fn weight(answer: &Answer) -> usize {
         Answer::Found { found: Found::Page { items, .. }, .. } => {
             items.iter().map(|(key, found)| key.len() + item(found) + ITEM_BYTES).sum()
         }
+        Answer::Found { found: Found::Listed { items, .. }, .. } => {
+            items.iter().map(|listed| listed.key.len() + item(&listed.item) + ITEM_BYTES).sum()
+        }
         Answer::Found { found: Found::Watched { changes, .. }, .. } => {
             changes.iter().map(|change| watched(change) + ITEM_BYTES).sum()
         }

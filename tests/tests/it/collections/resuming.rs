@@ -1,0 +1,100 @@
+//! Streams of changes that resume at a position.
+
+use anyhow::{Context as _, Result};
+use quorate::State;
+use quorate::state::{Cursor, Position, RowChange, RowChanges};
+use quorate_tests::PATIENCE;
+use tokio::time::timeout;
+
+pub(super) async fn check(state: &State) -> Result<()> {
+    a_position_outlasts_thousands_of_other_changes(state).await?;
+    a_position_of_another_store_gives_a_gap(state).await
+}
+
+async fn next(changes: &mut RowChanges<u32>) -> Result<(Position, RowChange<u32>)> {
+    Ok(timeout(PATIENCE, changes.next()).await?.context("it has ended")??)
+}
+
+async fn next_change(changes: &mut RowChanges<u32>) -> Result<RowChange<u32>> {
+    loop {
+        match next(changes).await? {
+            (_, RowChange::Checkpoint) => {}
+            (_, change) => return Ok(change),
+        }
+    }
+}
+
+fn set(key: &str) -> RowChange<u32> {
+    RowChange::Set { key: key.to_owned(), value: 1 }
+}
+
+async fn a_position_outlasts_thousands_of_other_changes(state: &State) -> Result<()> {
+    let rows = state.collection::<u32>("quiet/");
+    rows.set("before", &1).await?;
+    let (position, first) = next(&mut rows.changes(None)).await?;
+    assert_eq!(first, RowChange::Checkpoint);
+    rows.set("missed", &1).await?;
+    for _ in 0..40 {
+        let set = |all: quorate::Transaction, key| all.set(format!("busy/{key}"), "");
+        assert!((0..128).fold(state.with_retries().transaction(), set).commit().await?.succeeded);
+    }
+    assert_eq!(next_change(&mut rows.changes(position)).await?, set("missed"));
+    Ok(())
+}
+
+/// The other store is at a revision that this one has had too.
+async fn a_position_of_another_store_gives_a_gap(state: &State) -> Result<()> {
+    let other = quorate::connect("memory://").await?;
+    let (foreign, _) = next(&mut other.collection("moved/").changes(None)).await?;
+    let rows = state.collection::<u32>("moved/");
+    rows.set("old", &1).await?;
+    let mut changes = rows.changes(foreign);
+    let (position, first) = next(&mut changes).await?;
+    assert_eq!(first, RowChange::Gap);
+    rows.set("new", &1).await?;
+    assert_eq!(next_change(&mut changes).await?, set("new"));
+    assert_eq!(next_change(&mut rows.changes(position)).await?, set("new"));
+    Ok(())
+}
+
+/// A node keeps 16 MiB of changes, and reports a newer position after each 2 MiB.
+pub(super) async fn a_quiet_stream_keeps_a_position_within_the_buffer(state: &State) -> Result<()> {
+    let rows = state.collection::<u32>("idle/");
+    let mut changes = rows.changes(None);
+    let (oldest, _) = next(&mut changes).await?;
+    let (positions, mut newest) = tokio::sync::watch::channel(oldest);
+    let reader = tokio::spawn(async move {
+        while let Some(Ok((position, RowChange::Checkpoint))) = changes.next().await {
+            positions.send_replace(position);
+        }
+    });
+    // A reader that isn't waiting yet can miss a mark, so the writes go on until it has reported enough of them.
+    for _ in 0..10 {
+        let writes = async {
+            loop {
+                state.set("busy", vec![0; 1 << 20]).await?;
+            }
+        };
+        tokio::select! {
+            reported = timeout(PATIENCE, newest.changed()) => reported??,
+            failed = writes => return failed,
+        }
+    }
+    reader.abort();
+    rows.set("missed", &1).await?;
+    assert_eq!(next_change(&mut rows.changes(oldest)).await?, RowChange::Gap);
+    let newest = *newest.borrow();
+    assert_eq!(next_change(&mut rows.changes(newest)).await?, set("missed"));
+    Ok(())
+}
+
+#[test]
+fn only_the_text_of_a_cursor_or_position_parses_as_one() {
+    for text in ["", "7", "7.1", "a-b", "k*", "-7", "ü"] {
+        assert!(text.parse::<Position>().is_err() && text.parse::<Cursor>().is_err(), "{text}");
+    }
+    let position: Position = serde_json::from_str(r#""00000000000000ab-7.1""#).expect("a position");
+    assert_eq!(position.to_string(), "00000000000000ab-7.1");
+    let cursor: Cursor = serde_json::from_str(r#""kdGVh""#).expect("a cursor");
+    assert_eq!(serde_json::to_string(&cursor).expect("it is text"), r#""kdGVh""#);
+}
