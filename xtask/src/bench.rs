@@ -18,6 +18,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
   spread                         real processes: 1,000 jobs, while instances come and go
   transfers                      real processes: typed transactions, compared with etcd
   ttl                            real processes: keys with a TTL, compared with etcd
+  collections                    real processes: pages, counts and deletes of many keys, compared with etcd
   stalls                         real processes: elections after brief pauses, compared with etcd
   failover                       real processes: how long clients wait for the next primary
   embedded                       real processes, compared with hiqlite and openraft

@@ -4,6 +4,7 @@
 //! a write says whether the write waited for the disk.
 
 mod balanced;
+mod collections;
 mod comparison;
 mod election;
 mod etcd;
@@ -65,6 +66,7 @@ enum Bench {
     Spread(spread::Bench),
     Transfers(transfers::Bench),
     Ttl(ttl::Bench),
+    Collections(collections::Bench),
     Large(large::Bench),
     Memory(memory::Bench),
     Election(election::Bench),
@@ -83,6 +85,7 @@ impl Bench {
             Self::Spread(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Transfers(bench) => bench.run().await,
             Self::Ttl(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
+            Self::Collections(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Large(bench) => bench.run().await,
             Self::Memory(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Election(bench) => bench.run().await,

@@ -9,7 +9,7 @@ use clap::Args;
 use futures_util::future::try_join_all;
 use quorate::parts::{Query, ReadLevel};
 use quorate_bench_report::{align_right, memory_mib, peak_memory_mib, say, table, thousands};
-use quorate_client::{Client, Failure, Rejection, };
+use quorate_client::{Client, Failure, Rejection};
 use quorate_tests::ClusterOptions;
 use tokio::time::sleep;
 
@@ -157,7 +157,12 @@ impl Writer<'_> {
             let round = keys..keys + self.kind.callers;
             match try_join_all(round.map(|number| self.set(number))).await {
                 Ok(_) => keys += self.kind.callers,
-                Err(error) if matches!(error.failure(), Some(Failure::Rejected(Rejection::Full { .. }))) => {
+                Err(error)
+                    if matches!(
+                        error.failure(),
+                        Some(Failure::Rejected(Rejection::Full { .. }))
+                    ) =>
+                {
                     return Ok(keys);
                 }
                 Err(error) => bail!(error),

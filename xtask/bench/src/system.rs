@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use quorate_bench_report::{cpu_seconds, memory_mib, node_cpu_seconds};
+use quorate_client::Client;
 use quorate_core::Durability;
 use quorate_tests::{Cluster, ClusterOptions};
 
@@ -201,6 +203,13 @@ impl System {
             Kind::Quorate(cluster) => Some(cluster.cluster_address(node)),
             Kind::Etcd(_) => None,
         }
+    }
+
+    /// A Rust client of quorate's leader.
+    pub(crate) async fn leader_client(&self) -> anyhow::Result<Client> {
+        let (_, leader) = self.leader().await.map_err(anyhow::Error::msg)?;
+        let address = self.cluster_address(leader).context("the system is not quorate")?;
+        Ok(Client::builder().cluster_name(CLUSTER).connect([address]).await?)
     }
 
     /// The highest term on any node. Each election starts a new term.

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Error, Result, ensure};
+use anyhow::{Error, Result, ensure};
 use clap::Args;
 use futures_util::future::try_join_all;
 use quorate::parts::{Found, Query, ReadLevel};
@@ -16,7 +16,7 @@ use crate::comparison::Comparison;
 use crate::etcd::EtcdConnection;
 use crate::load::VALUE_BYTES;
 use crate::report::progress;
-use crate::system::{CLUSTER, System};
+use crate::system::System;
 
 /// Keys with a TTL, compared with plain keys and with etcd
 ///
@@ -90,7 +90,8 @@ impl Bench {
         for system in self.beside.systems().await.map_err(Error::msg)? {
             if system.is_quorate() {
                 let began = now();
-                let bytes = self.fill(&system, Writer::Plain(client_of(&system).await?)).await?;
+                let bytes =
+                    self.fill(&system, Writer::Plain(system.leader_client().await?)).await?;
                 say(&format!("{}: {bytes:.0} bytes per plain key", system.name));
                 plain.push((bytes, began.elapsed()));
             }
@@ -99,7 +100,8 @@ impl Bench {
 
         let system = System::quorate("quorate", None).map_err(Error::msg)?;
         let deadline = now() + 3 * fill_time;
-        let bytes = self.fill(&system, Writer::Until(client_of(&system).await?, deadline)).await?;
+        let bytes =
+            self.fill(&system, Writer::Until(system.leader_client().await?, deadline)).await?;
         say(&format!("a deadline adds {:.0} bytes; waiting for the expiry", bytes - plain_bytes));
         self.watch_expiry(&system, deadline).await
     }
@@ -107,7 +109,7 @@ impl Bench {
     async fn compare_writes(&self) -> Result<()> {
         // A cluster of its own, so that the others never use a TTL.
         let with_ttl = System::quorate("quorate", None).map_err(Error::msg)?;
-        let writer = Writer::WithTtl(client_of(&with_ttl).await?, LONG_TTL);
+        let writer = Writer::WithTtl(with_ttl.leader_client().await?, LONG_TTL);
         let mut writers = vec![("quorate, set with a TTL".to_owned(), writer)];
         let others = self.beside.systems().await.map_err(Error::msg)?;
         for system in &others {
@@ -175,7 +177,7 @@ impl Bench {
     }
 
     async fn watch_expiry(&self, system: &System, deadline: Instant) -> Result<()> {
-        let client = client_of(system).await?;
+        let client = system.leader_client().await?;
         let term = system.term().await.map_err(Error::msg)?;
         ensure!(now() < deadline, "the keys began to expire before they were all written");
         sleep_until(deadline.into()).await;
@@ -210,18 +212,12 @@ async fn writer_to_compare(system: &System) -> Result<(String, Writer)> {
     if system.is_quorate() {
         return Ok((
             format!("{}, plain set", system.name),
-            Writer::Plain(client_of(system).await?),
+            Writer::Plain(system.leader_client().await?),
         ));
     }
     let (addresses, leader) = system.leader().await.map_err(Error::msg)?;
     let etcd = EtcdConnection::open(&addresses[leader]).await.map_err(Error::msg)?;
     Ok((format!("{}, grant and put", system.name), Writer::Etcd(etcd)))
-}
-
-async fn client_of(system: &System) -> Result<Client> {
-    let (_, leader) = system.leader().await.map_err(Error::msg)?;
-    let address = system.cluster_address(leader).context("the system is not quorate")?;
-    Ok(Client::builder().cluster_name(CLUSTER).connect([address]).await?)
 }
 
 /// A local read sees overdue keys until they are deleted.

@@ -6,7 +6,9 @@ use std::ops::RangeInclusive;
 
 use comfy_table::{CellAlignment, Table, presets::UTF8_FULL_CONDENSED};
 
-pub use meter::{cpu_seconds, memory_mib, node_cpu_seconds, peak_memory_mib, process_tree};
+pub use meter::{
+    cpu_seconds, memory_mib, node_cpu_seconds, own_memory_mib, peak_memory_mib, process_tree,
+};
 
 /// An empty table.
 #[must_use]

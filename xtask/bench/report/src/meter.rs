@@ -39,6 +39,13 @@ pub fn memory_mib(pid: u32) -> f64 {
     (own + shared) as f64 / 1024.0
 }
 
+/// The private memory of this process in MiB, without the servers that it has started. Zero without `/proc`.
+#[must_use]
+pub fn own_memory_mib() -> f64 {
+    let text = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    kib(&text, "RssAnon:") as f64 / 1024.0
+}
+
 /// The most memory that a process has ever used, in MiB. Zero without `/proc`.
 #[must_use]
 pub fn peak_memory_mib(pid: u32) -> f64 {

@@ -8,11 +8,15 @@ use quorate_etcd::api::{
 };
 use tonic::codegen::http::uri::PathAndQuery;
 
-use super::messages::{Lock, LockAnswer, Status, StatusAnswer, Unlock};
+use super::messages::{
+    DeleteRange, DeleteRangeAnswer, Lock, LockAnswer, Scan, ScanAnswer, Status, StatusAnswer,
+    Unlock,
+};
 use crate::load::{Connection, LOCK_TTL};
 
 const PUT: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Put");
 const RANGE: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Range");
+const DELETE: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/DeleteRange");
 const TXN: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Txn");
 const WATCH: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
 const STATUS: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.Maintenance/Status");
@@ -48,8 +52,8 @@ impl EtcdConnection {
         &mut self,
         prefix: &str,
     ) -> Result<impl Future<Output = ()> + use<>, String> {
-        let range_end = [prefix.as_bytes(), &[u8::MAX]].concat();
-        let create = Some(WatchCreate { key: prefix.into(), range_end, start_revision: 0 });
+        let create =
+            Some(WatchCreate { key: prefix.into(), range_end: end_of(prefix), start_revision: 0 });
         let mut events = self.api.stream::<_, Watched>(WATCH, Watch { create }).await?;
         Ok(async move { while let Ok(Some(_)) = events.message().await {} })
     }
@@ -80,6 +84,51 @@ impl EtcdConnection {
         let _: TxnAnswer = self.api.call(TXN, txn).await?;
         Ok(())
     }
+
+    /// Up to `limit` keys below `prefix`, from the key `first` on.
+    pub(crate) async fn page(
+        &mut self,
+        prefix: &str,
+        first: Vec<u8>,
+        limit: i64,
+        is_reverse: bool,
+    ) -> Result<ScanAnswer, String> {
+        let sort_order = if is_reverse { 2 } else { 0 };
+        let scan =
+            Scan { key: first, range_end: end_of(prefix), limit, sort_order, count_only: false };
+        self.api.call(RANGE, scan).await
+    }
+
+    pub(crate) async fn count(&mut self, prefix: &str) -> Result<u64, String> {
+        let scan = Scan {
+            key: prefix.into(),
+            range_end: end_of(prefix),
+            count_only: true,
+            ..Scan::default()
+        };
+        let answer: ScanAnswer = self.api.call(RANGE, scan).await?;
+        Ok(answer.count.unsigned_abs())
+    }
+
+    /// Reads all `keys` in one transaction, and returns how many exist.
+    pub(crate) async fn get_together(&mut self, keys: &[String]) -> Result<usize, String> {
+        let range = |key: &String| Range { key: key.as_str().into(), ..Range::default() };
+        let success = keys.iter().map(|key| Request::Range(range(key)).into()).collect();
+        let answer: TxnAnswer = self.api.call(TXN, Txn { success, ..Txn::default() }).await?;
+        Ok(answer.answers.into_iter().filter_map(|answer| answer.range?.items.pop()).count())
+    }
+
+    /// Returns how many keys it has deleted.
+    pub(crate) async fn delete_prefix(&mut self, prefix: &str) -> Result<u64, String> {
+        let delete = DeleteRange { key: prefix.into(), range_end: end_of(prefix) };
+        let answer: DeleteRangeAnswer = self.api.call(DELETE, delete).await?;
+        Ok(answer.deleted.unsigned_abs())
+    }
+}
+
+/// A key above all text keys that begin with `prefix`.
+fn end_of(prefix: &str) -> Vec<u8> {
+    [prefix.as_bytes(), &[u8::MAX]].concat()
 }
 
 impl Connection for EtcdConnection {
