@@ -108,22 +108,28 @@ fn plan_with(seed: u64, at: u64, fault: Fault) -> Plan<()> {
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Pauses each of the first three pods twice, for longer than the leases of the job and the primary.
-fn plan_with_pauses(seed: u64, with: &[&str]) -> Plan<()> {
+/// Pauses each of three pods of the service twice, for longer than an election and a lease take together.
+fn plan_with_pauses(seed: u64, is_remote: bool) -> Plan<()> {
+    let mut with = vec!["invoices", "outside-role", "fixed"];
+    with.extend(is_remote.then_some("client"));
+    // The pods of a remote service come after the three nodes.
+    let first = if is_remote { 3 } else { 0 };
     let pause = |number: u8| PlannedFault {
-        at: (4 + 6 * u64::from(number)) * SECOND,
-        fault: Fault::Pause { target: Target::Seat(Seat(number % 3)), lasting: 4 * SECOND },
+        at: (4 + 9 * u64::from(number)) * SECOND,
+        fault: Fault::Pause { target: Target::Seat(Seat(first + number % 3)), lasting: 7 * SECOND },
     };
     let faults = (0..6).map(pause).collect();
-    Plan { faults, calm_at: 40 * SECOND, rare: false, ..product::plan(seed, with) }
+    Plan { faults, calm_at: 60 * SECOND, rare: false, ..product::plan(seed, &with) }
 }
 
+/// A paused leader loses the late write with its term, so the bug shows mostly in a remote service.
 #[test]
 fn i1_only_its_scope_keeps_paused_work_from_losing_an_update() {
-    let with = ["invoices", "outside-role", "fixed"];
     let mut losers = BTreeSet::new();
-    for seed in (15..).step_by(product::step_count()).take(4 * SEEDS_MAX) {
-        let plan = plan_with_pauses(seed, &with);
+    // These seeds begin with the restart of a container, which leaves a majority during most pauses.
+    let seeds = (16..).step_by(product::step_count()).take(4 * SEEDS_MAX);
+    for (seed, is_remote) in seeds.flat_map(|seed| [(seed, false), (seed, true)]) {
+        let plan = plan_with_pauses(seed, is_remote);
         choose_mutant(None);
         let survey = product::survey(&plan);
         assert_eq!(survey.violations, [], "seed {seed}:\n{}", survey.run);

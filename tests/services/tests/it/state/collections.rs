@@ -204,8 +204,8 @@ fn a_reader_that_falls_behind_gets_the_contents_again() {
         let mut events = numbers.watch();
         assert_eq!(events.next().await.expect("the node runs")?, Event::Reset(map(&[])));
         numbers.set("a", &1).await?;
-        // A node keeps 16 MiB of changes.
-        for _ in 0..16 {
+        // A node keeps 16 MiB of changes, and a follower may not have applied the last one yet.
+        for _ in 0..18 {
             state.set("other", vec![0; 1 << 20]).await?;
         }
         let again = timeout(SECOND, events.next()).await?.expect("the node runs")?;
