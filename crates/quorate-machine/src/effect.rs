@@ -140,7 +140,7 @@ pub enum Effect {
     Encode(StateImage),
     /// [Run](BackgroundWork::run) this work outside of the node's loop, and answer with [`NodeInput::Decoded`].
     Decode(BackgroundWork),
-    /// [Run](LongCount::run) this count outside of the node's loop, and carry out the effect that it returns.
+    /// [Run](LongCount::run) this count outside of the node's loop, and carry out the effects that it returns.
     Count(Box<LongCount>),
     /// Pass this task to the journal, in order with the records. Only a driver that
     /// [streams large states](crate::internal::stream_large_states) gets it.

@@ -22,7 +22,7 @@ pub enum Failure {
     #[error("this node is not the leader")]
     NotLeading,
     /// Too many requests are open.
-    #[error("overloaded: too much is waiting for the log; try again later")]
+    #[error("overloaded: too many requests are waiting; try again later")]
     Overloaded,
     /// The command exceeds a limit or breaks a rule of the state machine.
     #[error("{0}")]

@@ -7,6 +7,7 @@ mod applied_state;
 pub(crate) mod apply_lag;
 pub(crate) mod command_window;
 mod disk_trust;
+pub(crate) mod finding;
 mod outages;
 pub(crate) mod raft;
 mod recent_lock_tickets;

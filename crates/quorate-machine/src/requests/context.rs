@@ -6,9 +6,10 @@ use crate::cluster::leadership_transfer::LeadershipTransfer;
 use crate::cluster::members::Members;
 use crate::cluster::peers::Peers;
 use crate::effect::Effect;
+use crate::replica::finding::Finding;
 use crate::replica::raft::RaftReplica;
 use crate::request_id::RequestId;
-use crate::requests::long_counts::Finding;
+use crate::requests::long_counts::LongCount;
 use crate::requests::pending::Origin;
 
 /// Borrows the other parts of the node, and its outbox, for one step of the node's loop.
@@ -33,6 +34,9 @@ impl RequestContext<'_> {
 
     /// Answers a request.
     pub(crate) fn reply(&mut self, origin: Origin, answer: impl Into<Finding>) {
-        self.out.push(answer.into().effect_for(origin));
+        self.out.push(match answer.into() {
+            Finding::Answer(answer) => origin.response(answer),
+            Finding::Count(count) => Effect::Count(Box::new(LongCount::new(origin, count))),
+        });
     }
 }

@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::{Instant, mutant};
 use quorate_kv::{Answer, Failure, Query, ReadLevel, Request, Revision};
 
+use crate::replica::finding::Finding;
 use crate::replica::raft::RaftReplica;
 use crate::request_id::RequestId;
 use crate::requests::context::RequestContext;
 use crate::requests::forwarding::Waiting;
-use crate::requests::long_counts::Finding;
 use crate::requests::read_view::{Freshness, minus};
 
 /// How many reads may wait for the state to catch up.

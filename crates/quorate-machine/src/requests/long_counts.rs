@@ -3,94 +3,63 @@
 //! The loop decides when the read may be served, as for any other. It then hands a view of that state to the driver.
 
 use bytes::Bytes;
-use quorate_core::{ClusterTime, buggify};
-use quorate_kv::internal::{KeysView, keys_view};
-use quorate_kv::{Answer, Failure, Query, Revision, Store};
+use quorate_kv::{Answer, Failure};
 
 use crate::effect::Effect;
+use crate::replica::finding::Count;
 use crate::requests::pending::Origin;
-
-/// The loop counts as many keys itself as a page has, so that small counts don't queue behind large ones.
-const SHORT_COUNT_MAX: usize = 1_000;
 
 /// A count for [`Effect::Count`]. It shares the memory of the state, and the node needs no result.
 #[derive(Debug, Clone)]
 pub struct LongCount {
-    origin: Origin,
+    origins: Vec<Origin>,
     count: Count,
 }
 
 impl LongCount {
-    /// Counts the keys, and returns the [`Effect::Reply`] or [`Effect::Send`] that delivers the response.
+    pub(crate) fn new(origin: Origin, count: Count) -> Self {
+        Self { origins: vec![origin], count }
+    }
+
+    /// Counts with the same subject can be [joined](Self::join).
     #[must_use]
-    pub fn run(self) -> Effect {
-        let Count { keys, prefix, revision } = self.count;
-        self.origin.response(Answer::Found { found: keys.count(&prefix), revision })
+    pub fn subject(&self) -> (Bytes, bool) {
+        (self.count.prefix.clone(), self.count.is_dirty)
+    }
+
+    /// Makes one run serve `later` too. Both callers are still waiting, so the newer state is right for both.
+    pub fn join(&mut self, later: Self) {
+        debug_assert_eq!(self.subject(), later.subject());
+        self.origins.extend(later.origins);
+        if later.count.revision >= self.count.revision {
+            self.count = later.count;
+        }
+    }
+
+    /// Counts the keys, and returns an [`Effect::Reply`] or [`Effect::Send`] for each caller.
+    #[must_use]
+    pub fn run(self) -> Vec<Effect> {
+        let found = self.count.keys.count(&self.count.prefix);
+        let revision = self.count.revision;
+        self.respond(&Answer::Found { found, revision })
     }
 
     /// Like [`run`](Self::run), for a driver that is too busy.
     #[must_use]
-    pub fn refuse(self) -> Effect {
-        self.origin.response(Answer::Failed(Failure::Overloaded))
+    pub fn refuse(self) -> Vec<Effect> {
+        self.respond(&Answer::Failed(Failure::Overloaded))
+    }
+
+    fn respond(self, answer: &Answer) -> Vec<Effect> {
+        self.origins.into_iter().map(|origin| origin.response(answer.clone())).collect()
     }
 }
 
 /// Each request gets one response.
 impl PartialEq for LongCount {
     fn eq(&self, other: &Self) -> bool {
-        self.origin == other.origin
+        self.origins == other.origins
     }
 }
 
 impl Eq for LongCount {}
-
-#[derive(Debug, Clone)]
-pub(crate) struct Count {
-    keys: KeysView,
-    prefix: Bytes,
-    revision: Revision,
-}
-
-/// The result of a read, or the state from which the driver computes it.
-#[derive(Debug)]
-pub(crate) enum Finding {
-    Answer(Answer),
-    Count(Count),
-}
-
-impl Finding {
-    /// Reads `store` at the time `now`. The response reports `revision`.
-    pub(crate) fn of(store: &Store, query: &Query, now: ClusterTime, revision: Revision) -> Self {
-        if let Query::Count { prefix } = query {
-            let keys = keys_view(store);
-            if keys.has_more_than(SHORT_COUNT_MAX, prefix)
-                || buggify("a short count leaves the loop")
-            {
-                return Self::Count(Count { keys, prefix: prefix.clone(), revision });
-            }
-        }
-        Self::Answer(Answer::Found { found: store.query(query, now), revision })
-    }
-
-    /// The approximate size of the keys and values in the result.
-    pub(crate) fn bytes(&self) -> usize {
-        match self {
-            Self::Answer(answer) => answer.bytes(),
-            Self::Count(_) => 0,
-        }
-    }
-
-    /// What the driver has to do so that `origin` gets the result.
-    pub(crate) fn effect_for(self, origin: Origin) -> Effect {
-        match self {
-            Self::Answer(answer) => origin.response(answer),
-            Self::Count(count) => Effect::Count(Box::new(LongCount { origin, count })),
-        }
-    }
-}
-
-impl From<Answer> for Finding {
-    fn from(answer: Answer) -> Self {
-        Self::Answer(answer)
-    }
-}

@@ -18,8 +18,8 @@ use crate::applier::{Applier, Batch};
 use crate::effect::Effect;
 use crate::replica::apply_lag::ApplyLag;
 use crate::replica::command_window::CommandWindow;
+use crate::replica::finding::Finding;
 use crate::replica::recent_lock_tickets::RecentTickets;
-use crate::requests::long_counts::Finding;
 use crate::state_machine::Unreadable;
 
 /// How many unapplied entries a read may include. It blocks all other requests.

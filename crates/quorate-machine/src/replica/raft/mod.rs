@@ -29,8 +29,8 @@ use crate::event::NodeEvent;
 use crate::message::PeerMessage;
 use crate::replica::applied_state::State;
 use crate::replica::disk_trust::DiskTrust;
+use crate::replica::finding::Finding;
 use crate::replica::witness::check_kind;
-use crate::requests::long_counts::Finding;
 use crate::setup::{NodeError, NodeSetup};
 
 /// The election, the log and the shared state, on one disk.

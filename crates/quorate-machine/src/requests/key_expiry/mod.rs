@@ -25,10 +25,10 @@ use self::batch::Batch;
 use self::downtime::DowntimeMeter;
 use crate::effect::Effect;
 use crate::event::NodeEvent;
+use crate::replica::finding::Finding;
 use crate::replica::raft::RaftReplica;
 use crate::requests::admission::is_upkeep;
 use crate::requests::context::RequestContext;
-use crate::requests::long_counts::Finding;
 
 /// The shortest time between two sweeps, unless a backlog or a read waits.
 const PAUSE_MIN: Duration = Duration::from_millis(100);

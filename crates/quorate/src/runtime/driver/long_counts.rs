@@ -1,11 +1,13 @@
 //! [`LongCounts`]: runs the counts of many keys outside of the node's loop.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
+use parking_lot::Mutex;
 use quorate_machine::{Effect, LongCount};
 use quorate_tokio::blocking;
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::effects::{reply, send};
@@ -15,27 +17,48 @@ use crate::runtime::inner::Inner;
 /// in memory.
 const TURN_WITHIN: Duration = Duration::from_secs(4);
 
-/// Counts run one at a time, so that they take at most one core from the node.
+/// Counts run one at a time, so that they take at most one core from the node. Those that wait for the same prefix share
+/// a run.
 #[derive(Default)]
-pub(super) struct LongCounts {
-    turn: Arc<Mutex<()>>,
+pub(super) struct LongCounts(Arc<Queue>);
+
+#[derive(Default)]
+struct Queue {
+    turn: tokio::sync::Mutex<()>,
+    /// Each has a task that waits for the turn.
+    waiting: Mutex<BTreeMap<Subject, LongCount>>,
 }
+
+type Subject = (Bytes, bool);
 
 impl LongCounts {
     pub(super) fn start(&self, count: LongCount, inner: Arc<Inner>) {
-        let turn = Arc::clone(&self.turn);
-        tokio::spawn(async move {
-            let response = match timeout(TURN_WITHIN, turn.lock()).await {
-                Ok(_turn) => blocking(|| count.run()).await,
-                Err(_) => Ok(count.refuse()),
-            };
+        let subject = count.subject();
+        let mut waiting = self.0.waiting.lock();
+        if let Some(earlier) = waiting.get_mut(&subject) {
+            return earlier.join(count);
+        }
+        waiting.insert(subject.clone(), count);
+        drop(waiting);
+        tokio::spawn(Arc::clone(&self.0).serve(subject, inner));
+    }
+}
+
+impl Queue {
+    async fn serve(self: Arc<Self>, subject: Subject, inner: Arc<Inner>) {
+        let turn = timeout(TURN_WITHIN, self.turn.lock()).await;
+        let count = self.waiting.lock().remove(&subject).expect("only this task removes it");
+        let responses = match turn {
+            // It fails if the runtime is shutting down, which ends all calls.
+            Ok(_turn) => blocking(|| count.run()).await.unwrap_or_default(),
+            Err(_) => count.refuse(),
+        };
+        for response in responses {
             match response {
-                Ok(Effect::Reply { id, answer }) => reply(&inner, id, answer),
-                Ok(Effect::Send { to, lane, message }) => send(&inner, &to, lane, &message),
-                Ok(effect) => unreachable!("a count has no effect but its response: {effect:?}"),
-                // The runtime is shutting down, which ends all calls.
-                Err(_) => {}
+                Effect::Reply { id, answer } => reply(&inner, id, answer),
+                Effect::Send { to, lane, message } => send(&inner, &to, lane, &message),
+                effect => unreachable!("a count has no effect but its responses: {effect:?}"),
             }
-        });
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use futures_util::future::try_join_all;
 use quorate::parts::{Command, Link, LinkWrapper, WriteResponse};
 use quorate::state::{ConsistencyLevel, Op, RowChange};
 use quorate::{Error, ErrorKind, State};
@@ -68,6 +69,29 @@ fn a_count_leaves_out_overdue_keys_also_behind_a_backlog_of_others() {
         }
         assert_eq!(state.collection::<u32>("other/").count().await?, 0);
         Ok(())
+    }
+    over_both_links!(&[], check);
+}
+
+/// One at a time, they would take longer than their timeout.
+#[test]
+fn many_counts_of_one_prefix_share_their_runs_and_see_earlier_writes() {
+    async fn check(state: State) -> Result<()> {
+        fill(&state, "row/", HOUR).await?;
+        let rows = state.collection::<u32>("row/");
+        let acknowledged = AtomicU32::new(ROWS);
+        let count = async |caller: u32| {
+            for round in 0..5 {
+                if caller.is_multiple_of(50) {
+                    rows.set(&format!("new/{caller}/{round}"), &0).await?;
+                    acknowledged.fetch_add(1, Ordering::SeqCst);
+                }
+                let at_least = acknowledged.load(Ordering::SeqCst);
+                assert!(rows.count().await? >= u64::from(at_least));
+            }
+            anyhow::Ok(())
+        };
+        try_join_all((0..800).map(count)).await.map(drop)
     }
     over_both_links!(&[], check);
 }

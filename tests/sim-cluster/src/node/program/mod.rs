@@ -653,7 +653,7 @@ impl Program for NodeProgram {
 /// The simulated driver counts at once. The simulation of the product has the real one, with its delays.
 fn with_count_done(effect: NodeEffect) -> NodeEffect {
     match effect {
-        NodeEffect::Count(count) => count.run(),
+        NodeEffect::Count(count) => count.run().pop().expect("it has one caller"),
         effect => effect,
     }
 }
