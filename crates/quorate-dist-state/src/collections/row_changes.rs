@@ -30,7 +30,7 @@ pub enum RowChange<T> {
         /// The key, without the prefix of the collection.
         key: String,
     },
-    /// Changes are missing, because the position is too old or comes from another cluster or database. Read the rows again.
+    /// Changes are missing, because the position is too old, or from another store or before a restore. Read the rows again.
     Gap,
     /// No row has changed. Keep the position anyway, because older ones expire.
     Checkpoint,
@@ -50,8 +50,9 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
     /// The first item is a [`Checkpoint`](RowChange::Checkpoint) or a [`Gap`](RowChange::Gap). With `None`, the stream
     /// begins only then, so wait for that item before you read the rows that the changes should keep up to date.
     ///
-    /// A node keeps the last 16 MiB of changes, and PostgreSQL those of five minutes. A stream that resumes in the middle of
-    /// a transaction may repeat some of its changes, but skips none. A witness polls for changes every second.
+    /// A node keeps the last 16 MiB of changes, and PostgreSQL those of five minutes unless it restarts. A stream that resumes
+    /// in the middle of a transaction may repeat some of its changes, but skips none. A witness polls for changes every
+    /// second.
     ///
     /// ```no_run
     /// # use quorate_dist_state::{Error, Position, RowChange, State};

@@ -1,7 +1,7 @@
 //! [`Position`]: a place in the changes of one store, and the watch that resumes there.
 //!
 //! Every store counts its revisions from zero, so a [`Seen`] alone could be mistaken for one of another store. A position
-//! also names the store, by the random ID that fencing uses too.
+//! also names the store, by the random ID that fencing uses too, and its [history](crate::Link::history).
 
 use std::fmt;
 use std::str::FromStr;
@@ -115,7 +115,8 @@ impl Reader {
     async fn open(&mut self) -> Result<Positioned, Error> {
         let id = quorate_lock::store_id(&self.state.unfenced()).await;
         let id = id.map_err(|error| without_effect(error.into()))?;
-        let store = Digest::new("store ID").bytes(&id).finish();
+        let history = self.state.link().history(self.state.wait).await?;
+        let store = Digest::new("store ID").bytes(&id).bytes(&history.to_be_bytes()).finish();
         let (seen, gap) = match self.since {
             Some(since) if since.store == store => (since.seen, None),
             foreign => {

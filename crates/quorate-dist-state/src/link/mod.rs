@@ -55,6 +55,12 @@ pub trait Link: fmt::Debug + Send + Sync + 'static {
         Changes::unsupported("this link cannot stream changes", &prefix, since)
     }
 
+    /// A number that changes whenever the store may have gone back in time. A [`Position`](crate::Position) from before
+    /// that gives a gap. Implement this if your store can use a revision twice, as after a restore.
+    fn history(&self, _wait: Duration) -> BoxFuture<'_, Result<u64, Error>> {
+        Box::pin(async { Ok(0) })
+    }
+
     /// Wakes jobs and failover, as [`LockService::changed`](quorate_core::LockService::changed) describes. By default
     /// they poll.
     fn changed<'a>(

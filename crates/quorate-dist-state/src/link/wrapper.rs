@@ -103,6 +103,10 @@ impl<W: LinkWrapper> Link for Wrapped<W> {
         self.wrapper.changes(&self.link, prefix, since)
     }
 
+    fn history(&self, wait: Duration) -> BoxFuture<'_, Result<u64, Error>> {
+        self.link.history(wait)
+    }
+
     fn changed<'a>(
         &'a self,
         prefix: &'a str,

@@ -132,6 +132,17 @@ BEGIN
     PERFORM quorate_end_read('quorate_keys');
 END $$;
 
+-- A number that changes whenever the database may have gone back in time. pg_restore creates the tables anew, and a
+-- failover or a restore of files leads to a server with another start time.
+CREATE OR REPLACE FUNCTION quorate_history(table_name text) RETURNS TABLE (history bigint) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT hashtextextended(
+        concat_ws(' ', quorate_stamp(pg_postmaster_start_time()), current_database(), to_regclass(table_name)::oid), 0
+    );
+    PERFORM quorate_end_read(table_name);
+END $$;
+
 -- One scan for the watches of a process. It returns the newest commit, each of the given commits that the database no
 -- longer has, and the first changes after a position, unless some of them are no longer retained.
 --

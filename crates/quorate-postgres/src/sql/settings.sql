@@ -5,7 +5,7 @@ DECLARE
     name text;
 BEGIN
     FOREACH name IN ARRAY
-        '{load_keys, page_keys, range_keys, get_keys, count_keys, scan, held, read_locks, read_records, read_versions}'::text[]
+        '{load_keys, page_keys, range_keys, get_keys, count_keys, history, scan, held, read_locks, read_records, read_versions}'::text[]
     LOOP
         EXECUTE format(
             'ALTER FUNCTION quorate_%s SET search_path FROM CURRENT SET plan_cache_mode = force_generic_plan SET jit = off '

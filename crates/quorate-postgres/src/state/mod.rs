@@ -168,6 +168,16 @@ impl Link for Postgres {
         Changes::new(Watch::new(self.clone(), prefix, since), since)
     }
 
+    fn history(&self, wait: Duration) -> BoxFuture<'_, Result<u64, Error>> {
+        Box::pin(async move {
+            let deadline = deadline(wait);
+            let late = |_| Err(Fault::late(Kind::Unavailable));
+            let read =
+                || async { timeout_at(deadline, self.0.history()).await.unwrap_or_else(late) };
+            Ok(patiently(deadline, read).await.map_err(NotDone::from)?)
+        })
+    }
+
     fn changed<'a>(
         &'a self,
         prefix: &'a str,

@@ -8,7 +8,7 @@ use quorate_kv::{Found, KeyScan, Query, Revision, TicketState, is_reserved};
 
 use super::Shared;
 use super::rows::Commit;
-use crate::connection::Fault;
+use crate::connection::{Fault, param};
 
 impl Shared {
     pub(super) async fn read(
@@ -49,6 +49,11 @@ impl Shared {
     pub(super) async fn revision(&self) -> Result<Revision, Fault> {
         let (got, _) = self.getter.read(None).await?;
         Ok(self.read_at(got.head))
+    }
+
+    pub(super) async fn history(&self) -> Result<u64, Fault> {
+        let rows = self.ranges.read("quorate_history", &[param(&"quorate_commits")]).await?;
+        Ok(rows.first().map_or(0, |row| row.get::<_, i64>("history").cast_unsigned()))
     }
 
     async fn get(&self, key: &Bytes) -> Result<(Found, Revision), Fault> {

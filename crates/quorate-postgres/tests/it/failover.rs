@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_core::LockService as _;
+use quorate_dist_state::RowChange;
 use quorate_kv::Revision;
 use quorate_postgres::{Watched, connect};
 use quorate_tests::{
@@ -109,6 +110,7 @@ async fn every_statement_refuses_a_read_only_server() {
         "SELECT quorate_page_keys('', 'z', 1, 1, true, false)",
         "SELECT quorate_get_keys('{a}', 1)",
         "SELECT quorate_count_keys('', 'z')",
+        "SELECT quorate_history('quorate_commits')",
         "SELECT quorate_scan(0, 0, 1, '{}', '{}', '{}', '{}', 1, 1)",
         "SELECT quorate_held('', 'z', NULL, 1)",
         "SELECT quorate_read_versions('{a}', '{z}')",
@@ -167,6 +169,31 @@ async fn a_running_process_follows_a_restore() {
     prices.set("coffee", &2).await.unwrap();
     let expected = BTreeMap::from([("coffee".to_owned(), 2), ("tea".to_owned(), 1)]);
     until("the old price", async || mirror.list().await.unwrap() == expected).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_position_gives_a_gap_once_the_database_may_have_gone_back() {
+    let Some(mut database) = Database::start() else { return };
+    let rows = database.state().await.collection::<u32>("row/");
+    let resume = async |position| rows.changes(position).next().await.unwrap().unwrap();
+    resume(None).await;
+    database.run_program("pg_dump", "-Fc -f DIR/backup postgres");
+    rows.set("lost", &1).await.unwrap();
+    let (position, _) = resume(None).await;
+    assert_eq!(resume(Some(position)).await.1, RowChange::Checkpoint);
+
+    database.configure("deadlock_timeout", "10000").await;
+    database.run_program("pg_restore", "--clean --single-transaction -d postgres DIR/backup");
+    // These use the revision of the position again.
+    for key in ["a", "b"] {
+        rows.set(key, &1).await.unwrap();
+    }
+    let (position, first) = resume(Some(position)).await;
+    assert_eq!(first, RowChange::Gap);
+
+    // Its files may have been restored meanwhile.
+    database.restart();
+    assert_eq!(resume(Some(position)).await.1, RowChange::Gap);
 }
 
 #[tokio::test(flavor = "multi_thread")]
