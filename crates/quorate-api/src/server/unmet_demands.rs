@@ -27,7 +27,9 @@ pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Result<(), Probl
         ));
     }
     // Sessions don't cover these writes, and repeating one repeats its effect.
-    let adds_up = path.starts_with("/v1/merged/counter/") || path.starts_with("/v1/jobs/");
+    let adds_up = path == "/v1/kv"
+        || path.starts_with("/v1/merged/counter/")
+        || path.starts_with("/v1/jobs/");
     if adds_up && tag(app, request.headers())?.is_some() {
         return Err(Problem::bad_request(
             app,

@@ -26,6 +26,7 @@ fn many_keys_are_paged_counted_read_and_deleted() {
     assert_eq!(last["items"][1].get("ttl_ms"), Some(&Value::Null));
     let rest = get("/v1/kv?prefix=b/&reverse=true&after=b/2");
     assert_eq!((keys(&rest), &rest["more"]), (vec!["b/1"], &json!(false)));
+    assert_eq!(keys(&get("/v1/kv?reverse=true&limit=1&after=")), ["c"]);
 
     let count = get("/v1/count?prefix=b/");
     assert_eq!((&count["keys"], &count["bytes"]), (&json!(3), &json!(14)));
@@ -44,6 +45,9 @@ fn many_keys_are_paged_counted_read_and_deleted() {
     for path in ["/v1/kv", "/v1/kv?prefix=", "/v1/kv?prefix=b/&limit=1"] {
         assert_eq!(client.call_with_retry("DELETE", path, None).0, 400, "{path}");
     }
+    let in_session =
+        cluster.client(0).with_header("quorate-session", 1).with_header("quorate-seq", 1);
+    assert_eq!(in_session.call_with_retry("DELETE", "/v1/kv?prefix=b/", None).0, 400);
     let condition = json!({ "fencing_token": 7 });
     assert_eq!(client.call_with_retry("DELETE", "/v1/kv?prefix=b/", Some(&condition)).0, 400);
     assert_eq!(client.call_with_retry("DELETE", "/v1/kv?prefix=b/", None).0, 200);

@@ -59,6 +59,8 @@ pub(crate) async fn page(
         key_encoding,
     } = params::query(&app, &uri)?;
     let level = consistency.level(&app, Freshness { max_age_ms, max_entries, session })?;
+    // Forms send an empty field for the first page, and no key comes before the empty one.
+    let after = after.filter(|after| !(reverse && after.is_empty()));
     let scan = KeyScan {
         prefix: key_of(&app, prefix, key_encoding)?,
         after: after.map(|after| key_of(&app, after, key_encoding)).transpose()?,
