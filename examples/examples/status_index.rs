@@ -29,8 +29,11 @@ pub(crate) async fn set_status(state: &State, id: &str, status: &str) -> Result<
             tx.delete(&index.sub(&old.status), id).await?;
         }
         tx.update_or_default(&deliveries, id, |row| status.clone_into(&mut row.status)).await?;
-        let left = tx.ttl(&deliveries, id).await?.unwrap_or(KEPT_FOR);
-        tx.set(&index.sub(status).with_ttl(left), id, &()).await
+        let entries = match tx.ttl(&deliveries, id).await? {
+            Some(left) => index.sub(status).with_ttl(left),
+            None => index.sub(status),
+        };
+        tx.set(&entries, id, &()).await
     });
     changed.await
 }

@@ -184,6 +184,11 @@ fn an_index_entry_follows_the_status_of_its_row_and_expires_with_it() {
         assert_eq!(state.list("delivery-status/").await?.items.len(), 3);
         sleep(KEPT_FOR / 2 + PAUSE).await;
         assert_eq!(state.list("delivery").await?.items, []);
+
+        state.set("delivery/4", r#"{"status":""}"#).await?;
+        set_status(state, "4", "archived").await?;
+        sleep(KEPT_FOR + PAUSE).await;
+        assert_eq!(newest(state, "archived", None).await?.0, ["4"]);
         anyhow::Ok(())
     };
     runtime.expect("a runtime").block_on(check).expect("no call fails");
