@@ -1,6 +1,6 @@
 //! [`Caller`]: the same calls on many keys, for quorate and etcd. Each checks how many keys it got.
 
-use anyhow::{Error, Result, ensure};
+use anyhow::{Error, Result, bail, ensure};
 use quorate_client::{Client, Collection};
 
 use crate::etcd::EtcdConnection;
@@ -45,7 +45,7 @@ impl Caller {
     pub(super) async fn set_other(&mut self) -> Result<()> {
         match self {
             Self::Quorate(client, _) => Ok(client.set("other", "1").await.map(drop)?),
-            Self::Etcd(etcd) => etcd.put("other", "1").await.map_err(Error::msg),
+            Self::Etcd(etcd) => until_answered(async || etcd.put("other", "1").await).await,
         }
     }
 
@@ -104,12 +104,23 @@ impl Caller {
         Ok(())
     }
 
-    pub(super) async fn clear(&mut self) -> Result<u64> {
+    pub(super) async fn clear(&mut self) -> Result<()> {
         match self {
-            Self::Quorate(_, rows) => Ok(rows.clear().await?),
-            Self::Etcd(etcd) => etcd.delete_prefix(PREFIX).await.map_err(Error::msg),
+            Self::Quorate(_, rows) => Ok(rows.clear().await.map(drop)?),
+            Self::Etcd(etcd) => until_answered(async || etcd.delete_prefix(PREFIX).await).await,
         }
     }
+}
+
+/// etcd fails a write after 7 s, but goes on with a large delete. A repeated write returns once that is done.
+async fn until_answered(mut write: impl AsyncFnMut() -> Result<(), String>) -> Result<()> {
+    for _ in 0..20 {
+        match write().await {
+            Err(error) if error.contains("timed out") => {}
+            result => return result.map_err(Error::msg),
+        }
+    }
+    bail!("etcd's writes keep timing out")
 }
 
 fn with_prefix(keys: &[String]) -> Vec<String> {

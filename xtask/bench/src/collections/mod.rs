@@ -82,7 +82,7 @@ impl Bench {
             ));
             self.compare_reads(&systems, keys).await?;
             for system in &systems {
-                clear(system, keys).await?;
+                clear(system).await?;
             }
         }
         Ok(())
@@ -187,15 +187,16 @@ async fn stream_memory(system: &System) -> Result<f64> {
     Ok(most - before)
 }
 
-async fn clear(system: &System, keys: u64) -> Result<()> {
+async fn clear(system: &System) -> Result<()> {
     let mut clearer = Caller::of(system).await?;
     let mut writer = Caller::of(system).await?;
     let mut latency = histogram();
     let took = Cell::new(None);
     let clearing = async {
         let began = now();
-        ensure!(clearer.clear().await? == keys, "keys were missing");
+        clearer.clear().await?;
         took.set(Some(began.elapsed()));
+        ensure!(clearer.count().await? == 0, "keys have remained");
         Ok(())
     };
     let writing = async {

@@ -9,8 +9,7 @@ use quorate_etcd::api::{
 use tonic::codegen::http::uri::PathAndQuery;
 
 use super::messages::{
-    DeleteRange, DeleteRangeAnswer, Lock, LockAnswer, Scan, ScanAnswer, Status, StatusAnswer,
-    Unlock,
+    DeleteRange, Lock, LockAnswer, Scan, ScanAnswer, Status, StatusAnswer, Unlock,
 };
 use crate::load::{Connection, LOCK_TTL};
 
@@ -118,11 +117,10 @@ impl EtcdConnection {
         Ok(answer.answers.into_iter().filter_map(|answer| answer.range?.items.pop()).count())
     }
 
-    /// Returns how many keys it has deleted.
-    pub(crate) async fn delete_prefix(&mut self, prefix: &str) -> Result<u64, String> {
+    pub(crate) async fn delete_prefix(&mut self, prefix: &str) -> Result<(), String> {
         let delete = DeleteRange { key: prefix.into(), range_end: end_of(prefix) };
-        let answer: DeleteRangeAnswer = self.api.call(DELETE, delete).await?;
-        Ok(answer.deleted.unsigned_abs())
+        let _: Done = self.api.call(DELETE, delete).await?;
+        Ok(())
     }
 }
 

@@ -83,9 +83,3 @@ pub(crate) struct DeleteRange {
     #[prost(bytes = "vec", tag = "2")]
     pub(crate) range_end: Vec<u8>,
 }
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct DeleteRangeAnswer {
-    #[prost(int64, tag = "2")]
-    pub(crate) deleted: i64,
-}
