@@ -18,13 +18,17 @@
 //! }
 //! ```
 
+mod backup_file;
 mod completions;
+mod database;
 mod duration;
 mod exit;
 mod offline;
 mod online;
 mod output;
 mod platform;
+mod progress;
+mod secret_arguments;
 mod setup;
 
 use std::ffi::OsString;
@@ -33,6 +37,7 @@ use std::io::{self, Write as _};
 use clap::{Parser, Subcommand};
 
 use crate::exit::CommandError;
+use crate::secret_arguments::SecretArguments;
 
 /// Sets up, inspects and manages a cluster, and repairs stopped nodes.
 ///
@@ -106,14 +111,18 @@ pub fn run(launcher: Vec<OsString>, arguments: Vec<OsString>) -> u8 {
 }
 
 fn run_command(launcher: &[OsString], arguments: Vec<OsString>) -> u8 {
+    let secrets = SecretArguments::among(&arguments);
     // Outside of `Cli`, so that neither the help nor a completion shows it.
     #[cfg(target_os = "linux")]
     if let Some(ended) = online::run_supervisor(&arguments) {
-        return exit_code(ended);
+        return exit_code(ended, &secrets);
     }
     let command_line = std::iter::once("quoratectl".into()).chain(arguments);
     let Cli { command, api } = match Cli::try_parse_from(command_line) {
         Ok(cli) => cli,
+        Err(error) if secrets.are_in(&error.to_string()) => {
+            return exit_code(Err(CommandError::Usage(error.to_string())), &secrets);
+        }
         Err(error) => {
             // clap reports `--help` and `--version` as errors, too.
             let _ = error.print();
@@ -171,14 +180,14 @@ fn run_command(launcher: &[OsString], arguments: Vec<OsString>) -> u8 {
             Ok(())
         }
     };
-    exit_code(done.and_then(|()| output::check_printed()))
+    exit_code(done.and_then(|()| output::check_printed()), &secrets)
 }
 
-fn exit_code(done: Result<(), CommandError>) -> u8 {
+fn exit_code(done: Result<(), CommandError>, secrets: &SecretArguments) -> u8 {
     match done {
         Ok(()) => 0,
         Err(error) => {
-            output::print_error(error.text());
+            output::print_error(&secrets.hide(error.text()));
             error.code()
         }
     }

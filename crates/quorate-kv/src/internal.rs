@@ -12,6 +12,9 @@ pub use crate::store::changes::all_changes;
 pub use crate::store::image_items::{ImageItem, ImageItems, ImageStart};
 pub use crate::store::keys::KeysView;
 pub use crate::store::keys_view;
+pub use crate::store::portable::{
+    PortableKey, PortableStore, is_portable_record, portable_keys, portable_records,
+};
 pub use crate::store::queries::check_query;
 pub use crate::store::rows::with_deadlines;
 pub use crate::store::size_accounting::memory_bytes;

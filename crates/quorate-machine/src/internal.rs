@@ -11,7 +11,7 @@ pub use crate::applier::loaded_state::LoadedState;
 pub use crate::applier::snapshot_format::try_encode;
 pub use crate::applier::split_snapshot::SplitSnapshot;
 pub use crate::applier::split_snapshot::split_snapshot;
-pub use crate::applier::{Applier, SnapshotError};
+pub use crate::applier::{Applier, SnapshotError, store_of};
 pub use crate::cluster::gossip_tags::{COPYING, left_to_copy};
 pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
 pub use crate::cluster::placement::Zones;

@@ -27,7 +27,11 @@ pub fn limit_usages(store: &Store) -> [LimitUsage; 3] {
             "state_bytes",
             store.bytes(),
             state_cap(store),
-            ["size of the state", "writes", "Delete keys, or raise `limits.state_bytes`"],
+            [
+                "size of the state",
+                "writes",
+                "Find the largest prefixes with `quoratectl kv usage` and delete keys, or raise `limits.state_bytes`",
+            ],
         ),
         row(
             "sessions",
@@ -79,8 +83,11 @@ const MEMORY: &str = "memory_bytes";
 
 /// The row for the memory of this node.
 pub(crate) const fn memory_row(used: u64, max: u64) -> LimitUsage {
-    let texts =
-        ["memory that this node needs", "writes", "Delete keys, or give the nodes more memory"];
+    let texts = [
+        "memory that this node needs",
+        "writes",
+        "Find the largest prefixes with `quoratectl kv usage` and delete keys, or give the nodes more memory",
+    ];
     LimitUsage { name: MEMORY, used, max, texts }
 }
 

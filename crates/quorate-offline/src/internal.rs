@@ -1,6 +1,7 @@
 //! What quorate's own crates need from this one. Nothing here is public API, and any release may change it.
 #![doc(hidden)]
 
+pub use crate::backup_contents::{backup_of, numbers_after, store_in};
 pub use crate::backup_format::{BackupFile, backup_file, backup_snapshot, new_backup};
 pub use crate::data_dir::log_of;
 pub use crate::disk_tasks::{OpenedState, run_disk_task};

@@ -42,6 +42,7 @@
 //!
 //! hashicorp/raft's `RecoverCluster` also takes the whole log as committed.
 
+mod backup_contents;
 mod backup_format;
 mod bootstrap_abort;
 mod data_dir;

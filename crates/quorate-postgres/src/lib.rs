@@ -86,7 +86,9 @@
 
 mod connection;
 mod fence;
+pub mod internal;
 mod locks;
+mod moves;
 mod scan_pace;
 mod sql_values;
 mod state;

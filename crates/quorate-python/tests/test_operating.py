@@ -107,6 +107,20 @@ class Quoratectl(BackendCase):
             code, output, _ = await (await self.quoratectl(*arguments)).exit()
             self.assertEqual((code, output), expected)
 
+    async def test_it_moves_a_backup_into_postgres_and_exports_one_from_there(self):
+        await self.state.set("product/tee", "grün")
+        url = self.database()
+        there, back = (str(Path(self.directory, name)) for name in ("there", "back"))
+        for arguments in [
+            ["backup", there],
+            ["restore", there, "--into", url],
+            ["backup", back, "--from", url],
+            ["kv", "export", "--from", back],
+        ]:
+            code, output, errors = await (await self.quoratectl(*arguments)).exit()
+            self.assertEqual(code, 0, errors)
+        self.assertEqual(output, '{"key":"product/tee","value":"grün"}\n')
+
     async def test_it_runs_a_command_under_a_lock_in_any_directory(self):
         Path(self.directory, "quorate.py").write_text("raise SystemExit(99)")
         program = await self.quoratectl("lock", "l", "--", "sh", "-c", "echo held; read _; exit 7")

@@ -39,8 +39,8 @@ pub(crate) fn text_of(bytes: &[u8]) -> (Cow<'_, str>, Encoding) {
 
 /// The most bytes that the JSON object for a key and its value can take.
 pub(crate) fn item_size(key: &[u8], value: &[u8]) -> usize {
-    // The names of the fields, the revisions and the TTL.
-    const FIXED: usize = 216;
+    // The names of the fields, the revisions, and the TTL or the session.
+    const FIXED: usize = 219;
     FIXED + text_size(key).max(base64_size(key)) + text_size(value)
 }
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::json;
 
-use super::restore::read_backup;
+use crate::backup_file::read_backup;
 use crate::exit::CommandError;
 use crate::output::{Output, print_line, printable};
 

@@ -135,7 +135,7 @@ impl<T: DeserializeOwned + Send + 'static> Scan<T> {
         self.raw.page(&self.state, limit).await
     }
 
-    fn row(&self, Listed { key, item, ttl }: &Listed) -> Result<Row<T>, Error> {
+    fn row(&self, Listed { key, item, ttl, .. }: &Listed) -> Result<Row<T>, Error> {
         let value = decode(key, &item.value)?;
         let key = String::from_utf8_lossy(&key[self.raw.prefix.len()..]).into_owned();
         Ok(Row { key, value, ttl: *ttl })

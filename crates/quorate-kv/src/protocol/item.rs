@@ -72,6 +72,8 @@ pub struct Listed {
     pub item: Item,
     /// The time until the key expires, which is at least 1 ms; `None` if it has no TTL.
     pub ttl: Option<Duration>,
+    /// Whether the key ends with a session, as a registration does.
+    pub has_session: bool,
 }
 
 /// All keys with one prefix, ordered by their bytes.

@@ -87,6 +87,12 @@ impl KeyDeadlines {
         Some(self.read_at + Duration::from_millis(elapsed_ms))
     }
 
+    /// The deadline of `key` on the wall clock of the last `ExpireKeys`, or as if that had shown `default_ms`.
+    pub(super) fn wall_ms_of(&self, key: &[u8], default_ms: u64) -> Option<u64> {
+        let read_at = self.wall_ms.unwrap_or(default_ms).saturating_mul(1_000);
+        Some(read_at.saturating_add(self.of(key)?.0).saturating_sub(self.read_at.0) / 1_000)
+    }
+
     const fn log_time(&self, deadline: Deadline) -> ClusterTime {
         ClusterTime(deadline.0.saturating_sub(self.downtime))
     }

@@ -188,7 +188,10 @@ impl Keys {
     }
 
     /// The keys within the bounds of `scan` in ascending order, without [reserved](is_reserved) ones.
-    pub(crate) fn within(&self, scan: &KeyScan) -> impl DoubleEndedIterator<Item = (&Key, &Item)> {
+    pub(crate) fn within(
+        &self,
+        scan: &KeyScan,
+    ) -> impl DoubleEndedIterator<Item = (&Key, &Item)> + use<'_> {
         let (low, high) = scan.bounds();
         let high = high.map_or(Bound::Unbounded, |high| Bound::Excluded(Key::from(&*high)));
         let entries = self.map.range((Bound::Included(Key::from(&*low)), high));

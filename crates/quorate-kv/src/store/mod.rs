@@ -15,6 +15,7 @@ mod key_expiry;
 mod key_writes;
 pub(crate) mod keys;
 pub(crate) mod locks;
+pub(crate) mod portable;
 pub(crate) mod queries;
 pub(crate) mod rows;
 mod session_expiry;

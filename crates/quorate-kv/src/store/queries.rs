@@ -106,8 +106,12 @@ impl Store {
     }
 
     fn with_ttls(&self, Page { items, more }: Page, now: ClusterTime) -> Found {
-        let listed =
-            |(key, item): (Bytes, Item)| Listed { ttl: self.time_left(&key, now), key, item };
+        let listed = |(key, item): (Bytes, Item)| Listed {
+            ttl: self.time_left(&key, now),
+            has_session: self.session_of(&key).is_some(),
+            key,
+            item,
+        };
         Found::Listed { items: items.into_iter().map(listed).collect(), more }
     }
 

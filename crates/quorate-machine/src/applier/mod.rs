@@ -15,6 +15,7 @@ pub(crate) mod loaded_state;
 pub(crate) mod snapshot_format;
 pub(crate) mod split_snapshot;
 
+use bytes::Bytes;
 use quorate_core::internal::limit;
 use quorate_core::{
     Applied, ClusterTime, Configuration, Entry, LogId, LogIndex, Payload, RestoreError, Snapshot,
@@ -302,19 +303,22 @@ impl Applier {
         self.install_split(snapshot.clone().into())
     }
 
+    /// The state `store` after the entry `last`, at the time zero.
+    #[must_use]
+    pub fn of(store: Store, last: LogId, configuration: Configuration) -> Self {
+        Self { store, applied: last, configuration, ..Self::new(Limits::default()) }
+    }
+
     /// Like [`install`](Self::install), with the same errors.
     pub fn install_split(&mut self, snapshot: SplitSnapshot) -> Result<(), Unreadable> {
         let SplitSnapshot { items, rest: snapshot } = snapshot;
         debug_assert!(self.is_whole(), "a snapshot is installed in a state that is at rest");
-        let Decoded { mut image, parts, deadlines, state } = decode(&snapshot)?;
-        if !items.is_empty() {
-            replace_items(&mut image, items);
-        }
-        let own = match &parts.state_machine {
+        let (store, state) = restore_store(&snapshot, items)?;
+        let own = match store.state_machine() {
             Some(record) => Some(named(self.own.as_ref(), record.name())?.restored(&state)?),
             None => None,
         };
-        self.store = Store::restore(image, parts, deadlines).map_err(RestoreError::from)?;
+        self.store = store;
         self.expiry_term = None;
         self.own = own.or_else(|| self.own.take());
         self.applied = snapshot.last;
@@ -345,4 +349,22 @@ impl Applier {
     pub(crate) fn reaches(&self, index: LogIndex) -> bool {
         self.applied.index >= index
     }
+}
+
+/// The store of `snapshot`, which any program can read, even if it lacks the state machine.
+///
+/// # Errors
+///
+/// If the snapshot is damaged, or of a newer release.
+pub fn store_of(SplitSnapshot { items, rest }: SplitSnapshot) -> Result<Store, Unreadable> {
+    restore_store(&rest, items).map(|(store, _)| store)
+}
+
+/// Also returns the encoded state of the state machine.
+fn restore_store(snapshot: &Snapshot, items: ImageItems) -> Result<(Store, Bytes), Unreadable> {
+    let Decoded { mut image, parts, deadlines, state } = decode(snapshot)?;
+    if !items.is_empty() {
+        replace_items(&mut image, items);
+    }
+    Ok((Store::restore(image, parts, deadlines).map_err(RestoreError::from)?, state))
 }

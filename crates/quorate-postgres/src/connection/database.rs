@@ -115,6 +115,20 @@ impl Database {
         })
     }
 
+    /// Opens a connection for transactions of several statements, and returns it with the schema of the tables.
+    pub(crate) async fn open_own(
+        &self,
+        may_create_tables: bool,
+    ) -> Result<(Session, String), Fault> {
+        let session = (self.connect)("").await?;
+        if !may_create_tables && !schema::exists(&session).await? {
+            let why = "this database has no tables of quorate: check its name, the user and the search path";
+            return Err(refused(why.to_owned()));
+        }
+        let schema = schema::prepare(&session).await?;
+        Ok((session, schema))
+    }
+
     /// Brings the tables up to date, and returns their schema. Large indexes follow in the background.
     async fn prepare(&self, session: &Session) -> Result<String, Fault> {
         let schema = schema::prepare(session).await?;

@@ -38,6 +38,8 @@ pub(crate) use self::connection_string::malformed;
 pub(crate) use self::database::Database;
 pub(crate) use self::fault::{Fault, Kind};
 pub use self::schema::SETUP;
+pub(crate) use self::schema::respond_within;
+pub(crate) use self::session::Session;
 use self::sql_parameters::Encoded;
 pub(crate) use self::sql_parameters::{Param, param};
 use self::statement::{Access, PROBE, Statement};

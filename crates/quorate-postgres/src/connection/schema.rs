@@ -48,6 +48,11 @@ pub(super) async fn prepare(session: &Session) -> Result<String, Fault> {
     Ok(found.schema)
 }
 
+/// Whether some release has created the tables.
+pub(super) async fn exists(session: &Session) -> Result<bool, Fault> {
+    Ok(locate(session).await?.version > 0)
+}
+
 /// Where a connection finds the tables.
 struct Location {
     search_path: String,
@@ -148,7 +153,7 @@ pub(super) async fn respond<T>(
     respond_within(RESPONSE_WITHIN, statement).await
 }
 
-pub(super) async fn respond_within<T>(
+pub(crate) async fn respond_within<T>(
     wait: Duration,
     statement: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Fault> {

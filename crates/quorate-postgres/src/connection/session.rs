@@ -14,7 +14,7 @@ use super::fault::{Fault, Kind};
 use super::multiple_hosts::{at_each_address, name, servers};
 
 /// Dropping it closes the connection.
-pub(super) struct Session {
+pub(crate) struct Session {
     client: Client,
     /// The `options` with which it was opened.
     options: String,
@@ -68,7 +68,7 @@ impl Session {
         Ok(Self { client, options, _in_use: in_use })
     }
 
-    pub(super) const fn client(&self) -> &Client {
+    pub(crate) const fn client(&self) -> &Client {
         &self.client
     }
 

@@ -38,6 +38,15 @@ BEGIN
     END IF;
 END $$;
 
+-- Makes the current transaction durable. Neither of these settings waits for a synchronous standby, so a failover could lose
+-- an acknowledged write.
+CREATE OR REPLACE FUNCTION quorate_wait_for_standby() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF current_setting('synchronous_commit') IN ('off', 'local') THEN
+        PERFORM set_config('synchronous_commit', 'on', true);
+    END IF;
+END $$;
+
 -- All our writes are procedures that begin with this.
 CREATE OR REPLACE PROCEDURE quorate_begin() LANGUAGE plpgsql AS $$
 BEGIN
@@ -49,10 +58,7 @@ BEGIN
     PERFORM set_config('plan_cache_mode', 'force_generic_plan', true), set_config('jit', 'off', true),
         set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
         set_config('lock_timeout', '2s', true), set_config('client_min_messages', 'warning', true);
-    -- Neither of these waits for a synchronous standby, so a failover could lose an acknowledged write.
-    IF current_setting('synchronous_commit') IN ('off', 'local') THEN
-        PERFORM set_config('synchronous_commit', 'on', true);
-    END IF;
+    PERFORM quorate_wait_for_standby();
 END $$;
 
 -- They end with this, which commits at once, so that a stalled client holds no lock.

@@ -34,7 +34,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use self::get_batching::{Getter, start_getter};
 use self::key_expiry::Expirer;
 use self::lock_queue::LockQueues;
-use self::rows::{Commit, limits};
+use self::rows::Commit;
+pub(crate) use self::rows::limits;
 use self::watches::{Watch, Watches};
 use self::write_batching::Writer;
 

@@ -11,7 +11,7 @@ use quorate_kv::{Found, KeyScan, Query, Revision, Store};
 
 use super::Shared;
 use super::key_expiry::Deadlines;
-use super::rows::{Commit, Loaded, bytes, deadline, item, limits, unsigned};
+use super::rows::{Commit, Loaded, bytes, deadline, item, limits, session, unsigned};
 use crate::connection::{Fault, Param, param};
 use crate::sql_values::bigint;
 
@@ -73,7 +73,7 @@ impl Shared {
         let mut deadlines = Deadlines::new();
         for row in self.ranges.read(function, params).await? {
             if row.get::<_, &str>("kind") == "key" {
-                loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), None));
+                loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), session(&row)));
                 deadlines.extend(deadline(&row));
             } else {
                 loaded.head = Commit::of(&row);

@@ -103,8 +103,7 @@ impl Wanted {
         let mut loaded = Loaded::default();
         let mut deadlines = Deadlines::new();
         for row in lane.read("quorate_load_keys", &params).await? {
-            let session =
-                row.get::<_, Option<i64>>("session").map(|id| SessionId(id.unsigned_abs()));
+            let session = session(&row);
             match (row.get("kind"), session) {
                 ("revision", _) => loaded.head = Commit::of(&row),
                 ("key", _) => {
@@ -151,6 +150,10 @@ pub(super) fn item(row: &Row) -> Item {
     }
 }
 
+pub(super) fn session(row: &Row) -> Option<SessionId> {
+    row.get::<_, Option<i64>>("session").map(|id| SessionId(id.unsigned_abs()))
+}
+
 /// The key of a row with its deadline, if it has one.
 pub(super) fn deadline(row: &Row) -> Option<(Bytes, Deadline)> {
     Deadline::of(row).map(|deadline| (bytes(row, "key"), deadline))
@@ -172,7 +175,7 @@ pub(super) fn from_base(base: Revision) -> impl Fn(Revision) -> Revision {
 }
 
 /// A longer key may not fit into a B-tree page.
-pub(super) fn limits() -> Limits {
+pub(crate) fn limits() -> Limits {
     Limits { key_bytes_max: 2 << 10, ..Limits::default() }
 }
 

@@ -29,7 +29,7 @@ pub(crate) fn parse<T: FromStr<Err = ParseTokenError>>(text: Option<&str>) -> Py
 /// Returns the rows as key, value and TTL, and the next cursor.
 pub(crate) async fn page(state: quorate::State, scan: RawScan, limit: u32) -> CallResult {
     let (items, next) = scan.page(&state, limit).await?;
-    let row = |Listed { key, item, ttl }| {
+    let row = |Listed { key, item, ttl, .. }| {
         Value::List(vec![Value::bytes(key), Value::bytes(item.value), Value::ttl(ttl)])
     };
     let next = next.map_or(Value::NONE, |cursor| Value::Text(cursor.to_string()));

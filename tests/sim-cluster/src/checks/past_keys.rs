@@ -113,7 +113,12 @@ mod tests {
             version: 1,
         };
         let only_b = |more| Found::Listed {
-            items: vec![Listed { key: "b".into(), item: item.clone(), ttl: None }],
+            items: vec![Listed {
+                key: "b".into(),
+                item: item.clone(),
+                ttl: None,
+                has_session: false,
+            }],
             more,
         };
         let backwards = || Query::Scan(KeyScan { reverse: true, ..KeyScan::of(Bytes::new()) });

@@ -10,6 +10,7 @@ mod firewalls;
 mod health;
 mod jobs;
 mod machines;
+mod moves;
 mod older;
 mod programs;
 mod promtool;

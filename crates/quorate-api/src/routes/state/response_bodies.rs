@@ -26,6 +26,9 @@ pub(super) struct ItemBody<'a> {
     /// `null` if the key has no TTL, and missing if the response doesn't say.
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl_ms: Option<Option<u64>>,
+    /// Only beside `ttl_ms`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_session: bool,
 }
 
 impl<'a> ItemBody<'a> {
@@ -41,11 +44,19 @@ impl<'a> ItemBody<'a> {
             mod_revision: item.mod_revision.0,
             version: item.version,
             ttl_ms: None,
+            has_session: false,
         }
     }
 
-    pub(super) fn with_ttl(Listed { key, item, ttl }: &'a Listed, keys: KeyEncoding) -> Self {
-        Self { ttl_ms: Some(ttl.map(millis)), ..Self::of(key, item, keys) }
+    pub(super) fn with_ttl(
+        Listed { key, item, ttl, has_session }: &'a Listed,
+        keys: KeyEncoding,
+    ) -> Self {
+        Self {
+            ttl_ms: Some(ttl.map(millis)),
+            has_session: *has_session,
+            ..Self::of(key, item, keys)
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use super::response_bodies::CopiesBody;
 use super::ttl::set_op;
 use crate::app::App;
 use crate::http::body;
-use crate::http::encoding::{Encoding, bytes_of};
+use crate::http::encoding::{Encoding, KeyEncoding, bytes_of, key_of};
 use crate::http::meta::ok_at;
 use crate::http::problem::Problem;
 
@@ -25,6 +25,8 @@ struct TxnBody {
     then: Vec<OpBody>,
     #[serde(default)]
     otherwise: Vec<OpBody>,
+    #[serde(default)]
+    key_encoding: KeyEncoding,
 }
 
 /// One of the forms of a condition; `value: null` expects an absent key.
@@ -83,10 +85,13 @@ pub(crate) async fn run(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let TxnBody { conditions, then, otherwise } = body::json(&app, &body)?;
-    let conditions =
-        conditions.into_iter().map(|body| condition(&app, body)).collect::<Result<_, _>>()?;
-    let op = Op::Txn { conditions, then: ops(&app, then)?, otherwise: ops(&app, otherwise)? };
+    let TxnBody { conditions, then, otherwise, key_encoding } = body::json(&app, &body)?;
+    let conditions = conditions.into_iter().map(|body| condition(&app, body, key_encoding));
+    let op = Op::Txn {
+        conditions: conditions.collect::<Result<_, _>>()?,
+        then: ops(&app, then, key_encoding)?,
+        otherwise: ops(&app, otherwise, key_encoding)?,
+    };
     let ran = write(&app, &headers, op, None).await?;
     let copies = CopiesBody::of(&ran);
     match ran.reply {
@@ -97,7 +102,7 @@ pub(crate) async fn run(
     }
 }
 
-fn condition(app: &App, body: ConditionBody) -> Result<Condition, Problem> {
+fn condition(app: &App, body: ConditionBody, keys: KeyEncoding) -> Result<Condition, Problem> {
     let (key, expected) = match body {
         ConditionBody::Lock { lock, fencing_token } => {
             return Ok(Condition::Lock { name: lock.into(), ticket: FencingToken(fencing_token) });
@@ -108,18 +113,18 @@ fn condition(app: &App, body: ConditionBody) -> Result<Condition, Problem> {
             (key, Expected::Value(bytes_of(app, value, encoding)?))
         }
     };
-    Ok(Condition::Key { key: key.into(), expected })
+    Ok(Condition::Key { key: key_of(app, key, keys)?, expected })
 }
 
-fn ops(app: &App, bodies: Vec<OpBody>) -> Result<Vec<Op>, Problem> {
-    bodies.into_iter().map(|body| op(app, body)).collect()
+fn ops(app: &App, bodies: Vec<OpBody>, keys: KeyEncoding) -> Result<Vec<Op>, Problem> {
+    bodies.into_iter().map(|body| op(app, body, keys)).collect()
 }
 
-fn op(app: &App, body: OpBody) -> Result<Op, Problem> {
+fn op(app: &App, body: OpBody, keys: KeyEncoding) -> Result<Op, Problem> {
     Ok(match body {
         OpBody::Set { key, value, encoding, ttl_ms } => {
-            set_op(key.into(), bytes_of(app, value, encoding)?, ttl_ms)
+            set_op(key_of(app, key, keys)?, bytes_of(app, value, encoding)?, ttl_ms)
         }
-        OpBody::Delete { key } => Op::Delete { key: key.into() },
+        OpBody::Delete { key } => Op::Delete { key: key_of(app, key, keys)? },
     })
 }

@@ -1,4 +1,4 @@
-//! `quoratectl backup`: stores the shared state of a running cluster in a file.
+//! `quoratectl backup`: stores the shared state of a running cluster or of a database in a file.
 
 mod series;
 
@@ -10,16 +10,18 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate::offline;
-use quorate::state::Revision;
+use quorate::state::{Bytes, Revision};
+use quorate_offline::internal::{BackupFile, backup_file};
 
 use self::series::Series;
 use super::Api;
 use super::http_client::{READ_WITHIN, cut_short};
+use crate::database::Database;
 use crate::exit::CommandError;
 use crate::output::{print_error, print_line};
 use crate::platform;
 
-/// Saves the shared state of a running cluster to a file
+/// Saves the shared state of a running cluster or of PostgreSQL to a file
 ///
 /// The file is a consistent snapshot that includes every committed write from before the command. The
 /// cluster keeps running meanwhile. `quoratectl restore` creates a new cluster from the file.
@@ -28,6 +30,7 @@ use crate::platform;
 ///   quoratectl backup --keep 7 /var/backups/quorate
 ///   set -o pipefail   # in bash: otherwise the exit code is that of gzip alone
 ///   quoratectl backup - | gzip >quorate.backup.gz
+///   quoratectl backup quorate.backup --from "$URL"
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Backup {
@@ -36,24 +39,23 @@ pub(crate) struct Backup {
     /// Once the new backup is verified, delete all but the newest N that this cluster has in the directory
     #[arg(long, value_name = "N")]
     keep: Option<NonZeroUsize>,
+    /// Save the keys and the records of jobs in this database instead; needs memory for all of them
+    #[arg(long, value_name = "URL")]
+    from: Option<String>,
 }
 
 impl Backup {
-    pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
+    pub(crate) fn run(mut self, api: &Api) -> Result<(), CommandError> {
         let target = self.target()?;
-        let (download, node) = api.download("/v1/backup", DOWNLOAD_MAX)?;
-        match target {
-            Target::Stdout => to_stdout(download)?,
-            Target::File => to_file(&self.file, download)?,
-            Target::Directory => {
-                let series = Series::new(&self.file, &node.cluster_id(READ_WITHIN)?);
-                let file = series.new_file();
-                to_file(&file, download)?;
-                if let Some(keep) = self.keep {
-                    series.keep_newest(keep, &file)?;
-                }
-            }
+        match self.from.take() {
+            Some(url) => self.of_database(&Database::at(url)?, target),
+            None => self.of_cluster(api, target),
         }
+    }
+
+    fn of_cluster(&self, api: &Api, target: Target) -> Result<(), CommandError> {
+        let (download, node) = api.download("/v1/backup", DOWNLOAD_MAX)?;
+        self.save(download, target, || node.cluster_id(READ_WITHIN))?;
         if let Err(error) = node.call("POST", "/v1/backup/completed", None, READ_WITHIN) {
             let why = error.text();
             print_error(&format!(
@@ -61,6 +63,29 @@ impl Backup {
             ));
         }
         Ok(())
+    }
+
+    fn of_database(&self, database: &Database, target: Target) -> Result<(), CommandError> {
+        let (backup, id) = database.back_up()?;
+        self.save(Pieces { rest: backup_file(&backup), piece: Bytes::new() }, target, || Ok(id))
+    }
+
+    fn save(
+        &self,
+        download: impl Read,
+        target: Target,
+        cluster_id: impl FnOnce() -> Result<String, CommandError>,
+    ) -> Result<(), CommandError> {
+        match target {
+            Target::Stdout => to_stdout(download),
+            Target::File => to_file(&self.file, download),
+            Target::Directory => {
+                let series = Series::new(&self.file, &cluster_id()?);
+                let file = series.new_file();
+                to_file(&file, download)?;
+                self.keep.map_or(Ok(()), |keep| series.keep_newest(keep, &file))
+            }
+        }
     }
 
     fn target(&self) -> Result<Target, CommandError> {
@@ -87,10 +112,29 @@ impl Backup {
     }
 }
 
+#[derive(Clone, Copy)]
 enum Target {
     Stdout,
     File,
     Directory,
+}
+
+/// Reads the file of a backup that is in memory.
+struct Pieces {
+    piece: Bytes,
+    rest: BackupFile,
+}
+
+impl Read for Pieces {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.piece.is_empty() {
+            let Some(piece) = self.rest.next() else { return Ok(0) };
+            self.piece = piece;
+        }
+        let count = buffer.len().min(self.piece.len());
+        buffer[..count].copy_from_slice(&self.piece.split_to(count));
+        Ok(count)
+    }
 }
 
 fn to_stdout(download: impl Read) -> Result<(), CommandError> {

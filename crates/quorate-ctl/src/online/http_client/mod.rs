@@ -16,6 +16,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use quorate_core::{BootClock, Clock as _, bare};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::HeaderValue;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -51,6 +52,9 @@ pub(crate) struct Api {
     /// The index of the address that responded last. All clones share it.
     #[arg(skip)]
     current: Arc<AtomicUsize>,
+    /// Set if requests share their connections.
+    #[arg(skip)]
+    agent: Option<Agent>,
     #[command(flatten)]
     pub(crate) output: Output,
 }
@@ -129,6 +133,12 @@ impl Api {
         Self { api: address.to_owned(), current: Arc::default(), ..self.clone() }
     }
 
+    /// A client that keeps its connections open, for many requests that are safe to repeat. Over a connection that the node
+    /// has just closed, any other write would end as unknown.
+    pub(crate) fn persistent(&self) -> Result<Self, CommandError> {
+        Ok(Self { agent: Some(self.new_agent()?), ..self.clone() })
+    }
+
     /// A client for a member whose address the cluster has named; `None` if the token must not go there. If `--api`
     /// says `http://`, that holds for the whole cluster.
     #[cfg(target_os = "linux")]
@@ -166,6 +176,18 @@ impl Api {
     ) -> Result<Value, CommandError> {
         let body = body.map_or_default(Value::to_string);
         read_json(method, self.request(method, path, body.as_bytes(), wait, Some(wait))?)
+    }
+
+    /// Like [`call`](Self::call), for large bodies. `T` must need a field that only a node's response has.
+    pub(crate) fn call_typed<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        path: &str,
+        body: &[u8],
+        wait: Duration,
+    ) -> Result<T, CommandError> {
+        let json = read_whole(method, self.request(method, path, body, wait, Some(wait))?)?;
+        serde_json::from_slice(&json).map_err(|_| not_from_a_node(method))
     }
 
     /// Sends a GET request for a probe, which passes with one of the texts `passed`. Returns that text.
@@ -321,19 +343,26 @@ impl Api {
             .header("quorate-deadline-ms", (timeouts.response * 4 / 5).as_millis().to_string())
             .body(body)
             .map_err(|error| CommandError::Usage(format!("--api {address}: {error}")))?;
-        let config = Agent::config_builder()
-            .http_status_as_error(false)
-            // A node never redirects, and a redirected write would be repeated as a GET, which succeeds.
-            .max_redirects(0)
+        let agent = self.agent.clone().map_or_else(|| self.new_agent(), Ok)?;
+        let request = agent
+            .configure_request(request)
             .timeout_resolve(Some(timeouts.connect))
             .timeout_connect(Some(timeouts.connect))
             .timeout_recv_response(Some(timeouts.response))
             .timeout_global(timeouts.whole)
-            .tls_config(self.tls()?)
             .proxy(proxy.clone())
             .build();
-        let answer = Agent::new_with_config(config).run(request);
+        let answer = agent.run(request);
         accept(method, answer.map_err(|error| self.unanswered(address, method, &error, proxy))?)
+    }
+
+    fn new_agent(&self) -> Result<Agent, CommandError> {
+        let config = Agent::config_builder()
+            .http_status_as_error(false)
+            // A node never redirects, and a redirected write would be repeated as a GET, which succeeds.
+            .max_redirects(0)
+            .tls_config(self.tls()?);
+        Ok(config.build().new_agent())
     }
 
     /// The address of the API with its scheme.
@@ -462,6 +491,7 @@ mod tests {
             token,
             ca,
             current: Arc::default(),
+            agent: None,
             output: Output::default(),
         }
     }
@@ -503,7 +533,14 @@ mod tests {
     fn an_error_names_the_proxy_without_its_password() {
         let output = Output::default();
         let current = Arc::default();
-        let api = Api { api: "10.0.0.1:80".to_owned(), token: None, ca: None, current, output };
+        let api = Api {
+            api: "10.0.0.1:80".to_owned(),
+            token: None,
+            ca: None,
+            current,
+            agent: None,
+            output,
+        };
         let proxy = Proxy::new("http://me:secret@proxy.example:3128").ok();
         let error = api.unanswered(&api.api, "GET", &ureq::Error::ConnectionFailed, proxy);
         let text = error.text();

@@ -1,5 +1,11 @@
 //! `quoratectl kv`: reads and writes keys.
 
+mod delete;
+mod export;
+mod export_format;
+mod import;
+mod many_keys;
+mod usage;
 mod watch;
 
 use std::io::{IsTerminal as _, Read as _, stdin, stdout};
@@ -49,24 +55,21 @@ enum Action {
     Ttl {
         key: String,
     },
-    /// Deletes a key
-    Delete {
-        key: String,
-    },
+    Delete(delete::Delete),
     /// Lists the keys that begin with a prefix, with their values
     List {
         #[arg(default_value = "")]
         prefix: String,
     },
     Watch(watch::Watch),
+    Usage(usage::Usage),
+    Export(export::Export),
+    Import(import::Import),
 }
 
 impl Kv {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
         let path = |key: &str| format!("/v1/kv/{}", encode(key));
-        let call = |method, key: &str, body: Option<&Value>| {
-            api.call(method, &path(key), body, Duration::from_secs(5))
-        };
         match &self.action {
             Action::Get { raw: true, .. } if api.output.is_json() => {
                 return Err(CommandError::Usage("give either --raw or `-o json`".to_owned()));
@@ -91,15 +94,17 @@ impl Kv {
                 if let Some(ttl) = ttl {
                     body["ttl_ms"] = millis(*ttl).into();
                 }
-                print_if_json(api, &call("PUT", key, Some(&body))?);
+                let written = api.call("PUT", &path(key), Some(&body), Duration::from_secs(5))?;
+                // A successful write prints nothing, unless the user wants JSON.
+                api.output.print_json(&written);
             }
             Action::Ttl { key } => print_ttl(api, key)?,
-            Action::Delete { key } => {
-                let deleted = call("DELETE", key, None)?;
-                print_if_json(api, &deleted);
-            }
+            Action::Delete(delete) => delete.run(api)?,
             Action::List { prefix } => list(api, prefix)?,
             Action::Watch(watch) => watch.run(api)?,
+            Action::Usage(usage) => usage.run(api)?,
+            Action::Export(export) => export.run(api)?,
+            Action::Import(import) => import.run(api)?,
         }
         Ok(())
     }
@@ -179,11 +184,6 @@ fn standard_input() -> Result<Vec<u8>, CommandError> {
 
 /// More than the largest value, and less than the largest request even as base64.
 const INPUT_MAX: u64 = 2 << 20;
-
-/// A successful write prints nothing, unless the user wants JSON.
-fn print_if_json(api: &Api, answer: &Value) {
-    api.output.print_json(answer);
-}
 
 /// The value of an item: plain text, or marked as base64.
 pub(super) fn value(item: &Value) -> String {

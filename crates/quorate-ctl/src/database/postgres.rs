@@ -1,0 +1,64 @@
+//! Moves a backup into PostgreSQL, and makes one from it.
+
+use quorate::offline::{Backup, OfflineError};
+use quorate_core::internal::with_causes;
+use quorate_kv::internal::STATE_BYTES_DEFAULT;
+use quorate_offline::internal::{backup_of, numbers_after, store_in};
+use quorate_postgres::internal::{Dump, MoveError, dump, load};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::exit::CommandError;
+use crate::output::print_error;
+use crate::progress;
+
+pub(crate) struct Database {
+    url: String,
+    runtime: Runtime,
+}
+
+impl Database {
+    pub(crate) fn at(url: String) -> Result<Self, CommandError> {
+        let runtime = Builder::new_current_thread().enable_all().build();
+        Ok(Self { url, runtime: runtime.map_err(|error| CommandError::Failed(error.to_string()))? })
+    }
+
+    /// Returns the number of keys.
+    pub(crate) fn restore(&self, backup: &Backup) -> Result<u64, CommandError> {
+        if backup.has_multi_master_data() {
+            let why = "the backup has multi-master data, which PostgreSQL can't hold";
+            return Err(CommandError::Refused(why.to_owned()));
+        }
+        let store = store_in(backup).map_err(|error| failed(&error))?;
+        let numbers = numbers_after(backup, &store).map_err(|error| failed(&error))?;
+        let bar = progress::share("writing and verifying", 2 * store.len() as u64);
+        self.runtime.block_on(load(&self.url, &store, numbers, &|| bar.inc(1))).map_err(of_move)
+    }
+
+    /// Returns the backup, and what stands for the cluster's ID in the name of its file.
+    pub(crate) fn back_up(&self) -> Result<(Backup, String), CommandError> {
+        let bar = progress::keys("reading");
+        let dumped = self.runtime.block_on(dump(&self.url, &|| bar.inc(1)));
+        drop(bar);
+        let Dump { source, store, last_token } = dumped.map_err(of_move)?;
+        if store.bytes() > STATE_BYTES_DEFAULT {
+            let size = store.bytes().div_ceil(1 << 20);
+            print_error(&format!(
+                "a cluster needs `limits.state_bytes` above {size} MiB for this state"
+            ));
+        }
+        let backup = backup_of(source, store, last_token).map_err(|error| failed(&error))?;
+        Ok((backup, source.to_string()))
+    }
+}
+
+fn of_move(error: MoveError) -> CommandError {
+    match error {
+        MoveError::Refused(text) => CommandError::Refused(text),
+        MoveError::Failed(text) => CommandError::Failed(text),
+        MoveError::Unknown(text) => CommandError::Unknown(text),
+    }
+}
+
+fn failed(error: &OfflineError) -> CommandError {
+    CommandError::Failed(with_causes(error))
+}
