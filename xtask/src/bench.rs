@@ -19,6 +19,7 @@ Usage: cargo xtask bench <BENCH> [OPTIONS]
   transfers                      real processes: typed transactions, compared with etcd
   ttl                            real processes: keys with a TTL, compared with etcd
   collections                    real processes: pages, counts and deletes of many keys, compared with etcd
+  moves                          real processes: exports, imports and moves, compared with etcd and COPY
   stalls                         real processes: elections after brief pauses, compared with etcd
   failover                       real processes: how long clients wait for the next primary
   embedded                       real processes, compared with hiqlite and openraft

@@ -16,6 +16,7 @@ mod load;
 mod locks;
 mod machine_limits;
 mod memory;
+mod moves;
 mod native;
 mod paused_process;
 mod postgres;
@@ -67,6 +68,7 @@ enum Bench {
     Transfers(transfers::Bench),
     Ttl(ttl::Bench),
     Collections(collections::Bench),
+    Moves(moves::Bench),
     Large(large::Bench),
     Memory(memory::Bench),
     Election(election::Bench),
@@ -86,6 +88,7 @@ impl Bench {
             Self::Transfers(bench) => bench.run().await,
             Self::Ttl(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Collections(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
+            Self::Moves(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Large(bench) => bench.run().await,
             Self::Memory(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Election(bench) => bench.run().await,
