@@ -1,9 +1,13 @@
 //! The file operations of `quoratectl` that differ between operating systems.
 
 #[cfg(unix)]
-pub(crate) use unix::{create_private_dir, new_file, other_owner, print_durably, private_file};
+pub(crate) use unix::{
+    create_private_dir, new_file, other_owner, print_durably, prints_to_file, private_file,
+};
 #[cfg(windows)]
-pub(crate) use windows::{create_private_dir, new_file, other_owner, print_durably, private_file};
+pub(crate) use windows::{
+    create_private_dir, new_file, other_owner, print_durably, prints_to_file, private_file,
+};
 
 #[cfg(unix)]
 mod unix {
@@ -23,6 +27,12 @@ mod unix {
             Err(_) if cfg!(target_os = "macos") && !stdout.metadata()?.is_file() => Ok(()),
             synced => synced,
         }
+    }
+
+    /// Whether standard output is a regular file.
+    pub(crate) fn prints_to_file() -> bool {
+        let stdout = io::stdout().as_fd().try_clone_to_owned().map(File::from);
+        stdout.and_then(|file| file.metadata()).is_ok_and(|file| file.is_file())
     }
 
     /// Options for a file that only its owner can read.
@@ -62,6 +72,11 @@ mod windows {
         let mut stdout = File::from(io::stdout().as_handle().try_clone_to_owned()?);
         print(&mut stdout)?;
         stdout.sync_all()
+    }
+
+    pub(crate) fn prints_to_file() -> bool {
+        let stdout = io::stdout().as_handle().try_clone_to_owned().map(File::from);
+        stdout.and_then(|file| file.metadata()).is_ok_and(|file| file.is_file())
     }
 
     /// Always fails, because a new file would get the permissions of its directory.

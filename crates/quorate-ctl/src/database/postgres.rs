@@ -1,7 +1,11 @@
 //! Moves a backup into PostgreSQL, and makes one from it.
 
+use std::collections::BTreeSet;
+
 use quorate::offline::{Backup, OfflineError};
+use quorate::state::Bytes;
 use quorate_core::internal::with_causes;
+use quorate_kv::Store;
 use quorate_kv::internal::STATE_BYTES_DEFAULT;
 use quorate_offline::internal::{backup_of, numbers_after, store_in};
 use quorate_postgres::internal::{Dump, MoveError, dump, load};
@@ -31,7 +35,9 @@ impl Database {
         let store = store_in(backup).map_err(|error| failed(&error))?;
         let numbers = numbers_after(backup, &store).map_err(|error| failed(&error))?;
         let bar = progress::share("writing and verifying", 2 * store.len() as u64);
-        self.runtime.block_on(load(&self.url, &store, numbers, &|| bar.inc(1))).map_err(of_move)
+        let loaded = self.runtime.block_on(load(&self.url, &store, numbers, &|| bar.inc(1)));
+        drop(bar);
+        loaded.map_err(of_move).inspect(|_| warn_of_holders(&store))
     }
 
     /// Returns the backup, and what stands for the cluster's ID in the name of its file.
@@ -49,6 +55,19 @@ impl Database {
         let backup = backup_of(source, store, last_token).map_err(|error| failed(&error))?;
         Ok((backup, source.to_string()))
     }
+}
+
+/// This is no reason to refuse, because a daily backup has holders too.
+fn warn_of_holders(store: &Store) {
+    let owners =
+        BTreeSet::from_iter(store.locks_from(&Bytes::new()).map(|(.., place)| &place.owner));
+    let Some(first) = owners.first() else { return };
+    print_error(&format!(
+        "WARNING: {} owners held or awaited locks when the backup was made, such as {:?}. If your service was running, its \
+         later writes are missing, and it must stop before anything uses the database",
+        owners.len(),
+        String::from_utf8_lossy(first)
+    ));
 }
 
 fn of_move(error: MoveError) -> CommandError {

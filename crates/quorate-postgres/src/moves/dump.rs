@@ -12,7 +12,7 @@ use super::{MoveError, Transaction, unix_ms};
 /// What a backup of a database consists of.
 #[derive(Debug)]
 pub struct Dump {
-    /// Identifies the database, until its tables are emptied.
+    /// Identifies the database, until it moves or its tables are emptied.
     pub source: ClusterId,
     /// The keys and records.
     pub store: Store,
@@ -55,5 +55,5 @@ pub async fn dump(url: &str, progress: &dyn Fn()) -> Result<Dump, MoveError> {
 
 const HEAD: &str = "
     SELECT coalesce((SELECT revision FROM quorate_head()), 0) AS revision, last_value AS last_token, now(),
-        current_database() || '.' || current_schema() AS name
+        concat_ws(' ', inet_server_addr(), inet_server_port(), current_database(), current_schema()) AS name
     FROM quorate_tokens";

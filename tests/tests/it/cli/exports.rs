@@ -72,6 +72,23 @@ fn an_export_is_readable_and_imports_the_same_however_it_was_saved() {
 }
 
 #[test]
+fn an_export_cannot_control_a_terminal() {
+    let cluster = single_node();
+    let export = "{\"key\":\"a\\u007f\",\"value\":\"\\u001b\"}\n{\"key\":\"b\",\"value\":\"ü\\u009b\\u202e\"}\n";
+    fill(&cluster, export);
+    assert_eq!(ok(&cluster, "kv export", b""), export);
+}
+
+#[test]
+fn a_failed_export_is_not_imported() {
+    let cluster = single_node();
+    let failed = ctl_command(cluster.api_address(0), "kv export --from mistyped", b"").output();
+    let export = [lines("row/", 1).into_bytes(), failed.expect("it is built").stdout].concat();
+    let (code, text) = run(&cluster, "kv import", &export);
+    assert!(code == 3 && text.contains("line 2: the export has failed"), "{text}");
+}
+
+#[test]
 fn an_invalid_line_is_named_and_nothing_is_written() {
     let cluster = single_node();
     let valid = lines("row/", 9_000);
@@ -82,6 +99,7 @@ fn an_invalid_line_is_named_and_nothing_is_written() {
     };
     for (line, cause) in [
         (r#"{"key":"a","value":"1"#, "jq -c"),
+        ("quorate backup 1", "kv export --from"),
         (r#"{"key":"a"}"#, "`value`"),
         (r#"{"key":"a","value":7}"#, "expected a string"),
         (r#"{"key":"","value":""}"#, "between 1 and"),

@@ -118,7 +118,7 @@ fn random_keys_survive_a_move_to_postgres_and_back() {
             let cluster = single_node();
             let _session = write(&client_of(&cluster).await?, keys).await?;
             let (code, text) = scene.restore(&scene.back_up(&cluster));
-            ensure!(code == 0, "{text}");
+            ensure!(code == 0 && !text.contains("WARNING"), "{text}");
             let database = scene.state().await?;
             ensure_has(&database, keys).await?;
             let _session = write(&database, &[].into()).await?;
@@ -177,7 +177,8 @@ async fn jobs_fences_and_rising_numbers_survive_a_move_in_both_directions() -> R
     let stale =
         "INSERT INTO quorate_fences VALUES ('payout', 4000000000000000, 'store of a trial')";
     scene.sql.batch_execute(stale).await?;
-    assert_eq!(scene.restore(&backup).0, 0);
+    let (code, text) = scene.restore(&backup);
+    assert!(code == 0 && text.contains("If your service was running"), "{text}");
     let database = scene.state().await?;
     let (issued, second_lock) = work(&database, &own.sql, issued).await?;
     second_lock.claim(&scene.sql).await?;

@@ -1,6 +1,6 @@
 //! `quoratectl kv export`: prints keys as JSON lines.
 
-use std::io::{self, BufWriter, ErrorKind, IsTerminal as _, Write as _};
+use std::io::{self, BufWriter, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
@@ -11,13 +11,13 @@ use quorate::state::Bytes;
 use quorate_kv::internal::{PortableKey, portable_keys};
 use quorate_offline::internal::store_in;
 
-use super::export_format::{Row, now_ms};
+use super::export_format::{INCOMPLETE, Row, now_ms};
 use super::many_keys::{Direction, ManyKeys, Page};
 use crate::backup_file::read_backup;
 use crate::exit::CommandError;
 use crate::online::Api;
-use crate::output::printable;
-use crate::progress;
+use crate::output::print_line;
+use crate::{platform, progress};
 
 /// Prints the keys that begin with a prefix as JSON lines, with their values and deadlines
 ///
@@ -38,10 +38,11 @@ pub(super) struct Export {
 
 impl Export {
     pub(super) fn run(&self, api: &Api) -> Result<(), CommandError> {
-        match &self.from {
+        let exported = match &self.from {
             Some(file) => self.of_backup(file),
-            None => self.of_cluster(&ManyKeys::connect(api)?),
-        }
+            None => ManyKeys::connect(api).and_then(|keys| self.of_cluster(&keys)),
+        };
+        exported.inspect_err(|_| print_line(INCOMPLETE))
     }
 
     fn of_backup(&self, file: &Path) -> Result<(), CommandError> {
@@ -85,13 +86,15 @@ fn rows_of(page: Result<Page, CommandError>) -> Vec<Result<Row, CommandError>> {
 }
 
 fn print(rows: impl Iterator<Item = Result<Row, CommandError>>) -> Result<(), CommandError> {
-    let is_terminal = io::stdout().is_terminal();
-    let bar = if is_terminal { ProgressBar::hidden() } else { progress::keys("exporting") };
+    // The next program of a pipe may print to the same terminal.
+    let bar = if platform::prints_to_file() {
+        progress::keys("exporting")
+    } else {
+        ProgressBar::hidden()
+    };
     let mut output = BufWriter::with_capacity(256 << 10, io::stdout().lock());
     for row in rows {
-        let line = row?.to_line();
-        let line = if is_terminal { printable(&line) } else { line };
-        if let Err(error) = writeln!(output, "{line}") {
+        if let Err(error) = writeln!(output, "{}", row?.to_line()) {
             return unprinted(&error);
         }
         bar.inc(1);

@@ -1,6 +1,7 @@
 //! The format of exports: one JSON object for each key, on a line of its own.
 
 use std::borrow::Cow;
+use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
@@ -8,6 +9,8 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_core::{millis, since_1970};
 use quorate_kv::{KEY_TTL_MS_MAX, Limits, is_reserved};
 use serde::{Deserialize, Serialize};
+
+use crate::output::is_unprintable;
 
 /// A key with its value and its deadline.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,11 +45,14 @@ impl Row {
         let time = |ms| humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms));
         let expires_at = self.expires_ms.map(|ms| time(ms).to_string());
         let line = Line { key, key_base64, value, value_base64, expires_at };
-        serde_json::to_string(&line).expect("it has only text")
+        escape_unprintable(serde_json::to_string(&line).expect("it has only text"))
     }
 
     /// Fails unless a cluster can store the row.
     pub(super) fn parse(line: &[u8]) -> Result<Self, String> {
+        if line == INCOMPLETE.as_bytes() {
+            return Err("the export has failed here, and is incomplete".to_owned());
+        }
         let Line { key, key_base64, value, value_base64, expires_at } =
             serde_json::from_slice(line).map_err(|error| syntax_error(&error))?;
         let row = Self {
@@ -74,6 +80,25 @@ impl Row {
     pub(super) fn ttl_ms(&self) -> Option<u64> {
         self.expires_ms.map(|deadline| deadline.saturating_sub(now_ms()).min(KEY_TTL_MS_MAX))
     }
+}
+
+/// The last line of an export that has failed. Without it, an import would take the lines before it for the whole.
+pub(super) const INCOMPLETE: &str = r#"{"error":"the export has failed, and is incomplete"}"#;
+
+/// JSON allows some characters with which a value could control a terminal.
+fn escape_unprintable(json: String) -> String {
+    if json.is_ascii() && !json.contains('\u{7f}') {
+        return json;
+    }
+    let mut escaped = String::with_capacity(json.len());
+    for c in json.chars() {
+        if is_unprintable(c) {
+            write!(escaped, "\\u{:04x}", u32::from(c)).expect("a string has room");
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
 }
 
 pub(super) fn now_ms() -> u64 {
@@ -119,6 +144,9 @@ const DAY_MS: u64 = 86_400_000;
 fn syntax_error(error: &serde_json::Error) -> String {
     if error.is_eof() {
         return "it is incomplete. Each key takes one line, so use `jq -c`".to_owned();
+    }
+    if error.is_syntax() && error.column() == 1 {
+        return "it is not JSON. Unpack a compressed export first, and read a backup with `kv export --from`".to_owned();
     }
     // The parser has seen only this line, so its line number is always 1.
     let text = error.to_string();
