@@ -29,11 +29,9 @@ pub(crate) async fn set_status(state: &State, id: &str, status: &str) -> Result<
             tx.delete(&index.sub(&old.status), id).await?;
         }
         tx.update_or_default(&deliveries, id, |row| status.clone_into(&mut row.status)).await?;
-        let entries = match tx.ttl(&deliveries, id).await? {
-            Some(left) => index.sub(status).with_ttl(left),
-            None => index.sub(status),
-        };
-        tx.set(&entries, id, &()).await
+        let left = tx.ttl(&deliveries, id).await?;
+        let expiring = left.map(|left| index.sub(status).with_ttl(left));
+        tx.set(&expiring.unwrap_or_else(|| index.sub(status)), id, &()).await
     });
     changed.await
 }
@@ -48,9 +46,8 @@ pub(crate) async fn newest(
     let page = index.scan().reverse().after(after).page(50).await?;
     let ids: Vec<String> = page.rows.into_iter().map(|entry| entry.key).collect();
     let rows = state.collection::<Delivery>("delivery/").get_many(&ids).await?;
-    let current =
-        ids.into_iter().zip(rows).filter_map(|(id, row)| (row?.status == status).then_some(id));
-    Ok((current.collect(), page.next))
+    let pairs = ids.into_iter().zip(rows);
+    Ok((pairs.filter_map(|(id, row)| (row?.status == status).then_some(id)).collect(), page.next))
 }
 
 #[tokio::main]
