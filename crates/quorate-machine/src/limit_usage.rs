@@ -30,7 +30,7 @@ pub fn limit_usages(store: &Store) -> [LimitUsage; 3] {
             [
                 "size of the state",
                 "writes",
-                "Find the largest prefixes with `quoratectl kv usage` and delete keys, or raise `limits.state_bytes`",
+                "Delete keys (`quoratectl kv usage` shows what takes the room), or raise `limits.state_bytes`",
             ],
         ),
         row(
@@ -86,7 +86,7 @@ pub(crate) const fn memory_row(used: u64, max: u64) -> LimitUsage {
     let texts = [
         "memory that this node needs",
         "writes",
-        "Find the largest prefixes with `quoratectl kv usage` and delete keys, or give the nodes more memory",
+        "Delete keys (`quoratectl kv usage` shows what takes the room), or give the nodes more memory",
     ];
     LimitUsage { name: MEMORY, used, max, texts }
 }

@@ -16,7 +16,7 @@ pub(crate) fn reached(view: &View<'_>) -> Vec<(String, String)> {
     {
         cases.push((
             format!("The state has reached the memory limit of the leader, {leader}"),
-            "Find the largest prefixes with `quoratectl kv usage` and delete keys, or give the nodes more memory: writes that add data are refused."
+            "Delete keys (`quoratectl kv usage` shows what takes the room), or give the nodes more memory: writes that add data are refused."
                 .to_owned(),
         ));
     }

@@ -136,7 +136,7 @@ impl Problem {
             Self::LimitNear => Advice::of_all(limits::near(view)),
             Self::MemoryAlmostFull => Advice::new(
                 format!("The state is close to the memory limit of {}", join(nodes, "and")),
-                [format!("Find the largest prefixes with `quoratectl kv usage` and delete keys, or give {} more memory.", join(nodes, "and"))],
+                [format!("Delete keys (`quoratectl kv usage` shows what takes the room), or give {} more memory.", join(nodes, "and"))],
             ),
             Self::SingleCopy => Advice::new(
                 "New writes are on one disk only",

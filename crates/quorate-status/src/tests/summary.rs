@@ -58,7 +58,7 @@ fn each_warning_comes_with_a_first_step() {
         three().tagged("b", "memory=full"),
         "MemoryAlmostFull b",
         "memory limit of b",
-        "`quoratectl kv usage`",
+        "Delete keys (`quoratectl kv usage`",
     );
     warns(three().tagged("b", "cut_off=c"), "LinkBroken b", "cannot reach each", "`b` and `c`");
     let look = "See what is wrong with b: `quoratectl --api b:8080 health`";
