@@ -62,28 +62,25 @@ pub(super) async fn a_quiet_stream_keeps_a_position_within_the_buffer(state: &St
     let rows = state.collection::<u32>("idle/");
     let mut changes = rows.changes(None);
     let (oldest, _) = next(&mut changes).await?;
-    let (positions, mut newest) = tokio::sync::watch::channel(oldest);
-    let reader = tokio::spawn(async move {
-        while let Some(Ok((position, RowChange::Checkpoint))) = changes.next().await {
-            positions.send_replace(position);
-        }
-    });
-    // A reader that isn't waiting yet can miss a mark, so the writes go on until it has reported enough of them.
+    let mut newest = oldest;
+    // A reader that isn't waiting yet can miss a mark, so the writes go on until it has reported enough of them. They share
+    // its task, because they could otherwise fill the whole buffer before it first runs.
     for _ in 0..10 {
         let writes = async {
             loop {
                 state.set("busy", vec![0; 1 << 20]).await?;
             }
         };
-        tokio::select! {
-            reported = timeout(PATIENCE, newest.changed()) => reported??,
+        let (position, change) = tokio::select! {
+            biased;
+            reported = next(&mut changes) => reported?,
             failed = writes => return failed,
-        }
+        };
+        assert_eq!(change, RowChange::Checkpoint);
+        newest = position;
     }
-    reader.abort();
     rows.set("missed", &1).await?;
     assert_eq!(next_change(&mut rows.changes(oldest)).await?, RowChange::Gap);
-    let newest = *newest.borrow();
     assert_eq!(next_change(&mut rows.changes(newest)).await?, set("missed"));
     Ok(())
 }
