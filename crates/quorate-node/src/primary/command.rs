@@ -72,8 +72,13 @@ async fn run(node: Node, lock: Arc<Lock>, is_clean: IsClean) -> io::Result<()> {
     };
     *is_run_clean = program.is_clean();
     if result.is_err() {
+        // The report can end the role, and an error that is returned after that counts as an interruption. So this
+        // read comes first.
+        let is_in_maintenance = are_recoveries_paused(&node).await;
         report_program_failure(&node, lock.token());
-        wait_out_maintenance(&node, &lock).await;
+        if is_in_maintenance {
+            wait_out_maintenance(&node, &lock).await;
+        }
     }
     result
 }
@@ -131,9 +136,7 @@ async fn check_fails(node: &Node) {
 
 /// Keeps the role while recoveries are paused, because this node would regain it and restart the program.
 async fn wait_out_maintenance(node: &Node, lock: &Lock) {
-    if are_recoveries_paused(node).await {
-        tracing::warn!("failover.command has exited, and stays stopped until `quoratectl resume`");
-    }
+    tracing::warn!("failover.command has exited, and stays stopped until `quoratectl resume`");
     while are_recoveries_paused(node).await {
         if timeout(CHECK_EVERY, lock.ends()).await.is_ok() {
             return;
