@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate::offline::{Backup, OfflineError};
+use quorate::offline::Backup;
 use quorate::state::Bytes;
-use quorate_core::internal::with_causes;
 use quorate_kv::Store;
 use quorate_kv::internal::STATE_BYTES_DEFAULT;
 use quorate_offline::internal::{backup_of, numbers_after, store_in};
@@ -32,8 +31,8 @@ impl Database {
             let why = "the backup has multi-master data, which PostgreSQL can't hold";
             return Err(CommandError::Refused(why.to_owned()));
         }
-        let store = store_in(backup).map_err(|error| failed(&error))?;
-        let numbers = numbers_after(backup, &store).map_err(|error| failed(&error))?;
+        let store = store_in(backup)?;
+        let numbers = numbers_after(backup, &store)?;
         let bar = progress::share("writing and verifying", 2 * store.len() as u64);
         let loaded = self.runtime.block_on(load(&self.url, &store, numbers, &|| bar.inc(1)));
         drop(bar);
@@ -52,7 +51,7 @@ impl Database {
                 "a cluster needs `limits.state_bytes` above {size} MiB for this state"
             ));
         }
-        let backup = backup_of(source, store, last_token).map_err(|error| failed(&error))?;
+        let backup = backup_of(source, store, last_token)?;
         Ok((backup, source.to_string()))
     }
 }
@@ -76,8 +75,4 @@ fn of_move(error: MoveError) -> CommandError {
         MoveError::Failed(text) => CommandError::Failed(text),
         MoveError::Unknown(text) => CommandError::Unknown(text),
     }
-}
-
-fn failed(error: &OfflineError) -> CommandError {
-    CommandError::Failed(with_causes(error))
 }

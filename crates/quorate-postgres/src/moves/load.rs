@@ -114,7 +114,8 @@ async fn write_keys(
         let [created, changed, version] =
             [item.create_revision.0, item.mod_revision.0, item.version].map(bigint);
         let expires_at = expires_ms.map(|ms| UNIX_EPOCH + Duration::from_millis(ms));
-        let (key, value) = (&key[..], &item.value[..]);
+        let key = &key[..];
+        let value = &item.value[..];
         respond(rows.as_mut().write(&[&key, &value, &created, &changed, &version, &expires_at]))
             .await?;
         progress();

@@ -26,7 +26,7 @@ pub(super) struct Listed {
 }
 
 /// The number of some keys, and the size of them and their values.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Deserialize)]
 pub(super) struct Count {
     pub(super) keys: u64,
     pub(super) bytes: u64,

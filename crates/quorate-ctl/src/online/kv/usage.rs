@@ -31,9 +31,12 @@ impl Usage {
         segments.sort_by_key(|(_, count)| Reverse(count.bytes));
         let name = |segment: &[u8]| String::from_utf8_lossy(segment).into_owned();
         if api.output.is_json() {
-            let entry = |(segment, count): &(Option<Vec<u8>>, Count)| json!({ "prefix": segment.as_deref().map(name), "keys": count.keys, "bytes": count.bytes });
-            api.output
-                .print_json(&json!({ "segments": Vec::from_iter(segments.iter().map(entry)) }));
+            let mut entries = Vec::new();
+            for (segment, Count { keys, bytes }) in &segments {
+                let prefix = segment.as_deref().map(name);
+                entries.push(json!({ "prefix": prefix, "keys": keys, "bytes": bytes }));
+            }
+            api.output.print_json(&json!({ "segments": entries }));
             return Ok(());
         }
         let row = |(segment, count): &(Option<Vec<u8>>, Count)| {
@@ -58,7 +61,10 @@ impl Usage {
                 count.bytes += (row.key.len() + row.value.len()) as u64;
             }
             bar.inc(page.items.len() as u64);
-            let Some(last) = page.items.last().filter(|_| page.more) else { return Ok(segments) };
+            let last = match page.items.last() {
+                Some(last) if page.more => last,
+                _ => return Ok(segments),
+            };
             after = match self.segment_of(&last.row.key) {
                 Some(segment) => {
                     segments.insert(Some(segment.clone()), keys.count(&segment)?);
