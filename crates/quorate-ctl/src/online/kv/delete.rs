@@ -48,15 +48,14 @@ impl Delete {
         }
         let keys = ManyKeys::connect(api)?;
         let count = keys.count(prefix.as_bytes())?.keys;
-        let mut deleted = 0;
         if count > 0 {
             if !self.yes {
                 confirm(count, prefix)?;
             }
-            deleted = delete_all(api, &keys, prefix, count)?;
+            delete_all(api, &keys, prefix, count)?;
         }
-        if !api.output.print_json(&json!({ "deleted": deleted })) {
-            print_line(&format!("{deleted} keys deleted"));
+        if !api.output.print_json(&json!({ "deleted": count })) {
+            print_line(&format!("{count} keys deleted"));
         }
         Ok(())
     }
@@ -88,15 +87,15 @@ fn confirm(count: u64, prefix: &str) -> Result<(), CommandError> {
     Err(CommandError::Refused("nothing was deleted: answer `y`, or use --yes".to_owned()))
 }
 
-/// Repeats the request for as long as the keys get fewer. Returns how many were deleted.
-fn delete_all(api: &Api, keys: &ManyKeys, prefix: &str, count: u64) -> Result<u64, CommandError> {
+/// Repeats the request for as long as the keys get fewer.
+fn delete_all(api: &Api, keys: &ManyKeys, prefix: &str, count: u64) -> Result<(), CommandError> {
     let bar = progress::share("deleting", count);
     let path = format!("/v1/kv?prefix={}", encode(prefix));
     let mut left = count;
     let mut idle_attempts = 0;
     loop {
         let error = match api.call("DELETE", &path, None, WAIT) {
-            Ok(response) => return Ok(count - left + response["deleted"].as_u64().unwrap_or(left)),
+            Ok(_) => return Ok(()),
             Err(error @ (CommandError::Unknown(_) | CommandError::Later(_))) => error,
             Err(error) => return Err(error),
         };
