@@ -363,6 +363,18 @@ impl LockService for EtcdLocks {
         })
     }
 
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        Box::pin(async move {
+            let found = self.record(key).await?.map(|item| item.mod_revision);
+            if found != Some(number(version)) {
+                return Ok(false);
+            }
+            let delete = Request::Delete(Delete { key: key.into() });
+            let expected = Compare::changed(key.as_bytes(), number(version));
+            Ok(self.txn_once(txn(expected, delete, None)).await?.succeeded)
+        })
+    }
+
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         Box::pin(self.wait(prefix, seen, wait))
     }

@@ -261,11 +261,26 @@ impl LockService for KubernetesLocks {
                 if number(&record, VERSION) != version {
                     return Ok(false);
                 }
-                objects::set_value(&mut record, value.clone(), version + 1);
+                objects::set_value(&mut record, value.clone(), objects::version_after(version));
                 if api.put(&record).await?.is_some() {
                     return Ok(true);
                 }
             }
+        })
+    }
+
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        within(async move {
+            let api = &self.shared.api;
+            let name = object_name(key)?;
+            while let Some(record) = api.get::<ConfigMap>(&name).await?
+                && number(&record, VERSION) == version
+            {
+                if api.delete(&record).await? {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
         })
     }
 

@@ -136,6 +136,11 @@ pub(crate) fn value(record: ConfigMap) -> Vec<u8> {
     record.binary_data.and_then(|mut data| data.remove(VALUE)).map_or_default(|bytes| bytes.0)
 }
 
+/// A new record starts at one of 2^62 versions at random, so it doesn't repeat those of a deleted one.
+pub(crate) fn version_after(version: u64) -> u64 {
+    if version == 0 { (entropy() >> 2) + 1 } else { version + 1 }
+}
+
 pub(crate) fn set_value(record: &mut ConfigMap, value: Vec<u8>, version: u64) {
     set_number(record, VERSION, version);
     record.binary_data = Some([(VALUE.to_owned(), ByteString(value))].into());

@@ -27,6 +27,7 @@ struct Tables {
     locks: BTreeMap<String, Held>,
     records: BTreeMap<String, (Vec<u8>, u64)>,
     last: FencingToken,
+    last_version: u64,
 }
 
 #[derive(Debug)]
@@ -134,7 +135,22 @@ impl LockService for MemoryLocks {
             let mut tables = self.tables.lock();
             let is_equal = tables.records.get(key).map_or(0, |(_, version)| *version) == version;
             if is_equal {
-                tables.records.insert(key.to_owned(), (value, version + 1));
+                tables.last_version += 1;
+                let record = (value, tables.last_version);
+                tables.records.insert(key.to_owned(), record);
+                drop(tables);
+                self.change();
+            }
+            Ok(is_equal)
+        })
+    }
+
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        Box::pin(async move {
+            let mut tables = self.tables.lock();
+            let is_equal = tables.records.get(key).is_some_and(|(_, found)| *found == version);
+            if is_equal {
+                tables.records.remove(key);
                 drop(tables);
                 self.change();
             }

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,6 +103,8 @@ pub trait LockService: Send + Sync {
     fn holder<'a>(&'a self, name: &'a str) -> StoreFuture<'a, Option<(String, FencingToken)>>;
 
     /// The value of `key`, and its version, which increases with every change; `None` if the key does not exist.
+    ///
+    /// A key that is deleted and created again must not repeat a version, or a late write would replace the new value.
     fn get<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Option<(Vec<u8>, u64)>>;
 
     /// Sets `key` to `value` if it still has `version`. Version 0 means that the key does not exist. Returns whether
@@ -113,6 +116,9 @@ pub trait LockService: Send + Sync {
         value: Vec<u8>,
     ) -> StoreFuture<'a, bool>;
 
+    /// Deletes `key` if it exists and still has `version`. Returns whether it was deleted.
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool>;
+
     /// Waits until a key or the holder of a lock whose name begins with `prefix` has changed since the call that
     /// returned `seen`, for at most `wait`. Returns the value of `seen` for the next call. Start with 0, which returns
     /// at once.
@@ -122,6 +128,12 @@ pub trait LockService: Send + Sync {
     /// without a change, with any number, so a store that cannot watch may sleep briefly and return `seen + 1`. It must
     /// not always return at once, because callers call it in a loop.
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64>;
+
+    /// The TTLs that [`try_lock`](Self::try_lock) accepts. With this, a job is refused when it is offered, and not only
+    /// when its turn comes. The default is any TTL.
+    fn ttl_range(&self) -> RangeInclusive<Duration> {
+        Duration::ZERO..=Duration::MAX
+    }
 
     /// How long the service may be silent while it elects a new leader. Failover keeps the role for longer than that.
     /// The default is zero, which has no effect.
@@ -203,8 +215,16 @@ impl LockService for Arc<dyn LockService> {
         (**self).compare_and_swap(key, version, value)
     }
 
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        (**self).compare_and_delete(key, version)
+    }
+
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         (**self).changed(prefix, seen, wait)
+    }
+
+    fn ttl_range(&self) -> RangeInclusive<Duration> {
+        (**self).ttl_range()
     }
 
     fn election_max(&self) -> Duration {

@@ -16,6 +16,7 @@ pub(crate) enum Call<'a> {
     Holder,
     Get { key: &'a str },
     CompareAndSwap { bytes: usize },
+    CompareAndDelete,
     Changed,
 }
 
@@ -124,6 +125,10 @@ impl LockService for FaultyStore {
     ) -> StoreFuture<'a, bool> {
         let call = Call::CompareAndSwap { bytes: value.len() };
         self.pass(call, move || self.store.compare_and_swap(key, at, value))
+    }
+
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        self.pass(Call::CompareAndDelete, move || self.store.compare_and_delete(key, version))
     }
 
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {

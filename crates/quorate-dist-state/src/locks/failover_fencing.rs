@@ -104,7 +104,7 @@ impl FailoverStore {
             if let Some((binding, _)) = lock_calls::get(state, &self.binding).await? {
                 return Ok(binding);
             }
-            lock_calls::compare_and_swap(state, &self.binding, 0, id.to_vec()).await?;
+            lock_calls::compare_and_swap(state, &self.binding, 0, Some(id.to_vec())).await?;
         }
     }
 

@@ -79,15 +79,16 @@ pub(super) async fn get(state: &State, key: &str) -> Result<Option<(Vec<u8>, u64
     }
 }
 
-/// As [`LockService::compare_and_swap`](quorate_core::LockService::compare_and_swap).
+/// As [`LockService::compare_and_swap`](quorate_core::LockService::compare_and_swap). Without a value, it deletes
+/// the key.
 pub(super) async fn compare_and_swap(
     state: &State,
     key: &str,
     version: u64,
-    value: Vec<u8>,
+    value: Option<Vec<u8>>,
 ) -> Result<bool, Unanswered> {
     let expected = Expected::Revision(Revision(version));
-    let op = Op::CompareAndSwap { key: bytes(key), expected, new: Some(value.into()) };
+    let op = Op::CompareAndSwap { key: bytes(key), expected, new: value.map(Into::into) };
     match execute(state, op).await? {
         Reply::Swapped { swapped, .. } => Ok(swapped),
         other => Err(unexpected(&other).into()),

@@ -3,10 +3,12 @@
 //! Each call goes to the handle's external store if it has one, and otherwise to the shared state.
 
 use std::any::Any;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::{BoxFuture, FencingToken, LockService, StoreFuture, Unanswered};
+use quorate_kv::{LOCK_TTL_MS_MAX, LOCK_TTL_MS_MIN};
 
 use super::lock_calls;
 use crate::state::State;
@@ -113,7 +115,18 @@ impl LockService for State {
         Box::pin(async move {
             match self.external().await? {
                 Some(store) => store.compare_and_swap(key, version, value).await,
-                None => lock_calls::compare_and_swap(self, key, version, value).await,
+                None => lock_calls::compare_and_swap(self, key, version, Some(value)).await,
+            }
+        })
+    }
+
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        Box::pin(async move {
+            match self.external().await? {
+                Some(store) => store.compare_and_delete(key, version).await,
+                // The shared state would report the delete of an absent key as a success.
+                None if version == 0 => Ok(false),
+                None => lock_calls::compare_and_swap(self, key, version, None).await,
             }
         })
     }
@@ -125,6 +138,10 @@ impl LockService for State {
                 None => Ok(self.link().changed(prefix, seen, wait).await?),
             }
         })
+    }
+
+    fn ttl_range(&self) -> RangeInclusive<Duration> {
+        Duration::from_millis(LOCK_TTL_MS_MIN)..=Duration::from_millis(LOCK_TTL_MS_MAX)
     }
 
     fn election_max(&self) -> Duration {

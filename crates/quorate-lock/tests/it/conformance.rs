@@ -20,6 +20,8 @@ enum Defect {
     TakeoverReadsThenWrites,
     CreateReadsThenWrites,
     SwapReadsThenWrites,
+    DeleteIgnoresTheVersion,
+    VersionsStartOver,
     ExtendDoesNothing,
     ExtendLastsForever,
     OneTtlForAllLocks,
@@ -270,8 +272,27 @@ impl LockService for Connection {
             }
             let mut store = self.store.lock();
             store.note_change(&key);
-            store.records.insert(key, (value, version + 1));
+            let version = match self.defect {
+                Defect::VersionsStartOver => version + 1,
+                _ => store.changes.len() as u64,
+            };
+            store.records.insert(key, (value, version));
             Ok(true)
+        })
+    }
+
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        Box::pin(async move {
+            let key = self.send(key).await?;
+            let mut store = self.store.lock();
+            let is_deleted = store.records.get(&key).is_some_and(|(_, found)| {
+                *found == version || self.defect == Defect::DeleteIgnoresTheVersion
+            });
+            if is_deleted {
+                store.records.remove(&key);
+                store.note_change(&key);
+            }
+            Ok(is_deleted)
         })
     }
 
@@ -327,6 +348,8 @@ fn the_suite_names_each_planted_defect() {
             (Defect::None, None),
             (Defect::LockReadsThenWrites, Some("got the same lock")),
             (Defect::TakeoverReadsThenWrites, Some("got the same lock")),
+            (Defect::DeleteIgnoresTheVersion, Some("a wrong version deleted a key")),
+            (Defect::VersionsStartOver, Some("repeated a version")),
             (Defect::CreateReadsThenWrites, Some("replaced the same version")),
             (Defect::SwapReadsThenWrites, Some("replaced the same version")),
             (Defect::ExtendDoesNothing, Some("expired before 0.8")),

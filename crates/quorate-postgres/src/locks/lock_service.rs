@@ -57,7 +57,11 @@ impl LockService for PostgresLocks {
         version: u64,
         value: Vec<u8>,
     ) -> StoreFuture<'a, bool> {
-        Box::pin(async move { Ok(self.swap(key, version, &value).await?) })
+        Box::pin(async move { Ok(self.swap(key, version, Some(value)).await?) })
+    }
+
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        Box::pin(async move { Ok(self.swap(key, version, None).await?) })
     }
 
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {

@@ -259,7 +259,13 @@ impl PostgresLocks {
         Ok(rows.first().map(|row| (row.get("value"), row.get::<_, i64>("version").unsigned_abs())))
     }
 
-    pub(crate) async fn swap(&self, key: &str, version: u64, value: &[u8]) -> Result<bool, Fault> {
+    /// Without a value, it deletes the record.
+    pub(crate) async fn swap(
+        &self,
+        key: &str,
+        version: u64,
+        value: Option<Vec<u8>>,
+    ) -> Result<bool, Fault> {
         // New jobs add themselves to the index by the hundred, and retry after a conflict. Of their concurrent swaps only
         // one can succeed, so the others would just fill the batch.
         let index_turn =
@@ -267,7 +273,7 @@ impl PostgresLocks {
         if let Some(Err(_)) = index_turn {
             return Ok(false);
         }
-        self.write(Write::swap(key, version, value.to_vec())).await
+        self.write(Write::swap(key, version, value)).await
     }
 
     pub(crate) async fn wait(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Fault> {

@@ -21,7 +21,7 @@ pub(super) struct Write {
     silent_beat: Option<i64>,
     ttl: Duration,
     turn: TurnRequest,
-    value: Vec<u8>,
+    value: Option<Vec<u8>>,
 }
 
 /// Asks for the next turn, in case the lock is held. The default asks for none.
@@ -60,7 +60,7 @@ impl Write {
             silent_beat: silent.map(|silent| silent.beat),
             ttl,
             turn,
-            value: Vec::new(),
+            value: None,
         }
     }
 
@@ -75,7 +75,7 @@ impl Write {
         }
     }
 
-    pub(super) fn swap(key: &str, version: u64, value: Vec<u8>) -> Self {
+    pub(super) fn swap(key: &str, version: u64, value: Option<Vec<u8>>) -> Self {
         Self {
             kind: "swap",
             name: escape(key),
@@ -114,7 +114,7 @@ async fn commit(lane: &Lane, writes: &[Write]) -> Result<Vec<Written>, Fault> {
     let ttls = column(writes, |write| bigint(millis(write.ttl)));
     let waited = column(writes, |write| bigint(millis(write.turn.waited)));
     let turns = column(writes, |write| bigint(millis(write.turn.lasts)));
-    let values = column(writes, |write| write.value.as_slice());
+    let values = column(writes, |write| write.value.as_deref());
     let params = [
         param(&kinds),
         param(&names),

@@ -78,17 +78,26 @@ BEGIN
     RETURN CASE WHEN NOT FOUND THEN false END;
 END $$;
 
+-- Without a new value, it deletes the record.
+--
+-- A record must not repeat the versions of a deleted one. Each write of that one has used up a transaction ID, so a new
+-- record starts at its own. The shift covers the writes that have committed since this transaction got its ID.
 CREATE OR REPLACE FUNCTION quorate_try_swap(record_name text, old_version bigint, new_value bytea)
 RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
-    IF old_version = 0 THEN
-        INSERT INTO quorate_records SELECT record_name, new_value, 1
+    IF new_value IS NULL THEN
+        DELETE FROM quorate_records WHERE name = (
+            SELECT name FROM quorate_records WHERE name = record_name AND version = old_version FOR UPDATE SKIP LOCKED
+        );
+    ELSIF old_version = 0 THEN
+        INSERT INTO quorate_records SELECT record_name, new_value, txid_current() << 20
             WHERE NOT EXISTS (SELECT FROM quorate_records WHERE name = record_name) ON CONFLICT DO NOTHING;
         RETURN FOUND;
+    ELSE
+        UPDATE quorate_records SET value = new_value, version = version + 1 WHERE name = (
+            SELECT name FROM quorate_records WHERE name = record_name AND version = old_version FOR NO KEY UPDATE SKIP LOCKED
+        );
     END IF;
-    UPDATE quorate_records SET value = new_value, version = version + 1 WHERE name = (
-        SELECT name FROM quorate_records WHERE name = record_name AND version = old_version FOR NO KEY UPDATE SKIP LOCKED
-    );
     IF FOUND THEN RETURN true; END IF;
     PERFORM FROM quorate_records WHERE name = record_name AND version = old_version;
     RETURN CASE WHEN NOT FOUND THEN false END;

@@ -104,11 +104,10 @@ impl Shared {
     }
 
     pub(super) async fn record_op(&self, op: &Op) -> Result<Result<Reply, NotDone>, Fault> {
-        let Op::CompareAndSwap { key, expected: Expected::Revision(version), new: Some(value) } =
-            op
-        else {
+        let Op::CompareAndSwap { key, expected: Expected::Revision(version), new } = op else {
             return Ok(Err(unsupported("this write of a reserved key")));
         };
+        let value = new.as_deref().map(<[u8]>::to_vec);
         let swapped = self.locks.swap(&String::from_utf8_lossy(key), version.0, value).await?;
         Ok(Ok(Reply::Swapped { swapped, current: None, revision: self.seen() }))
     }

@@ -55,13 +55,14 @@ async fn jobs_share_their_reads_and_send_one_swap_of_the_index_at_a_time() {
         assert_eq!(holder.map(|(owner, _)| owner), expected);
         assert_eq!(locks.holder(&format!("ready/{job}")).await, Ok(None));
         let record = locks.get(&job_record(&job)).await.unwrap();
-        assert_eq!(record, expected.map(|job| (job.into(), 1)));
+        assert_eq!(record.map(|(value, _)| value), expected.map(Vec::from));
     });
     join_all(reads).await;
     let statements = proxy.calls("quorate_in_schema");
     assert!(statements < 40, "{statements}");
 
-    for version in 0..2 {
+    for _ in 0..2 {
+        let version = locks.get(JOB_INDEX).await.unwrap().map_or(0, |(_, version)| version);
         let swaps = (0..20).map(|_| locks.compare_and_swap(JOB_INDEX, version, b"[]".to_vec()));
         assert_eq!(join_all(swaps).await.iter().filter(|it| **it == Ok(true)).count(), 1);
     }

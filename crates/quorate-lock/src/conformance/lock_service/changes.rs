@@ -43,7 +43,10 @@ pub(super) async fn check(Pair { one, other }: Pair<'_>, prefix: &str) -> Result
     watcher.is_told("a new key is a change").await?;
     let (_, version) = other.get_existing(&key).await?;
     expect(other.swap(&key, version, b"2").await?, "the right version replaces a value")?;
-    watcher.is_told("a new value is a change").await
+    watcher.is_told("a new value is a change").await?;
+    let (_, version) = other.get_existing(&key).await?;
+    expect(other.delete(&key, version).await?, "the right version deletes a key")?;
+    watcher.is_told("a deleted key is a change").await
 }
 
 /// A caller of `changed`.

@@ -63,10 +63,15 @@ impl<'a> Connection<'a> {
         Ok(self.get(key).await?.ok_or("a key was lost")?)
     }
 
-    /// This is the only call that is not idempotent, so it is not repeated.
+    /// This call is not idempotent, so it is not repeated.
     pub(super) async fn swap(self, key: &str, version: u64, value: &[u8]) -> Result<bool, String> {
         respond("compare_and_swap", self.service.compare_and_swap(key, version, value.to_vec()))
             .await
+    }
+
+    /// Like [`swap`](Self::swap), this is not repeated.
+    pub(super) async fn delete(self, key: &str, version: u64) -> Result<bool, String> {
+        respond("compare_and_delete", self.service.compare_and_delete(key, version)).await
     }
 
     /// Sets a key that must not exist yet.

@@ -58,6 +58,7 @@ async fn check(pair: Pair<'_>, prefix: &str) -> Result<(), String> {
     let name = |name: &str| format!("{prefix}/{name}");
     exclusion(pair, &name("ü \"lock\"")).await?;
     records(pair, &name("record")).await?;
+    deletes(pair, &name("deleted record")).await?;
     sizes(pair, &name("size")).await?;
     tokens(pair, &name("token")).await?;
     names(pair, &name("name")).await?;
@@ -113,6 +114,26 @@ async fn records(Pair { one, other }: Pair<'_>, key: &str) -> Result<(), String>
     let (value, second) = other.get_existing(key).await?;
     expect(value == b"\0\xff", "a value may have any bytes")?;
     expect(second > first, "versions rise")
+}
+
+async fn deletes(Pair { one, other }: Pair<'_>, key: &str) -> Result<(), String> {
+    expect(!one.delete(key, 0).await?, "an absent key cannot be deleted")?;
+    let mut versions = BTreeSet::new();
+    for _ in 0..2 {
+        one.create(key, b"one").await?;
+        let (_, first) = other.get_existing(key).await?;
+        expect(one.swap(key, first, b"two").await?, "the right version replaces a value")?;
+        let (_, second) = other.get_existing(key).await?;
+        let are_new = versions.insert(first) && versions.insert(second);
+        expect(are_new, "a key that is created again repeated a version")?;
+        for wrong in [0, first] {
+            expect(!one.delete(key, wrong).await?, "a wrong version deleted a key")?;
+        }
+        expect(one.delete(key, second).await?, "the right version deletes a key")?;
+        expect(other.get(key).await?.is_none(), "a deleted key has no value")?;
+        expect(!other.swap(key, second, b"x").await?, "an old version restored a deleted key")?;
+    }
+    Ok(())
 }
 
 /// The empty value comes last, so that the large one doesn't stay in the store.

@@ -144,6 +144,13 @@ impl LockService for Relay {
         })
     }
 
+    fn compare_and_delete<'a>(&'a self, key: &'a str, version: u64) -> StoreFuture<'a, bool> {
+        let key = self.name(key);
+        self.send(move |service| {
+            Box::pin(async move { service.compare_and_delete(&key, version).await })
+        })
+    }
+
     fn changed<'a>(&'a self, prefix: &'a str, seen: u64, wait: Duration) -> StoreFuture<'a, u64> {
         let prefix = self.name(prefix);
         self.send(move |service| {
