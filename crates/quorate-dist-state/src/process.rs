@@ -10,9 +10,10 @@ use quorate_lock::internal::ProcessJobs;
 use tokio::runtime::Handle;
 
 use crate::keys::registered_keys::RegisteredKeys;
+use crate::lifecycle::shutdown_steps::ShutdownSteps;
+use crate::lifecycle::{Lifecycle, LifecycleHooks};
 use crate::pools::Pools;
-use crate::runner::lifecycle::{Lifecycle, LifecycleHooks};
-use crate::runner::shutdown_steps::ShutdownSteps;
+use crate::runner::jobs_for::prefixes::JobPrefixes;
 
 /// One instance of a service, as the shared state knows it. It also identifies the handles that a lock's scope fences.
 #[derive(Debug)]
@@ -21,6 +22,7 @@ pub struct Process {
     lifecycle: Lifecycle,
     profile: LinkProfile,
     jobs: ProcessJobs,
+    job_prefixes: JobPrefixes,
     registered_keys: Arc<RegisteredKeys>,
     /// The highest revision in any response.
     seen: AtomicU64,
@@ -53,6 +55,7 @@ impl Process {
             runtime: Handle::current(),
             lifecycle: Lifecycle::new(steps, hooks),
             jobs: ProcessJobs::default(),
+            job_prefixes: JobPrefixes::default(),
             registered_keys: Arc::default(),
             seen: AtomicU64::new(0),
             pools: Pools::new(profile.session_writes_max),
@@ -78,6 +81,10 @@ impl Process {
 
     pub(crate) const fn jobs(&self) -> &ProcessJobs {
         &self.jobs
+    }
+
+    pub(crate) const fn job_prefixes(&self) -> &JobPrefixes {
+        &self.job_prefixes
     }
 
     pub(crate) const fn registered_keys(&self) -> &Arc<RegisteredKeys> {

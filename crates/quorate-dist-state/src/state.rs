@@ -11,6 +11,8 @@ use quorate_kv::Revision;
 use quorate_kv::internal::DEFAULT_CALL;
 
 use crate::backend::Backend;
+use crate::lifecycle::NoHooks;
+use crate::lifecycle::shutdown_steps::{InUse, ShutdownSteps};
 use crate::link::Link;
 use crate::link::own_link::OwnLink;
 use crate::link::wrapper::{LinkWrapper, wrapped};
@@ -18,8 +20,6 @@ use crate::locks::failover_fencing::FailoverStore;
 use crate::locks::fencing::Fence;
 use crate::pools::Pools;
 use crate::process::{LinkProfile, Process};
-use crate::runner::lifecycle::NoHooks;
-use crate::runner::shutdown_steps::{InUse, ShutdownSteps};
 
 /// A handle to the shared state: of a node in this process, a remote cluster, a PostgreSQL database or memory. It is cheap
 /// to clone.

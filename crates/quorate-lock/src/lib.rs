@@ -87,7 +87,8 @@ pub use conformance::lock_service::{check_lock_service, check_lock_service_pair}
 pub use conformance::sources::{check_master_source, check_peer_source};
 pub use guard::{Keeper, Lock, hold, keep};
 pub use job::{
-    CurrentRun, Job, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun, Spread,
+    CurrentRun, Job, JobError, JobSource, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun,
+    Spread,
 };
 #[cfg(feature = "cron")]
 pub use job::{Missed, Run, Scheduled, check_schedule};

@@ -153,8 +153,8 @@ pub mod health {
 #[cfg(feature = "tokio")]
 pub mod jobs {
     pub use quorate_lock::{
-        BoxedWork, CurrentRun, JobError, JobState, JobStatus, Jobs, LastSuccess, Outcome, PastRun,
-        RunError, Runnable, Spread,
+        BoxedWork, CurrentRun, JobError, JobSource, JobState, JobStatus, Jobs, LastSuccess,
+        Outcome, PastRun, RunError, Runnable, Spread,
     };
     #[cfg(feature = "cron")]
     pub use quorate_lock::{Missed, Run, Scheduled};

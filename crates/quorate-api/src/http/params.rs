@@ -66,6 +66,15 @@ fn not_utf8(app: &dyn Responder, detail: impl Into<String>) -> Problem {
 
 /// How long the client waits for the response: `Quorate-Deadline-Ms`.
 pub(crate) fn deadline(app: &dyn Responder, headers: &HeaderMap) -> Result<Duration, Problem> {
+    deadline_or(app, headers, DEADLINE)
+}
+
+/// As [`deadline`], for a call that needs another `default`.
+pub(crate) fn deadline_or(
+    app: &dyn Responder,
+    headers: &HeaderMap,
+    default: Duration,
+) -> Result<Duration, Problem> {
     // A number too large for `u64` is capped like any other large number.
     let is_digits = |value: &HeaderValue| value.as_bytes().iter().all(u8::is_ascii_digit);
     if headers.get(&DEADLINE_MS).is_some_and(|value| value.len() > 19 && is_digits(value)) {
@@ -73,7 +82,7 @@ pub(crate) fn deadline(app: &dyn Responder, headers: &HeaderMap) -> Result<Durat
     }
     let requested = number::<u64>(app, headers, &DEADLINE_MS)?.map(Duration::from_millis);
     // A `State` sends no write without any time, whereas this header's 0 means "send it, but don't wait".
-    Ok(requested.unwrap_or(DEADLINE).clamp(Duration::from_nanos(1), DEADLINE_MAX))
+    Ok(requested.unwrap_or(default).clamp(Duration::from_nanos(1), DEADLINE_MAX))
 }
 
 /// The session and sequence number that make a retried write idempotent: `Quorate-Session`, `-Seq`, `-Acked`.

@@ -15,6 +15,7 @@ use hyper_util::service::TowerToHyperService;
 use quorate::Config;
 use quorate::config::Secret;
 use quorate::internal::request_bytes_max;
+use quorate::jobs::Jobs;
 use quorate::parts::LockService;
 use quorate_config::ApiConfig;
 use tokio::sync::{oneshot, watch};
@@ -107,7 +108,7 @@ struct JobApi {
 }
 
 struct JobApp {
-    store: Arc<dyn LockService>,
+    jobs: Jobs<Arc<dyn LockService>>,
     config: ApiConfig,
     client_token: Option<Secret>,
     metrics: JobPage,
@@ -119,8 +120,13 @@ impl JobApi {
         let client_token = config.cluster.client_token.clone();
         let metrics = JobPage::start(Arc::clone(&store));
         let memory = MemoryBudget::new(request_bytes_max(config));
-        let app =
-            Arc::new(JobApp { store, config: config.api.clone(), client_token, metrics, memory });
+        let app = Arc::new(JobApp {
+            jobs: Jobs::new(store),
+            config: config.api.clone(),
+            client_token,
+            metrics,
+            memory,
+        });
         let RouteTable { router, access } =
             job_routes().route("/metrics", Access::Operator, get(scrape));
         let routes = router
@@ -170,8 +176,8 @@ impl Responder for Arc<JobApp> {
 }
 
 impl JobHost for Arc<JobApp> {
-    fn store(&self, _: &HeaderMap) -> Result<Arc<dyn LockService>, Problem> {
-        Ok(Arc::clone(&self.store))
+    fn jobs(&self, _: &HeaderMap) -> Result<Jobs<Arc<dyn LockService>>, Problem> {
+        Ok(self.jobs.clone())
     }
 }
 

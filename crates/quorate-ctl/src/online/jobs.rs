@@ -10,7 +10,7 @@ use super::http_client::encode;
 use super::{Api, rows, time};
 use crate::duration;
 use crate::exit::CommandError;
-use crate::output::{print_line, print_table, printable};
+use crate::output::{print_error, print_line, print_table, printable};
 
 /// Lists the jobs with their nodes, runs and errors, and controls them
 ///
@@ -39,7 +39,7 @@ enum Action {
     Retry { name: String },
     /// Ends the current run
     Cancel { name: String },
-    /// Removes a job that no program offers any more
+    /// Removes a job that no program offers any more, which takes 10 s
     Forget { name: String },
 }
 
@@ -70,11 +70,14 @@ impl Jobs {
                 control(api, wait, &name, "POST", "/cancel", "is cancelling its run")
             }
             Some(Action::Forget { name }) => {
-                control(api, wait, &name, "DELETE", "", "is forgotten")
+                print_error("if the job has no holder, this waits 10 s for one to appear");
+                control(api, wait + FORGET_TAKES, &name, "DELETE", "", "is forgotten")
             }
         }
     }
 }
+
+const FORGET_TAKES: Duration = Duration::from_secs(10);
 
 /// Sends a command to the job `name`. `done` completes the message that confirms it.
 fn control(

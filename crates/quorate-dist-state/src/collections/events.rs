@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 
 use futures_util::FutureExt as _;
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
+use quorate_kv::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::coop::consume_budget;
@@ -38,7 +39,21 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
     /// The contents of the collection, and then each change in order. A witness sees no changes, so there it yields
     /// the contents again every second.
     pub fn watch(&self) -> Events<T> {
-        let events = stream::unfold(Follower::new(self.clone()), |mut follower| async move {
+        self.events(Follower::new(self.clone()))
+    }
+
+    /// As [`watch`](Self::watch), without decoding the values. A key that isn't text yields an error.
+    pub(crate) fn watch_keys(&self) -> Events<()> {
+        let keys = self.state.collection::<()>(&self.prefix);
+        let check = |key: &[u8], _: &[u8]| match str::from_utf8(key) {
+            Ok(_) => Ok(()),
+            Err(_) => Err(Error::new(ErrorKind::Decode, "the key is not UTF-8").at(key)),
+        };
+        keys.events(Follower::with_decoder(keys.clone(), check))
+    }
+
+    fn events(&self, follower: Follower<T>) -> Events<T> {
+        let events = stream::unfold(follower, |mut follower| async move {
             let events = match follower.next().await? {
                 Ok(update) => events_of(update),
                 Err(error) => vec![Err(error)],

@@ -17,8 +17,8 @@ use super::Collection;
 use super::encoding::check_is_text;
 use super::follower::{Follower, Update, Values, apply};
 use crate::error::Error;
-use crate::runner::lifecycle::Lifecycle;
-use crate::runner::shutdown_steps::{ShutdownSteps, WATCH_END_PAUSE};
+use crate::lifecycle::Lifecycle;
+use crate::lifecycle::shutdown_steps::{ShutdownSteps, WATCH_END_PAUSE};
 use crate::state::State;
 
 /// A local cache of a collection, which a background task keeps up to date: see [`Collection::mirror`]. Clones share

@@ -191,6 +191,14 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
         self.state.delete(key.clone()).await.map_err(|error| error.at(&key))
     }
 
+    pub(crate) const fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(crate) fn prefix(&self) -> &str {
+        &self.prefix
+    }
+
     fn full(&self, key: &str) -> Bytes {
         [self.prefix.as_bytes(), key.as_bytes()].concat().into()
     }

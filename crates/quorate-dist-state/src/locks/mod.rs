@@ -35,8 +35,8 @@ use tracing::field::Empty;
 use self::call_number::new_call;
 use self::waiter::RESPONSE_TIMEOUT_MIN;
 use crate::error::Error;
+use crate::lifecycle::shutdown_steps::long_lock_wait_ends;
 use crate::link::{TakeLock, TakenLock};
-use crate::runner::shutdown_steps::long_lock_wait_ends;
 use crate::state::State;
 
 /// A held lock of the shared state, which is extended until it is released or dropped: see [`State::lock`].

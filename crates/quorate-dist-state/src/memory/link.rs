@@ -18,13 +18,13 @@ use super::MemoryStore;
 use super::watch::MemoryWatch;
 use crate::backend::Backend;
 use crate::error::Error;
+use crate::lifecycle::LifecycleHooks;
+use crate::lifecycle::shutdown_steps::ShutdownSteps;
 use crate::link::change_numbers::change_number;
 use crate::link::changes::Changes;
 use crate::link::{Link, check_read_wait, check_write_wait};
 use crate::locks::queue::{LockQueue, QueuePlace, TurnStatus};
 use crate::process::{LinkProfile, Process};
-use crate::runner::lifecycle::LifecycleHooks;
-use crate::runner::shutdown_steps::ShutdownSteps;
 use crate::state::State;
 
 /// Each read and write yields once, so that concurrent callers interleave as they do over a network. Like a node, the link

@@ -7,7 +7,7 @@ use quorate_lock::internal::on_this_process;
 use quorate_lock::{Job, Jobs, Spread};
 
 use super::Runner;
-use super::lifecycle::Lifecycle;
+use crate::lifecycle::Lifecycle;
 use crate::state::State;
 
 /// # Jobs and shutdown
@@ -38,7 +38,7 @@ impl State {
 
     /// Lists and controls the jobs of the cluster.
     pub fn jobs(&self) -> Jobs<Self> {
-        Jobs::new(self.unfenced())
+        self.process().jobs().operator(Jobs::new(self.unfenced()))
     }
 
     /// Creates a runner, to which you add the servers, jobs and tasks of this service.

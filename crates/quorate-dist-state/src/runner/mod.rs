@@ -1,11 +1,10 @@
 //! [`Runner`]: runs the servers and tasks of a service, and shuts them down gracefully, in a fixed order.
 
 pub(crate) mod jobs;
-pub(crate) mod lifecycle;
-pub(crate) mod platform;
-pub(crate) mod shutdown_steps;
+pub(crate) mod jobs_for;
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -13,12 +12,17 @@ use std::{fmt, io};
 
 use futures_util::FutureExt as _;
 use quorate_core::{BoxFuture, Unanswered};
-use quorate_lock::{BoxedWork, Runnable};
+use quorate_lock::internal::Stoppable as _;
+use quorate_lock::{BoxedWork, JobSource, Runnable};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::Instrument as _;
 
+use self::jobs_for::{NewOffer, jobs_for};
+use crate::collections::Collection;
 use crate::error::BoxError;
 use crate::state::State;
 
@@ -131,11 +135,60 @@ impl Runner {
         E: Into<BoxError>,
     {
         let name = job.task_name().to_owned();
-        let work: BoxedWork<J::Argument> = Box::new(move |argument| {
-            let attempt = work.clone()(argument);
-            Box::pin(attempt.map(|result| result.map_err(Into::into)))
+        self.task(name, job.into_task(boxed(work)))
+    }
+
+    /// Runs a job for each key of `collection`, such as one for each tenant. `work` gets the key and the lock, and is otherwise
+    /// like that of [`job`](Self::job).
+    ///
+    /// ```
+    /// # use quorate_dist_state::{Error, Runner, State};
+    /// # fn add(state: State) -> Runner {
+    /// let tenants = state.collection::<bool>("tenant/");
+    /// state.runner().jobs_for(state.spread("tenants"), &tenants, async |tenant, lock| {
+    ///     println!("serving {tenant}");
+    ///     lock.ends().await;
+    ///     Ok::<_, Error>(())
+    /// })
+    /// # }
+    /// ```
+    ///
+    /// `jobs` is a spread, or a closure that also gives each job a schedule or other settings: see [`JobSource`].
+    ///
+    /// A job is named by its full key, such as `tenant/ada`, and starts when that appears. A change of the value doesn't
+    /// affect it. When the key is deleted, the job ends as in a shutdown, and is then [forgotten](quorate_lock::Jobs::forget).
+    /// So is any other job below the prefix that has no key and that this process doesn't offer.
+    ///
+    /// If a job is refused, for example because its name is too long, that is logged and tried again every minute. The runner
+    /// fails if no key has got valid settings from `jobs`, if the prefix doesn't end with a separator such as `/`, or if it
+    /// overlaps that of another call.
+    #[doc(alias = "tenant")]
+    pub fn jobs_for<J, T, F, W, E>(self, jobs: J, collection: &Collection<T>, work: F) -> Self
+    where
+        J: JobSource<State>,
+        T: Serialize + DeserializeOwned + Send + Sync + 'static,
+        F: FnOnce(String, <J::Job as Runnable>::Argument) -> W + Clone + Send + 'static,
+        W: Future<Output = Result<(), E>> + Send + 'static,
+        E: Into<BoxError>,
+    {
+        let prefix = collection.prefix().to_owned();
+        let name = format!("jobs for {prefix}");
+        let new_offer: NewOffer = Box::new(move |name, stop| {
+            let job = jobs.job(name.to_owned());
+            if job.task_name() != name {
+                let why = format!(
+                    "the closure of `jobs_for` must name the job {name:?}, and not {:?}",
+                    job.task_name()
+                );
+                return Err(Unanswered::Refused(why));
+            }
+            job.check()?;
+            let key = name[prefix.len()..].to_owned();
+            let work = work.clone();
+            Ok(job.or_until(stop).into_task(boxed(move |lock| work(key, lock))))
         });
-        self.task(name, job.into_task(work))
+        let task = jobs_for(self.state.clone(), collection.clone(), new_offer, pending());
+        self.task(name, task)
     }
 
     /// Adds a task, such as a registration, which ends by itself at a shutdown. A loop of your own should end with
@@ -275,6 +328,18 @@ impl Runner {
     }
 }
 
+fn boxed<A, F, W, E>(work: F) -> BoxedWork<A>
+where
+    F: FnOnce(A) -> W + Clone + Send + 'static,
+    W: Future<Output = Result<(), E>> + Send + 'static,
+    E: Into<BoxError>,
+{
+    Box::new(move |argument| {
+        let attempt = work.clone()(argument);
+        Box::pin(attempt.map(|result| result.map_err(Into::into)))
+    })
+}
+
 #[derive(Default)]
 struct Running {
     set: JoinSet<Result<(), BoxError>>,
@@ -295,7 +360,7 @@ impl Running {
     async fn until_failure(&mut self) {
         while self.error.is_none() {
             if !self.join_next(false).await {
-                return std::future::pending().await;
+                return pending().await;
             }
         }
     }

@@ -10,11 +10,12 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::clocks::wall_clock;
+use super::commands::Commands;
 use super::record::Record;
 use super::rules::has_just_failed;
 use super::spread::placement::Placement;
-use super::store_retries::RetryingStore;
-use crate::change_hints::ChangeHints;
+use super::store_retries::{RetryingStore, parse_or_default};
+use super::watches::{Watch, Watches};
 use crate::guard::{Lock, RELEASE_WITHIN, keep_until};
 use crate::renewal::{extend_lock, refresh};
 
@@ -38,6 +39,7 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
     /// `head_start` to take it first. In a spread, so does the job's assignee.
     pub(super) async fn acquire(
         store: &RetryingStore<S>,
+        watches: &Watches,
         owner: String,
         ttl: Duration,
         head_start: Duration,
@@ -50,13 +52,12 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
             ttl,
             since: BootClock.now(),
         };
-        let hints = ChangeHints::default();
-        let mut seen = 0;
+        let mut watch = watches.watch(&store.service, &claim.name);
         loop {
             // The plan may change during the try, and a new assignee has not had its chance yet.
             let other_assignee = || placement.and_then(Placement::other_assignee);
             let first_assignee = other_assignee();
-            if claim.may_try(placement).await? {
+            if claim.may_try(watches, placement).await? {
                 // A process that has just started reads the plan only during the wait.
                 let passed_over =
                     other_assignee().map(|assignee| first_assignee.unwrap_or(assignee));
@@ -70,7 +71,7 @@ impl<S: LockService + Clone + 'static> JobLock<S> {
             // Wait until the lock looks free before the next try, because a read is cheaper than a failed acquisition.
             tokio::select! {
                 biased;
-                free = claim.until_free(&hints, &mut seen) => free?,
+                free = claim.until_free(watches, &mut watch, placement) => free?,
                 free = claim.until_handed_over(placement) => free?,
             }
             if !head_start.is_zero() {
@@ -110,10 +111,24 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         Ok(holder.is_none_or(|(owner, _)| owner == self.owner))
     }
 
-    async fn until_free(&self, hints: &ChangeHints, seen: &mut u64) -> Result<(), Unanswered> {
+    async fn until_free(
+        &self,
+        watches: &Watches,
+        watch: &mut Watch<'_, S>,
+        placement: Option<&Placement>,
+    ) -> Result<(), Unanswered> {
         loop {
-            *seen = hints.wait(&self.store.service, &self.name, *seen, self.ttl).await?;
-            if self.looks_free().await? {
+            watch.changed(self.ttl).await?;
+            let look = async {
+                // The key of the commands begins with the name of the lock, so the same watch reports the end of a pause.
+                if placement.is_some_and(Placement::is_paused) {
+                    read_commands(&self.store, placement).await?;
+                }
+                self.looks_free().await
+            };
+            let is_urgent = placement.is_some_and(Placement::is_assignee);
+            let is_free = if is_urgent { look.await } else { watches.in_turn(look).await };
+            if is_free? {
                 return Ok(());
             }
         }
@@ -129,34 +144,44 @@ impl<S: LockService + Clone + 'static> Claim<S> {
                 return Ok(());
             }
         }
+        // A paused job may stay with its holder. Each member that learns of the pause passes the job on to the next.
+        read_commands(&self.store, Some(placement)).await?;
         pending().await
     }
 
     /// Leaves a free lock to the job's assignee for a while, unless an attempt has just failed, perhaps there.
-    async fn may_try(&self, placement: Option<&Placement>) -> Result<bool, Unanswered> {
+    async fn may_try(
+        &self,
+        watches: &Watches,
+        placement: Option<&Placement>,
+    ) -> Result<bool, Unanswered> {
         let Some(placement) = placement.filter(|placement| !placement.is_assignee()) else {
             return Ok(true);
         };
         tokio::select! {
             biased;
-            is_free = self.until_assignee_has_tried(placement) => is_free,
+            is_free = self.until_assignee_has_tried(watches, placement) => is_free,
             () = placement.leave_lock_to_assignee() => self.looks_free().await,
         }
     }
 
     /// Returns `false` once the lock is taken, and `true` if it is free because an attempt has just failed. An unhealthy
     /// process is no alternative then.
-    async fn until_assignee_has_tried(&self, placement: &Placement) -> Result<bool, Unanswered> {
-        let hints = ChangeHints::default();
-        let mut seen = 0;
-        while self.looks_free().await? {
-            let (text, _) = self.store.read(&reserved_names::job_record(&self.store.job)).await?;
+    async fn until_assignee_has_tried(
+        &self,
+        watches: &Watches,
+        placement: &Placement,
+    ) -> Result<bool, Unanswered> {
+        let mut watch = watches.watch(&self.store.service, &self.name);
+        while watches.in_turn(self.looks_free()).await? {
+            let record = reserved_names::job_record(&self.store.job);
+            let (text, _) = watches.in_turn(self.store.read(&record)).await?;
             let has_failed =
                 Record::parse(&text).is_ok_and(|it| has_just_failed(&it, wall_clock()));
             if has_failed && placement.is_healthy() {
                 return Ok(true);
             }
-            seen = hints.wait(&self.store.service, &self.name, seen, self.ttl).await?;
+            watch.changed(self.ttl).await?;
         }
         Ok(false)
     }
@@ -203,6 +228,20 @@ impl<S: LockService + Clone + 'static> Claim<S> {
         let keeping = tokio::spawn(keep);
         JobLock { guard: Arc::new(lock), orders, keeping }
     }
+}
+
+/// Reads the operator's commands, and tells the job's spread whether it is paused.
+pub(super) async fn read_commands(
+    store: &RetryingStore<impl LockService>,
+    placement: Option<&Placement>,
+) -> Result<Commands, Unanswered> {
+    let key = reserved_names::job_commands(&store.job);
+    let (text, _) = store.read(&key).await?;
+    let commands: Commands = parse_or_default(&key, &text);
+    if let Some(placement) = placement {
+        placement.set_paused(commands.paused);
+    }
+    Ok(commands)
 }
 
 /// Returns once the order is `wanted` or a later one. Never returns if the [`JobLock`] is dropped before that.

@@ -1,6 +1,7 @@
 //! The loop of every job: it waits for the lock, and then carries out what the [`Rules`] decide.
 
 use std::future::pending;
+use std::pin::pin;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
@@ -11,19 +12,19 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::Instrument as _;
 
-use super::Job;
 use super::clocks::{Clocks, warn_of_fast_holder};
 use super::commands::Commands;
 use super::index::JobIndex;
-use super::job_lock::JobLock;
+use super::job_lock::{JobLock, read_commands};
 use super::owner_name::owner_name;
 use super::record::{OpenRun, Outcome, Record};
 use super::record_writer::{RecordError, RecordWriter, Stored};
 use super::rules::{AttemptOrder, Inherited, Rules, Schedule, Step, obsolete_retry};
 use super::spread::placement::{ASSIGNEE_HEAD_START, Placement};
-use super::store_retries::{RetryingStore, edit, parse_or_default};
+use super::store_retries::{RetryingStore, edit};
 use super::thread_work::ThreadWork;
-use crate::change_hints::ChangeHints;
+use super::watches::{WATCH_FOR, Watches};
+use super::{Job, admission};
 use crate::guard::Lock;
 use crate::paused_time::check_interval;
 use crate::work::{Ending, FORGIVE_AFTER, run_attempt};
@@ -45,36 +46,68 @@ where
     W: Future<Output = Result<(), String>> + Send,
 {
     let Job {
-        service, name, node, ttl, timeout, finish_within, index, spread, until, thread, ..
-    } = job;
-    let thread = thread.into_inner().unwrap_or_else(PoisonError::into_inner);
-    let default = if rules.is_continuous() { RESTART } else { FINISH_WITHIN };
-    let finish_within = finish_within.unwrap_or(default);
-    let can_retry = rules.attempts.is_none_or(|attempts| attempts > 1);
-    let placement =
-        spread.as_ref().map(|spread| spread.offer(&name, can_retry, ttl, service.clone()));
-    let store = RetryingStore::new(service, &name);
-    let offer = Offer {
-        store,
-        rules,
+        service,
+        name,
         node,
         ttl,
         timeout,
         finish_within,
         index,
-        placement,
+        watches,
+        spread,
+        until,
+        thread,
+        ..
+    } = job;
+    let thread = thread.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let default = if rules.is_continuous() { RESTART } else { FINISH_WITHIN };
+    let finish_within = finish_within.unwrap_or(default);
+    let can_retry = rules.attempts.is_none_or(|attempts| attempts > 1);
+    let signal = until.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let signal = signal.unwrap_or_else(|| Box::pin(pending()));
+    let mut stop = pin!(async {
+        tokio::select! {
+            biased;
+            () = signal => Stop::Signalled,
+            () = service.stopping() => Stop::WithService,
+        }
+    });
+
+    let _offered = index.offer(&name);
+    let admission = async {
+        if let Some(spread) = &spread {
+            spread.check_name(&service, &name).await?;
+        }
+        admission::list(&service, &index, &name).await
+    };
+    let admitted = tokio::select! {
+        biased;
+        stop = &mut stop => return stop.conclude(&service, Ok(())).await,
+        admitted = Box::pin(admission) => admitted,
+    };
+    if admitted.is_err() {
+        return Stop::WithService.conclude(&service, admitted).await;
+    }
+
+    let offer = Offer {
+        store: RetryingStore::new(service.clone(), &name),
+        rules,
+        node,
+        ttl,
+        timeout,
+        finish_within,
+        index: Arc::clone(&index),
+        watches,
+        // `spread` must outlast the offer, or a later job would make this process a second member.
+        placement: spread
+            .as_ref()
+            .map(|spread| spread.offer(&name, can_retry, ttl, service.clone())),
         thread,
         is_stopping: watch::Sender::new(false),
     };
-    let signal = until.into_inner().unwrap_or_else(PoisonError::into_inner);
-    let signal = signal.unwrap_or_else(|| Box::pin(pending()));
-    let mut is_signalled = false;
+    let mut cause = Stop::WithService;
     let shutdown = async {
-        tokio::select! {
-            biased;
-            () = signal => is_signalled = true,
-            () = offer.store.service.stopping() => {}
-        }
+        cause = stop.await;
         offer.is_stopping.send_replace(true);
         if let Some(placement) = &offer.placement {
             placement.withdraw();
@@ -89,10 +122,27 @@ where
     if let Some(placement) = offer.placement {
         placement.leave().await;
     }
-    match ended {
-        Ok(()) if is_signalled => Ok(()),
-        Ok(()) | Err(Unanswered::Stopped) => offer.store.service.stopped().await,
-        Err(error) => Err(error),
+    cause.conclude(&service, ended).await
+}
+
+/// Why a job shuts down.
+enum Stop {
+    Signalled,
+    WithService,
+}
+
+impl Stop {
+    /// The result of an offer that has `ended`.
+    async fn conclude(
+        self,
+        service: &impl LockService,
+        ended: Result<(), Unanswered>,
+    ) -> Result<(), Unanswered> {
+        match (ended, self) {
+            (Ok(()), Self::Signalled) => Ok(()),
+            (Ok(()) | Err(Unanswered::Stopped), _) => service.stopped().await,
+            (Err(error), _) => Err(error),
+        }
     }
 }
 
@@ -105,6 +155,7 @@ struct Offer<S> {
     timeout: Option<Duration>,
     finish_within: Duration,
     index: Arc<JobIndex>,
+    watches: Arc<Watches>,
     /// `None` unless the job is part of a spread.
     placement: Option<Placement>,
     /// `None` if dropping the work's future stops it.
@@ -122,7 +173,6 @@ impl<S: LockService + Clone + 'static> Offer<S> {
         let instance = entropy();
         let mut clocks = Clocks::new();
         let mut pause = Duration::ZERO;
-        let mut _announced = None;
         for number in 0_u64.. {
             let acquire = async {
                 if !pause.is_zero() {
@@ -131,15 +181,11 @@ impl<S: LockService + Clone + 'static> Offer<S> {
                 if let Some(thread) = &self.thread {
                     thread.until_callable(&self.store.job).await;
                 }
-                if number == 0 {
-                    self.check_name().await?;
-                    _announced = Some(self.index.announce(&self.store.job));
-                }
                 let owner = owner_name(self.node.as_deref(), instance, number);
                 // Otherwise two broken nodes could pass the job back and forth, past a healthy one that is slower.
                 let head_start = if pause.is_zero() { Duration::ZERO } else { HEAD_START };
-                JobLock::acquire(&self.store, owner, self.ttl, head_start, self.placement.as_ref())
-                    .await
+                let Self { store, watches, ttl, placement, .. } = self;
+                JobLock::acquire(store, watches, owner, *ttl, head_start, placement.as_ref()).await
             };
             let job_lock = tokio::select! {
                 biased;
@@ -167,13 +213,6 @@ impl<S: LockService + Clone + 'static> Offer<S> {
             };
         }
         Ok(())
-    }
-
-    /// Fails if the store refuses the job's longest key. Later refusals are retried, so the job would never run.
-    async fn check_name(&self) -> Result<(), Unanswered> {
-        // A store of its own, so that a refusal of the lock still counts as that of the first call.
-        let store = RetryingStore::new(self.store.service.clone(), &self.store.job);
-        store.read(&reserved_names::job_commands(&store.job)).await.map(drop)
     }
 
     /// How long a holder that distrusts its clock stays away. The others first wait for the job's assignee, which it may be.
@@ -255,58 +294,31 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         tokio::select! {
             biased;
             () = shutdown => Ok(Duration::ZERO),
-            pause = self.follow_and_register(work, clocks) => pause,
+            pause = self.follow(work, clocks) => pause,
             Err(error) = self.watch_commands() => Err(error.into()),
         }
     }
 
-    /// Runs the job, and meanwhile adds it to the index of all jobs. Many jobs may be competing to write the index, so
-    /// runs don't wait for that. This function does, because a job that stops at once must still be listed.
-    async fn follow_and_register<F, W>(
-        &self,
-        work: &mut F,
-        clocks: &mut Clocks,
-    ) -> Result<Duration, RecordError>
-    where
-        F: FnMut(Attempt<S>) -> W + Send,
-        W: Future<Output = Result<(), String>> + Send,
-    {
-        let register = async {
-            tokio::select! {
-                biased;
-                registered = self.register() => registered.map_err(RecordError::Store),
-                // The next holder registers the job.
-                () = self.job_lock.guard.lost() => Ok(()),
-            }
-        };
-        let (pause, ()) = tokio::try_join!(biased; self.follow(work, clocks), register)?;
-        Ok(pause)
-    }
-
-    /// Adds the job to the index.
-    async fn register(&self) -> Result<(), Unanswered> {
-        let Offer { store, index, .. } = self.offer;
-        store.patiently(|| Box::pin(index.register(&store.service, self.job()))).await
-    }
-
-    /// Notifies `commands_changed` whenever the commands may have changed. Returns only on an error.
+    /// Notifies `commands_changed` whenever the commands have changed. Returns only on an error.
     ///
     /// The result of a wait is only a hint, so the commands are read again after each one, even if it has failed.
     async fn watch_commands(&self) -> Result<(), Unanswered> {
-        let store = &self.offer.store;
+        let Offer { store, watches, .. } = self.offer;
         let key = reserved_names::job_commands(self.job());
-        let hints = ChangeHints::default();
-        let mut seen = 0;
+        let mut watch = watches.watch(&store.service, &key);
+        let mut known = None;
         loop {
-            seen = hints.wait(&store.service, &key, seen, check_interval(WATCH_FOR)).await?;
-            self.commands_changed.notify_one();
+            watch.changed(check_interval(WATCH_FOR)).await?;
+            let stored = Some(watches.in_turn(store.read(&key)).await?);
+            if stored != known {
+                known = stored;
+                self.commands_changed.notify_one();
+            }
         }
     }
 
     async fn commands(&self) -> Result<Commands, Unanswered> {
-        let key = reserved_names::job_commands(self.job());
-        let (text, _) = self.offer.store.read(&key).await?;
-        Ok(parse_or_default(&key, &text))
+        read_commands(&self.offer.store, self.offer.placement.as_ref()).await
     }
 
     /// Runs `step` unless the lock is lost first.
@@ -383,12 +395,16 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
 
     /// Writes the first record of this holder. Returns `None` if it should yield instead.
     async fn take_over(&self, clocks: &mut Clocks) -> Result<Option<RecordWriter>, RecordError> {
-        let Offer { store, rules, .. } = self.offer;
+        let Offer { store, rules, index, .. } = self.offer;
         let is_periodic = matches!(rules.schedule, Schedule::Every(_));
         let stored = Stored::read(store, is_periodic).await?;
         let commands = self.commands().await?;
         let token = self.job_lock.guard.token();
         let before = stored.record.clone().unwrap_or_default();
+        // The job may have been forgotten since it was offered, and a record must never be without its name in the list.
+        if before.holder.is_none() {
+            index.add(store).await?;
+        }
         clocks.take_over();
         if clocks.should_yield(self.job(), rules, &before, commands) {
             return Ok(None);
@@ -610,9 +626,6 @@ const FINISH_WITHIN: Duration = Duration::from_secs(20);
 
 /// How long a shutdown waits for the store to record an attempt.
 const RECORD_WITHIN: Duration = Duration::from_secs(3);
-
-/// How long one request waits for a change of the commands.
-const WATCH_FOR: Duration = Duration::from_secs(50);
 
 /// How long a process stays away from the lock after another node has changed the record under it.
 const PAUSE_AFTER_CONFLICT: Duration = Duration::from_secs(1);

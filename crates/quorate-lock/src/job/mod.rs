@@ -4,6 +4,7 @@
 //! Its decisions are the pure functions in `rules`, and it stores them through the `record_writer`. Operators read the
 //! record and write commands through `operator`.
 
+mod admission;
 mod clocks;
 #[cfg(test)]
 #[cfg(feature = "cron")]
@@ -11,26 +12,30 @@ mod command_model;
 mod commands;
 #[cfg(feature = "cron")]
 mod cron;
-mod index;
+pub(crate) mod forgetting;
+pub(crate) mod index;
 mod job_lock;
 mod main_loop;
 mod offered_names;
-mod operator;
+pub(crate) mod operator;
 mod owner_name;
 pub(crate) mod problems;
 mod record;
 mod record_writer;
 mod rules;
+pub(crate) mod source;
 pub(crate) mod spread;
 mod status;
 mod store_retries;
 pub(crate) mod thread_work;
+mod watches;
 
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::select;
 use quorate_core::internal::host_name;
 use quorate_core::{BoxFuture, LockService, StoreFuture, Unanswered};
 
@@ -46,10 +51,13 @@ pub use self::record::{Outcome, PastRun};
 #[cfg(feature = "cron")]
 pub use self::rules::missed_runs::Missed;
 use self::rules::{Rules, Schedule};
+pub use self::source::JobSource;
+use self::source::Stoppable;
 pub use self::spread::Spread;
 use self::spread::SpreadShare;
 pub use self::status::{CurrentRun, JobState, JobStatus, LastSuccess};
 use self::thread_work::ThreadWork;
+use self::watches::Watches;
 use crate::guard::Lock;
 use crate::paused_time::check_interval;
 use crate::runnable::{BoxedWork, Runnable};
@@ -68,6 +76,7 @@ pub struct Job<S> {
     attempts: Option<u32>,
     finish_within: Option<Duration>,
     index: Arc<JobIndex>,
+    watches: Arc<Watches>,
     spread: Option<Arc<SpreadShare>>,
     /// These two are in a mutex only so that a job stays `Sync` and unwind safe.
     until: Mutex<Option<BoxFuture<'static, ()>>>,
@@ -102,6 +111,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
             attempts: None,
             finish_within: None,
             index: Arc::default(),
+            watches: Arc::default(),
             spread: None,
             until: Mutex::new(None),
             thread: Mutex::new(None),
@@ -122,8 +132,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
         self
     }
 
-    /// The time after which another node takes over from a node that died. Default 10 s, and at least 10 ms. A cluster
-    /// needs 100 ms.
+    /// The time after which another node takes over from a node that died. Default 10 s, and at least 10 ms. The shared
+    /// state allows 100 ms to 24 h.
     ///
     /// In memory under tokio's paused clock, the default is an hour, which saves the test most renewals. A job that is
     /// dropped or aborted still releases its lock at once.
@@ -176,9 +186,9 @@ impl<S: LockService + Clone + 'static> Job<S> {
     ///
     /// # Errors
     ///
-    /// [`Unanswered::Refused`] if [`takeover`](Self::takeover) is too short, if the service refuses the job's name or its
-    /// first try for the lock, or with the cause if the node of this process has failed.
-    /// All other errors of the service are logged and retried.
+    /// [`Unanswered::Refused`] when the job is offered, if the service doesn't accept its [`takeover`](Self::takeover), its
+    /// name, that of its spread or its first call for the lock, or if the names of all jobs would exceed 1 MiB. Also with the
+    /// cause if the node of this process has failed. All other errors of the service are logged and retried.
     ///
     /// # Cancel safety
     ///
@@ -192,8 +202,8 @@ impl<S: LockService + Clone + 'static> Job<S> {
         self.offer(schedule, move |attempt: Attempt<S>| described(work(attempt.lock)))
     }
 
-    fn listed_by(self, index: Arc<JobIndex>) -> Self {
-        Self { index, ..self }
+    fn sharing(self, index: &Arc<JobIndex>, watches: &Arc<Watches>) -> Self {
+        Self { index: Arc::clone(index), watches: Arc::clone(watches), ..self }
     }
 
     fn in_spread(self, spread: Arc<SpreadShare>) -> Self {
@@ -205,12 +215,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
         F: FnMut(Attempt<S>) -> W + Send,
         W: Future<Output = Result<(), String>> + Send,
     {
-        if self.ttl < TTL_MIN {
-            return Err(Unanswered::Refused(format!(
-                "the job {:?} has `takeover({:?})`, which leaves no time to renew its lock: use a few seconds",
-                self.name, self.ttl
-            )));
-        }
+        self.check()?;
         let _offered = OfferedName::new(&self.name, self.node.as_deref());
         let rules = Rules { schedule, attempts: self.attempts };
         main_loop::offer(self, rules, work).await
@@ -229,6 +234,19 @@ impl<S: LockService + Clone + 'static> Runnable for Job<S> {
     }
 }
 
+impl<S: LockService + Clone + 'static> Stoppable<S> for Job<S> {
+    fn check(&self) -> Result<(), Unanswered> {
+        admission::check_takeover(&self.service, &self.name, self.ttl)
+    }
+
+    fn or_until(mut self, signal: BoxFuture<'static, ()>) -> Self {
+        match self.until.get_mut().unwrap_or_else(PoisonError::into_inner).take() {
+            Some(earlier) => self.until(select(earlier, signal)),
+            None => self.until(signal),
+        }
+    }
+}
+
 /// Declares that the work of `job` may outlast its dropped future. `thread` replaces [`Job::finish_within`].
 pub fn in_thread<S: LockService + Clone + 'static>(job: Job<S>, thread: ThreadWork) -> Job<S> {
     Job { thread: Mutex::new(Some(thread)), ..job.finish_within(NEVER) }
@@ -238,5 +256,3 @@ const NEVER: Duration = Duration::from_secs(1 << 30);
 
 /// The default TTL of a job's lock.
 const TTL: Duration = Duration::from_secs(10);
-
-const TTL_MIN: Duration = Duration::from_millis(10);

@@ -1,19 +1,18 @@
 //! [`Jobs`]: lets operators list, pause, run, retry, cancel and forget jobs.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use quorate_core::internal::reserved_names;
 use quorate_core::{LockService, Unanswered, entropy};
 
-use super::clocks::wall_clock;
 use super::commands::Commands;
-use super::owner_name::owner_name;
+use super::forgetting::forget_abandoned;
+use super::index::{JobIndex, read_names};
 use super::record::Record;
-use super::rules::{JUST_FAILED, has_just_failed};
 use super::status::{JobState, JobStatus};
-use super::store_retries::{edit, parse_or_default};
+use super::store_retries::edit;
 
 /// Lists and controls the jobs in a lock service, from any process.
 ///
@@ -27,6 +26,7 @@ use super::store_retries::{edit, parse_or_default};
 #[derive(Debug, Clone)]
 pub struct Jobs<S> {
     service: S,
+    index: Arc<JobIndex>,
 }
 
 /// Why a call of [`Jobs`] did not succeed. Except after [`Unanswered::Unknown`], nothing has changed.
@@ -61,8 +61,8 @@ pub enum JobError {
 
 impl<S: LockService> Jobs<S> {
     /// The jobs in `service`.
-    pub const fn new(service: S) -> Self {
-        Self { service }
+    pub fn new(service: S) -> Self {
+        Self { service, index: Arc::default() }
     }
 
     /// All jobs, by name. A job that has only ever run under build 3 of 0.1.0 is listed only if it has a cron
@@ -145,57 +145,27 @@ impl<S: LockService> Jobs<S> {
 
     /// Removes a job that no program offers any more, with its history and its pending commands.
     ///
+    /// This takes 10 s, because a lock is also free while its job changes hands. The job must have no holder in that time.
+    ///
     /// # Errors
     ///
     /// As [`get`](Self::get), and [`JobError::Offered`]. If the call is dropped or its outcome is unknown, it may itself
     /// keep the job's lock for 10 s.
     pub async fn forget(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
-        if self.has_just_failed(name).await? {
-            // The lock is free after a failure. A process that still offers the job takes it again within this time.
-            tokio::time::sleep(JUST_FAILED).await;
-        }
-        let lock = reserved_names::job_lock(name);
-        let owner = owner_name(None, entropy(), 0);
-        let erase = async {
-            let Some(token) = self.service.try_lock(&lock, &owner, FORGET_TTL).await? else {
-                return Err(JobError::Offered(name.to_owned()));
-            };
-            let erased = self.erase(name).await;
-            self.service.release(&lock, token).await?;
-            erased
-        };
-        // Only the holder of the lock may write the record.
-        let late = |_| Err(Unanswered::Unknown("no response in time".to_owned()).into());
-        tokio::time::timeout(FORGET_TTL / 2, erase).await.unwrap_or_else(late)
+        forget_abandoned(&self.service, &self.index, name).await
     }
 
-    /// A lock service cannot delete keys. The index comes last, so that a failed call can be repeated.
-    async fn erase(&self, name: &str) -> Result<(), JobError> {
-        let key = reserved_names::job_record(name);
-        let empty = format!(r#"{{"done":{}}}"#, wall_clock());
-        let version = self.service.get(&key).await?.map_or(0, |(_, version)| version);
-        if self.has_just_failed(name).await?
-            || !self.service.compare_and_swap(&key, version, empty.into_bytes()).await?
-        {
-            return Err(JobError::Offered(name.to_owned()));
-        }
-        // Otherwise a periodic job that is offered again would wait for the old period to end.
-        let key = reserved_names::job_last_run(name);
-        if let Some((_, version)) = self.service.get(&key).await? {
-            self.service.compare_and_swap(&key, version, Vec::new()).await?;
-        }
-        self.command(name, |commands| *commands = Commands::default()).await?;
-        let remove = |names: &mut BTreeSet<String>| {
-            names.remove(name);
-        };
-        Ok(edit(&self.service, reserved_names::JOB_INDEX, remove).await?)
+    pub(super) fn listed_by(self, index: Arc<JobIndex>) -> Self {
+        Self { index, ..self }
     }
 
-    async fn has_just_failed(&self, name: &str) -> Result<bool, Unanswered> {
-        let (text, _) =
-            self.service.get(&reserved_names::job_record(name)).await?.unwrap_or_default();
-        Ok(Record::parse(&text).is_ok_and(|record| has_just_failed(&record, wall_clock())))
+    pub(super) const fn service(&self) -> &S {
+        &self.service
+    }
+
+    pub(super) fn index(&self) -> &JobIndex {
+        &self.index
     }
 
     async fn command(
@@ -207,8 +177,7 @@ impl<S: LockService> Jobs<S> {
     }
 
     async fn names(&self) -> Result<BTreeSet<String>, Unanswered> {
-        let (text, _) = self.service.get(reserved_names::JOB_INDEX).await?.unwrap_or_default();
-        Ok(parse_or_default(reserved_names::JOB_INDEX, &text))
+        Ok(read_names(&self.service).await?.0)
     }
 
     /// One job whose keys are refused must not hide the others.
@@ -240,6 +209,11 @@ impl<S: LockService> Jobs<S> {
     }
 }
 
+/// The same jobs, without the type of their service.
+pub fn erased_jobs(jobs: Jobs<impl LockService + 'static>) -> Jobs<Arc<dyn LockService>> {
+    Jobs { service: Arc::new(jobs.service), index: jobs.index }
+}
+
 /// The due time of the run that waits for a retry or for the end of a pause. A run that is only changing hands, as in a
 /// rollout, is still under way.
 pub(super) fn waiting_run(job: JobStatus) -> Option<u64> {
@@ -249,4 +223,3 @@ pub(super) fn waiting_run(job: JobStatus) -> Option<u64> {
 }
 
 const CONCURRENT_READS: usize = 32;
-const FORGET_TTL: Duration = Duration::from_secs(10);

@@ -117,7 +117,7 @@ pub(super) async fn edit<T>(
 where
     T: Serialize + DeserializeOwned + Default + Clone + PartialEq + Send,
 {
-    let mut spread_ms = 20;
+    let mut conflicts = Conflicts::default();
     loop {
         let (text, version) = service.get(key).await?.unwrap_or_default();
         let old: T = parse_or_default(key, &text);
@@ -126,9 +126,20 @@ where
         if new == old || service.compare_and_swap(key, version, to_json(&new)).await? {
             return Ok(());
         }
-        // Hundreds of new jobs may be adding themselves to the index.
-        tokio::time::sleep(Duration::from_millis(quorate_core::entropy() % spread_ms)).await;
-        spread_ms = (spread_ms * 3).min(SPREAD_MS_MAX);
+        conflicts.pause().await;
+    }
+}
+
+/// Pauses after each lost compare-and-swap, for a random and growing time. Hundreds of jobs may be competing for the index.
+#[derive(Default)]
+pub(super) struct Conflicts {
+    spread_ms: u64,
+}
+
+impl Conflicts {
+    pub(super) async fn pause(&mut self) {
+        self.spread_ms = (self.spread_ms * 3).clamp(SPREAD_MS_MIN, SPREAD_MS_MAX);
+        tokio::time::sleep(Duration::from_millis(quorate_core::entropy() % self.spread_ms)).await;
     }
 }
 
@@ -147,4 +158,5 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 const WARN_AFTER: Duration = Duration::from_secs(3);
 const WARN_EVERY: Duration = Duration::from_secs(60);
+const SPREAD_MS_MIN: u64 = 20;
 const SPREAD_MS_MAX: u64 = 10_000;

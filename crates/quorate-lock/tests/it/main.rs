@@ -2,11 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod admission;
 #[cfg(feature = "cron")]
 mod commands;
 mod conformance;
 mod crashes;
 mod failures;
+mod forgetting;
 mod jobs;
 mod locks;
 mod partial_outages;
@@ -16,6 +18,7 @@ mod scheduled;
 mod sources;
 mod spread;
 mod thread_work;
+mod watches;
 
 #[path = "../../../quorate-core/tests/support/clocks.rs"]
 mod clocks;

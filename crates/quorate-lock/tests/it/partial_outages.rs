@@ -69,7 +69,7 @@ fn a_job_is_refused_if_its_name_fits_the_lock_but_not_all_keys() {
 }
 
 #[test]
-fn a_job_that_has_lost_its_lock_stops_at_once_although_it_is_not_registered_yet() {
+fn a_job_that_cannot_be_listed_takes_no_lock_and_stops_at_once() {
     in_simulated_time(async {
         let locks = MemoryLocks::new();
         let store = FaultyStore::new(locks.clone(), |call| {
@@ -78,10 +78,8 @@ fn a_job_that_has_lost_its_lock_stops_at_once_although_it_is_not_registered_yet(
         let job = Job::new(store, "import").finish_within(600 * SECOND).until(sleep(2 * SECOND));
         let running = tokio::spawn(job.try_run(|_| pending()));
         sleep(SECOND).await;
-        let lock = reserved_names::job_lock("import");
-        let (_, token) = locks.holder(&lock).await.unwrap().unwrap();
-        locks.release(&lock, token).await.unwrap();
-        assert!(timeout(30 * SECOND, running).await.is_ok());
+        assert_eq!(locks.holder(&reserved_names::job_lock("import")).await, Ok(None));
+        assert!(timeout(2 * SECOND, running).await.is_ok());
     });
 }
 

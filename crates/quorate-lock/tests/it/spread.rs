@@ -599,3 +599,100 @@ async fn the_jobs_of_a_process_are_listed_in_one_write() {
     let (_, writes) = service.store.get(reserved_names::JOB_INDEX).await.unwrap().unwrap();
     assert_eq!((Jobs::new(service.store).list().await.unwrap().len(), writes), (200, 1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn neighbouring_names_are_mixed_even_if_they_arrive_in_order() {
+    let service = Service::default();
+    let mut a = service.instance("a");
+    for number in 100..130 {
+        a.offer(number..number + 1);
+        sleep(seconds(1)).await;
+    }
+    let _others = ["b", "c"].map(|name| service.start(name, 100..130));
+    sleep(seconds(20)).await;
+    assert_eq!(service.loads(), "a:10 b:10 c:10");
+    let holders = Vec::from_iter(service.log.lock().running.values().copied());
+    for group in holders.chunks(10) {
+        assert!(["a", "b", "c"].iter().all(|name| group.contains(name)), "{holders:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_the_instances_add_or_end_one_after_the_other_moves_no_other_job() {
+    let service = Service::default();
+    let mut instances = service.three().await;
+    let settled = service.log.lock().running.clone();
+    let mut stops = Vec::new();
+    for number in 60..63 {
+        for instance in &mut instances {
+            let earlier = std::mem::take(&mut instance.stop);
+            instance.offer(number..number + 1);
+            stops.push(std::mem::replace(&mut instance.stop, earlier));
+            sleep(Duration::from_millis(300)).await;
+        }
+    }
+    sleep(seconds(5)).await;
+    assert_eq!(service.loads(), "a:21 b:21 c:21");
+    assert!(settled.keys().all(|job| !service.log.lock().ended.contains_key(job)));
+    while stops.pop().is_some() {
+        sleep(Duration::from_millis(300)).await;
+    }
+    sleep(seconds(5)).await;
+    assert_eq!(service.log.lock().running, settled);
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_jobs_are_no_load() {
+    let service = Service::default();
+    let _both = ["a", "b"].map(|name| service.start(name, 0..12));
+    sleep(seconds(20)).await;
+    let mut on_a = service.log.lock().running.clone();
+    on_a.retain(|_, instance| *instance == "a");
+    let jobs = Jobs::new(service.store.clone());
+    for job in on_a.keys() {
+        jobs.pause(&job.to_string()).await.unwrap();
+    }
+    sleep(seconds(5)).await;
+    assert_eq!(service.loads(), "a:3 b:3");
+    for job in on_a.keys() {
+        jobs.resume(&job.to_string()).await.unwrap();
+    }
+    sleep(seconds(5)).await;
+    assert_eq!(service.loads(), "a:6 b:6");
+}
+
+#[test]
+fn an_instance_whose_check_flaps_hands_its_jobs_over_until_it_is_steady() {
+    for (fails, passes) in [(9, 1), (13, 13), (2, 2)] {
+        in_simulated_time(async move {
+            let service = Service::default();
+            let [a, _b] = ["a", "b"].map(|name| service.start(name, 0..6));
+            sleep(seconds(20)).await;
+            let flap_for = async |time: u64| {
+                for _ in 0..time.div_ceil(fails + passes) {
+                    for (is_healthy, lasting) in [(false, fails), (true, passes)] {
+                        a.is_healthy.store(is_healthy, SeqCst);
+                        sleep(seconds(lasting)).await;
+                    }
+                }
+            };
+            flap_for(40).await;
+            service.moves();
+            flap_for(120).await;
+            assert_eq!((service.loads().as_str(), service.moves().0), ("b:6", 0), "{fails} s");
+            sleep(seconds(61)).await;
+            assert_eq!(service.loads(), "a:3 b:3");
+        });
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_member_to_leave_deletes_the_plan() {
+    let service = Service::default();
+    let has_plan =
+        async || service.store.get(&reserved_names::spread_plan("shards")).await.unwrap().is_some();
+    for (instance, is_left) in service.three().await.into_iter().zip([true, true, false]) {
+        instance.stop().await;
+        assert_eq!(has_plan().await, is_left);
+    }
+}

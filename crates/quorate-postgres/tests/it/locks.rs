@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_core::internal::reserved_names::{JOB_INDEX, job_lock};
 use quorate_core::{BootClock, Clock as _, FencingToken, Instant, LockService as _, Unanswered};
-use quorate_lock::{check_lock_service, check_lock_service_pair, hold, repeat};
+use quorate_lock::{Jobs, check_lock_service, check_lock_service_pair, hold, repeat};
 use quorate_postgres::PostgresLocks;
 use quorate_tests::PATIENCE;
 use tokio::task::JoinSet;
@@ -292,4 +293,18 @@ async fn b3_the_heartbeats_of_a_primary_wait_for_the_standby_but_not_for_each_ot
         () = renewals => {}
         () = until("two commits wait", async || database.count(waiting).await >= 2) => {}
     }
+}
+
+#[tokio::test]
+async fn a_script_can_forget_the_job_of_a_dead_holder() {
+    let Some(database) = Database::start() else { return };
+    database.connect().await;
+    let store = locks(&database).await;
+    assert!(store.compare_and_swap(JOB_INDEX, 0, br#"["feed"]"#.to_vec()).await.unwrap());
+    store.try_lock(&job_lock("feed"), "dead", Duration::from_millis(200)).await.unwrap().unwrap();
+    until("the job is forgotten", async || {
+        Jobs::new(locks(&database).await).forget("feed").await.is_ok()
+    })
+    .await;
+    assert_eq!(store.get(JOB_INDEX).await, Ok(None));
 }

@@ -1,5 +1,6 @@
 //! The examples of quorate, as they are, under faults.
 
+use std::future::pending;
 use std::time::Duration;
 
 use quorate::jobs::JobState;
@@ -67,13 +68,13 @@ async fn tenants_come_and_go_on_two_instances() {
     let [first, second, operator] = [(); 3].map(|()| store.connect());
     let tenants = operator.collection::<bool>("tenant/");
     let held = async || {
-        sleep(Duration::from_secs(1)).await;
+        sleep(Duration::from_secs(3)).await;
         let jobs = operator.jobs().list().await.unwrap();
         assert!(jobs.iter().all(|job| job.state == JobState::Running), "{jobs:?}");
         Vec::from_iter(jobs.into_iter().map(|job| job.name))
     };
-    let leaving = tokio::spawn(tenants::follow_tenants(first.clone()));
-    tokio::spawn(tenants::follow_tenants(second));
+    let leaving = tokio::spawn(tenants::runner(&first).run_until(pending::<()>()));
+    tokio::spawn(tenants::runner(&second).run_until(pending::<()>()));
     for tenant in ["ada", "bob", "cy"] {
         tenants.set(tenant, &true).await.unwrap();
     }
@@ -83,7 +84,7 @@ async fn tenants_come_and_go_on_two_instances() {
 
     let tokens = operator.collection::<u64>("token/");
     let before = tokens.list().await.unwrap();
-    first.runner().run_until(async {}).await.unwrap();
+    first.lifecycle().begin_stop();
     leaving.await.unwrap().unwrap();
     assert_eq!(held().await, ["tenant/ada", "tenant/cy"]);
     let after = tokens.list().await.unwrap();

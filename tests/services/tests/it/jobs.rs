@@ -199,17 +199,18 @@ fn no_finished_step_is_repeated_whatever_the_clocks_say() {
     }
 }
 
-/// Long pauses are too rare to leave to a few random seeds. In these two, a fast clock has moved the
-/// job's record so far ahead that it pauses for about one minute and for nine.
+/// Long pauses are too rare to leave to a few random seeds, so this goes on until a fast clock has twice moved the job's
+/// record far ahead. Any change of quorate changes the seeds that do that.
 #[test]
 fn a_job_resumes_within_its_bound_after_a_fast_clock() {
-    for seed in [30, 37] {
-        let plan = plan_with_time_to_catch_up(seed);
+    let pauses_long = |seed: &u64| {
+        let plan = plan_with_time_to_catch_up(*seed);
         let usual_end = plan.calm_at + nanos(RECOVERY_MS);
         let hunt = payrolls_with_wrong_clocks().plan(plan);
         assert!(hunt.found.is_none(), "seed {seed}: {hunt}");
-        assert!(hunt.nanos > usual_end.into(), "seed {seed} no longer pauses the job: {hunt}");
-    }
+        hunt.nanos > usual_end.into()
+    };
+    assert_eq!((30..200).filter(pauses_long).take(2).count(), 2);
 }
 
 #[test]

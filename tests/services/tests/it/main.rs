@@ -14,6 +14,7 @@ mod failed_stop;
 mod failing_checks;
 mod failover;
 mod jobs;
+mod jobs_for;
 mod lagging_node;
 mod lock_countdown;
 mod locks;

@@ -59,7 +59,7 @@ fn a_job_that_has_given_up_or_keeps_failing_is_reported_until_that_is_over() {
 
 #[test]
 fn a_job_that_no_process_offers_is_overdue_after_a_minute() {
-    let notes = play((1, 110), &[], |me| async move {
+    let notes = play((1, 120), &[], |me| async move {
         let node = node(&me).await?;
         if me.index() != 1 {
             return Ok(());
@@ -78,7 +78,7 @@ fn a_job_that_no_process_offers_is_overdue_after_a_minute() {
         assert!(summary.next.len() == 2 && summary.next[1].contains("poll"), "{summary:?}");
         node.state().jobs().forget("feed").await?;
         node.state().jobs().forget("poll").await?;
-        assert_eq!(summary_at(100_000, &node).await.level, Level::Good);
+        assert_eq!(summary_at(115_000, &node).await.level, Level::Good);
         note(&me, "done");
         Ok(())
     });

@@ -1,6 +1,7 @@
 //! `/v1/jobs`: the jobs of a cluster or of another store, and the commands that control them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
@@ -10,29 +11,31 @@ use bytes::Bytes;
 use quorate::errors::Unanswered;
 use quorate::jobs::{JobError, JobStatus, Jobs};
 use quorate::parts::LockService;
+use quorate_lock::internal::{FORGET_AFTER, erased_jobs};
 use serde::Serialize;
 
 use crate::app::App;
 use crate::http::body::{self, NoFields};
 use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::{if_room, ok};
-use crate::http::params::{deadline, path};
+use crate::http::params::{deadline, deadline_or, path};
 use crate::http::problem::{Problem, RequestOutcome};
 use crate::http::responder::Responder;
+use crate::request_limits::DEADLINE;
 
 /// A server that has these routes.
 pub(crate) trait JobHost: Responder + Clone + 'static {
-    /// The store for a request.
-    fn store(&self, headers: &HeaderMap) -> Result<Arc<dyn LockService>, Problem>;
+    /// The jobs, for one request.
+    fn jobs(&self, headers: &HeaderMap) -> Result<Jobs<Arc<dyn LockService>>, Problem>;
 }
 
 impl JobHost for App {
-    fn store(&self, headers: &HeaderMap) -> Result<Arc<dyn LockService>, Problem> {
+    fn jobs(&self, headers: &HeaderMap) -> Result<Jobs<Arc<dyn LockService>>, Problem> {
         refuse_forwarding(self, headers)?;
         if !self.node.config().state.enabled {
             return Err(Problem::disabled(self));
         }
-        Ok(Arc::new(self.node.state().within(deadline(self, headers)?)))
+        Ok(erased_jobs(self.node.state().within(deadline(self, headers)?).jobs()))
     }
 }
 
@@ -53,8 +56,10 @@ pub(crate) async fn list<H: JobHost>(
     State(app): State<H>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let jobs = Jobs::new(app.store(&headers)?);
-    let jobs = within_deadline(&app, &headers, RequestOutcome::Failed, jobs.list()).await?;
+    let jobs = app.jobs(&headers)?;
+    let jobs =
+        within_deadline(&app, deadline(&app, &headers)?, RequestOutcome::Failed, jobs.list())
+            .await?;
     if_room(&app, ok(&app, JobsBody { jobs }))
 }
 
@@ -65,8 +70,12 @@ pub(crate) async fn show<H: JobHost>(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let name = path(&app, name)?;
-    let jobs = Jobs::new(app.store(&headers)?);
-    Ok(ok(&app, within_deadline(&app, &headers, RequestOutcome::Failed, jobs.get(&name)).await?))
+    let jobs = app.jobs(&headers)?;
+    Ok(ok(
+        &app,
+        within_deadline(&app, deadline(&app, &headers)?, RequestOutcome::Failed, jobs.get(&name))
+            .await?,
+    ))
 }
 
 /// `DELETE /v1/jobs/{name}`
@@ -76,8 +85,9 @@ pub(crate) async fn forget<H: JobHost>(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let name = path(&app, name)?;
-    let jobs = Jobs::new(app.store(&headers)?);
-    within_deadline(&app, &headers, RequestOutcome::Unknown, jobs.forget(&name)).await?;
+    let jobs = app.jobs(&headers)?;
+    let wait = deadline_or(&app, &headers, FORGET_AFTER + DEADLINE)?;
+    within_deadline(&app, wait, RequestOutcome::Unknown, jobs.forget(&name)).await?;
     Ok(ok(&app, NameBody { name: &name }))
 }
 
@@ -89,7 +99,7 @@ pub(crate) async fn command<H: JobHost>(
     body: Bytes,
 ) -> Result<Response, Problem> {
     let (name, command) = path(&app, names)?;
-    let jobs = Jobs::new(app.store(&headers)?);
+    let jobs = app.jobs(&headers)?;
     let NoFields {} = body::json(&app, &body)?;
     let stored: quorate_core::BoxFuture<'_, _> = match command.as_str() {
         "pause" => Box::pin(jobs.pause(&name)),
@@ -99,18 +109,18 @@ pub(crate) async fn command<H: JobHost>(
         "cancel" => Box::pin(jobs.cancel(&name)),
         _ => return Err(Problem::no_such_path(&app, &format!("/v1/jobs/{name}/{command}"))),
     };
-    within_deadline(&app, &headers, RequestOutcome::Unknown, stored).await?;
+    within_deadline(&app, deadline(&app, &headers)?, RequestOutcome::Unknown, stored).await?;
     Ok((StatusCode::ACCEPTED, ok(&app, NameBody { name: &name })).into_response())
 }
 
 /// Runs `call` within the deadline of the request. `in_doubt` is its outcome if there is no response.
 async fn within_deadline<T>(
     app: &dyn Responder,
-    headers: &HeaderMap,
+    wait: Duration,
     in_doubt: RequestOutcome,
     call: impl Future<Output = Result<T, JobError>>,
 ) -> Result<T, Problem> {
-    let result = match tokio::time::timeout(deadline(app, headers)?, call).await {
+    let result = match tokio::time::timeout(wait, call).await {
         Ok(result) => result,
         Err(_) => Err(Unanswered::Unknown(LATE.to_owned()).into()),
     };
@@ -129,4 +139,4 @@ async fn within_deadline<T>(
     })
 }
 
-const LATE: &str = "the store of the jobs did not respond in time. If it is only slow, raise `--timeout` or `Quorate-Deadline-Ms`";
+const LATE: &str = "the store of the jobs did not respond in time. If it is only slow, or for `forget`, which takes 10 s, raise `--timeout` or `Quorate-Deadline-Ms`";

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_core::{LockService, StoreFuture, Unanswered};
+use quorate_core::{BoxFuture, LockService, StoreFuture, Unanswered};
 
 use super::steps::Run;
 use crate::job::Job;
@@ -11,6 +11,7 @@ use crate::job::clocks::wall_clock;
 use crate::job::rules::Schedule;
 use crate::job::rules::missed_runs::{Cron, Missed};
 use crate::job::rules::next_due_time::Calendar;
+use crate::job::source::Stoppable;
 use crate::runnable::{BoxedWork, Runnable};
 use crate::work::{RunError, described};
 
@@ -114,5 +115,16 @@ impl<S: LockService + Clone + 'static> Runnable for Scheduled<S> {
 
     fn into_task(self, work: BoxedWork<Self::Argument>) -> StoreFuture<'static, ()> {
         Box::pin(self.try_run(work))
+    }
+}
+
+impl<S: LockService + Clone + 'static> Stoppable<S> for Scheduled<S> {
+    fn check(&self) -> Result<(), Unanswered> {
+        self.calendar.as_ref().map_err(|why| Unanswered::Refused(why.clone()))?;
+        self.job.check()
+    }
+
+    fn or_until(self, signal: BoxFuture<'static, ()>) -> Self {
+        Self { job: self.job.or_until(signal), ..self }
     }
 }

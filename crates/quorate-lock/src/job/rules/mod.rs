@@ -487,7 +487,7 @@ const NODE_DIED: &str = "the node died or lost the job's lock";
 const BACKOFF_MAX: Duration = Duration::from_secs(300);
 
 /// The time in which a failed holder competes for the lock again, with room for slow calls and for clocks that differ.
-pub(super) const JUST_FAILED: Duration = Duration::from_secs(3);
+const JUST_FAILED: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 #[cfg(feature = "cron")]

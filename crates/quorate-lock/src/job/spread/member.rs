@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::IsHealthy;
 use super::plan::{MemberId, MemberReport, Plan};
+use super::settling::Settling;
 use crate::change_hints::ChangeHints;
 use crate::paused_time::check_interval;
 use crate::renewal::{extend_lock, renew};
@@ -67,6 +68,8 @@ struct PlanCopy {
     seen: u64,
     /// When the store last failed. The locks of the others may have lapsed in the same outage.
     failed_at: Option<Instant>,
+    /// Since when a job should move.
+    unbalanced_since: Option<Instant>,
 }
 
 impl Member {
@@ -97,9 +100,27 @@ impl Member {
             never = self.stay_member(&mut membership) => match never {},
         }
         // The others remove whoever doesn't hold its lock, so if this fails, it only takes longer.
-        if let Some(Membership { slot, token, .. }) = membership {
-            let _ = timeout(LEAVE_WITHIN, self.service.release(&self.lock(slot), token)).await;
+        if let Some(membership) = membership {
+            let _ = timeout(LEAVE_WITHIN, self.leave(membership)).await;
         }
+    }
+
+    /// The last member deletes the plan, which would otherwise keep the names of its jobs forever.
+    async fn leave(&self, own: Membership) -> Result<(), Unanswered> {
+        self.service.release(&self.lock(own.slot), own.token).await?;
+        let key = reserved_names::spread_plan(&self.spread);
+        let mut copy = PlanCopy::default();
+        let version = copy.refresh(self.service.get(&key).await?);
+        for (id, slot) in copy.plan.slots() {
+            if self.is_present(id, slot).await? {
+                return Ok(());
+            }
+        }
+        self.service.compare_and_delete(&key, version).await.map(drop)
+    }
+
+    async fn is_present(&self, id: MemberId, slot: u32) -> Result<bool, Unanswered> {
+        Ok(self.service.holder(&self.lock(slot)).await?.is_some_and(|(_, token)| token.0 == id))
     }
 
     /// Joins, and does so again whenever the member's lock is lost.
@@ -153,7 +174,7 @@ impl Member {
         let prefix = reserved_names::spread_prefix(&self.spread);
         let mut offers = self.offers.clone();
         let mut offered = after_burst(&mut offers).await;
-        let mut settling = Settling { is_healthy: true, since: own.since };
+        let mut settling = Settling::new(own.since);
         let mut warn_at = BootClock.now() + WARN_AFTER;
         loop {
             match self.correct_plan(copy, own, &mut settling, &offered).await {
@@ -169,7 +190,8 @@ impl Member {
                     continue;
                 }
             }
-            let wait = if settling.is_over() { check_interval(TICK) } else { TICK };
+            let is_at_rest = settling.is_settled() && copy.unbalanced_since.is_none();
+            let wait = if is_at_rest { check_interval(TICK) } else { TICK };
             // In a simulation, a tick would hide a lost wake-up.
             let wait = limit("wake-ups", wait, wait.max(self.ttl / 10));
             tokio::select! {
@@ -190,14 +212,20 @@ impl Member {
     fn report(&self, own: Membership, settling: &mut Settling, plan: &Plan) -> MemberReport {
         let id = own.token.0;
         let is_healthy = (self.is_healthy)();
-        if is_healthy != settling.is_healthy {
+        let now = BootClock.now();
+        if settling.observe(is_healthy, now) {
             tracing::info!(spread = &*self.spread, is_healthy, "this member's health has changed");
         }
         // A member that was removed during a pause may not know yet that its lock has expired.
-        if is_healthy != settling.is_healthy || !plan.has_member(id) {
-            *settling = Settling { is_healthy, since: BootClock.now() };
+        if !plan.has_member(id) {
+            settling.restart(now);
         }
-        MemberReport { id, slot: own.slot, is_healthy, is_settled: settling.is_over() }
+        MemberReport {
+            id,
+            slot: own.slot,
+            is_healthy: settling.is_healthy(),
+            is_settled: settling.is_settled(),
+        }
     }
 
     /// Enters this member into the plan, and removes the next one if that is gone. Returns whether the plan was right
@@ -219,11 +247,14 @@ impl Member {
         plan.offer(own, offered);
         let have_had_time = copy.failed_at.is_none_or(|at| BootClock.now().since(at) >= self.ttl);
         if let Some((id, slot)) = plan.member_after(own.id)
-            && self.service.holder(&self.lock(slot)).await?.is_none_or(|(_, token)| token.0 != id)
+            && !self.is_present(id, slot).await?
             && have_had_time
             && !mutant!("spread-keeps-dead-members")
         {
             plan.remove(id);
+        }
+        if copy.is_balance_due(&plan) {
+            plan.balance();
         }
         if plan != copy.plan || copy.is_lost {
             let text = serde_json::to_vec(&plan).expect("a plan is plain data");
@@ -245,18 +276,6 @@ impl Member {
     }
 }
 
-/// Since when this process has been in the plan with its current health.
-struct Settling {
-    is_healthy: bool,
-    since: Instant,
-}
-
-impl Settling {
-    fn is_over(&self) -> bool {
-        BootClock.now().since(self.since) >= SETTLE_AFTER
-    }
-}
-
 /// The offered jobs, once they have stopped changing. Halfway through a shutdown, the member would look underused, and get
 /// more jobs.
 async fn after_burst(offers: &mut watch::Receiver<Offers>) -> BTreeSet<String> {
@@ -266,6 +285,16 @@ async fn after_burst(offers: &mut watch::Receiver<Offers>) -> BTreeSet<String> {
 }
 
 impl PlanCopy {
+    /// The members add or end a job one after the other, and the loads differ meanwhile. Other jobs must not move for that.
+    fn is_balance_due(&mut self, plan: &Plan) -> bool {
+        if plan.is_balanced() {
+            self.unbalanced_since = None;
+            return false;
+        }
+        let now = BootClock.now();
+        now.since(*self.unbalanced_since.get_or_insert(now)) >= BALANCE_AFTER
+    }
+
     /// Takes the stored plan, and returns its version. In place of a lost plan, the copy is written back, so no job moves.
     fn refresh(&mut self, stored: Option<(Vec<u8>, u64)>) -> u64 {
         let (text, version) = stored.unwrap_or_default();
@@ -280,8 +309,8 @@ impl PlanCopy {
     }
 }
 
-/// It is also the default interval of a health check, within which a shared cause reaches all members.
-const SETTLE_AFTER: Duration = Duration::from_secs(10);
+/// Longer than a client that polls needs to notice a new key or a pause.
+const BALANCE_AFTER: Duration = Duration::from_secs(2);
 
 /// How often a member checks its own health, and the lock of the next member.
 const TICK: Duration = Duration::from_millis(500);

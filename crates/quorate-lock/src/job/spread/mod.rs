@@ -7,6 +7,7 @@
 mod member;
 pub(crate) mod placement;
 mod plan;
+mod settling;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,14 +15,15 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::LockService;
 use quorate_core::internal::host_name;
-use tokio::sync::watch;
+use quorate_core::{LockService, Unanswered};
+use tokio::sync::{OnceCell, watch};
 
 use self::member::{Advice, Member};
 use self::placement::{Placement, Roster};
-use super::Job;
 use super::index::JobIndex;
+use super::watches::Watches;
+use super::{Job, Jobs, admission};
 
 /// A named set of jobs that spread evenly over the processes that offer them. It is cheap to clone.
 ///
@@ -87,13 +89,19 @@ pub type IsHealthy = Arc<dyn Fn() -> bool + Send + Sync>;
 #[derive(Debug, Default)]
 pub struct ProcessJobs {
     index: Arc<JobIndex>,
+    watches: Arc<Watches>,
     spreads: Mutex<BTreeMap<String, Weak<SpreadShare>>>,
 }
 
 impl ProcessJobs {
-    /// Lets `job` be listed together with the other jobs.
+    /// Lets `job` be listed and watched together with the other jobs.
     pub fn include<S: LockService + Clone + 'static>(&self, job: Job<S>) -> Job<S> {
-        job.listed_by(Arc::clone(&self.index))
+        job.sharing(&self.index, &self.watches)
+    }
+
+    /// Lets `jobs` share their writes of the list with the jobs of this process.
+    pub fn operator<S: LockService>(&self, jobs: Jobs<S>) -> Jobs<S> {
+        jobs.listed_by(Arc::clone(&self.index))
     }
 
     /// A handle to the spread `name`. All handles of one name make this process only one member.
@@ -106,11 +114,17 @@ impl ProcessJobs {
         let mut spreads = self.spreads.lock();
         spreads.retain(|_, share| share.strong_count() > 0);
         let share = spreads.get(name).and_then(Weak::upgrade).unwrap_or_else(|| {
-            Arc::new(SpreadShare { name: name.into(), is_healthy, roster: Mutex::default() })
+            Arc::new(SpreadShare {
+                name: name.into(),
+                is_healthy,
+                has_valid_name: OnceCell::new(),
+                roster: Mutex::default(),
+            })
         });
         spreads.insert(name.to_owned(), Arc::downgrade(&share));
         let index = Arc::clone(&self.index);
-        Spread { new_job: Arc::new(move |job| new_job(job).listed_by(Arc::clone(&index))), share }
+        let watches = Arc::clone(&self.watches);
+        Spread { new_job: Arc::new(move |job| new_job(job).sharing(&index, &watches)), share }
     }
 }
 
@@ -118,11 +132,22 @@ impl ProcessJobs {
 pub(crate) struct SpreadShare {
     name: Arc<str>,
     is_healthy: IsHealthy,
+    has_valid_name: OnceCell<()>,
     /// Exists while any job is offered.
     roster: Mutex<Weak<Roster>>,
 }
 
 impl SpreadShare {
+    /// Fails if the store refuses the name of this spread.
+    pub(crate) async fn check_name(
+        &self,
+        service: &(impl LockService + Clone),
+        job: &str,
+    ) -> Result<(), Unanswered> {
+        let check = || admission::check_spread(service, job, &self.name);
+        self.has_valid_name.get_or_try_init(check).await.copied()
+    }
+
     /// Offers `job`. The first job starts the member, over its `service` and with its `takeover`.
     pub(crate) fn offer(
         &self,

@@ -24,11 +24,20 @@ pub(super) struct Roster {
 /// One job's offer to its spread.
 pub(crate) struct Placement {
     roster: Arc<Roster>,
-    offer: Mutex<Option<Offered>>,
+    offering: Mutex<Offering>,
     job: String,
     /// A job with a single attempt never returns to an assignee that didn't run it, because each try could cost it a run.
     can_retry: bool,
     stay: Mutex<Stay>,
+}
+
+enum Offering {
+    Active {
+        _offered: Offered,
+    },
+    /// A paused job is no load, so every member takes it out of its offers.
+    Paused,
+    Withdrawn,
 }
 
 /// Keeps a job in the offers.
@@ -51,11 +60,9 @@ struct Stay {
 
 impl Placement {
     pub(super) fn new(roster: Arc<Roster>, job: &str, can_retry: bool) -> Self {
-        roster.offers.send_modify(|offers| *offers.entry(job.to_owned()).or_default() += 1);
-        let offer = Offered { roster: Arc::clone(&roster), job: job.to_owned() };
         Self {
+            offering: Mutex::new(Offering::active(&roster, job)),
             roster,
-            offer: Mutex::new(Some(offer)),
             job: job.to_owned(),
             can_retry,
             stay: Mutex::default(),
@@ -143,9 +150,24 @@ impl Placement {
         }
     }
 
+    pub(crate) fn is_paused(&self) -> bool {
+        matches!(*self.offering.lock(), Offering::Paused)
+    }
+
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        let mut offering = self.offering.lock();
+        match (&*offering, is_paused) {
+            (Offering::Active { .. }, true) => *offering = Offering::Paused,
+            (Offering::Paused, false) => *offering = Offering::active(&self.roster, &self.job),
+            (Offering::Active { .. }, false)
+            | (Offering::Paused, true)
+            | (Offering::Withdrawn, _) => {}
+        }
+    }
+
     /// The job is shutting down, so it needs another assignee.
     pub(crate) fn withdraw(&self) {
-        self.offer.lock().take();
+        *self.offering.lock() = Offering::Withdrawn;
     }
 
     /// The last job of a spread waits until its member has left, because the process may exit next.
@@ -155,6 +177,13 @@ impl Placement {
             drop(offers);
             let _ = timeout(LEAVE_WITHIN, member).await;
         }
+    }
+}
+
+impl Offering {
+    fn active(roster: &Arc<Roster>, job: &str) -> Self {
+        roster.offers.send_modify(|offers| *offers.entry(job.to_owned()).or_default() += 1);
+        Self::Active { _offered: Offered { roster: Arc::clone(roster), job: job.to_owned() } }
     }
 }
 

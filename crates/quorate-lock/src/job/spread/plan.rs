@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_core::Rng;
 use serde::{Deserialize, Serialize};
 
 /// The token of a member's lock, so a newer member has a higher ID.
@@ -20,9 +21,9 @@ struct Member {
     slot: u32,
     is_healthy: bool,
     is_settled: bool,
-    /// The jobs that are assigned here, in the order of their arrival.
+    /// The jobs that are assigned here. The last ones move first.
     jobs: Vec<String>,
-    /// The jobs that only other members offer, as during a rollout.
+    /// The jobs that only other members offer, as during a rollout. See [`Plan::limit_lacks`].
     lacks: BTreeSet<String>,
 }
 
@@ -38,27 +39,48 @@ pub(super) struct MemberReport {
 }
 
 impl Plan {
-    /// Adds a member or updates it, and balances the jobs.
+    /// Adds a member or updates it. If only its offers have changed, no other job moves.
     pub(super) fn offer(&mut self, report: MemberReport, offers: &BTreeSet<String>) {
         let known: BTreeSet<String> = self.assignees().map(|(job, _)| job.to_owned()).collect();
-        let mut unassigned: Vec<String> = offers.difference(&known).cloned().collect();
+        let new: Vec<String> = offers.difference(&known).cloned().collect();
+        let standing = (report.is_healthy, report.is_settled);
+        let before = self.members.get(&report.id).map(|own| (own.is_healthy, own.is_settled));
         // Had another member offered one of these, it would be known.
         for member in self.members.values_mut() {
-            member.lacks.extend(unassigned.iter().cloned());
+            member.lacks.extend(new.iter().cloned());
         }
         let own = self.members.entry(report.id).or_default();
         own.slot = report.slot;
-        own.is_healthy = report.is_healthy;
-        own.is_settled = report.is_settled;
-        own.lacks = &known - offers;
-        unassigned.extend(own.jobs.extract_if(.., |job| !offers.contains(job)));
-        self.place(unassigned);
+        (own.is_healthy, own.is_settled) = standing;
+        let gained = &std::mem::replace(&mut own.lacks, &known - offers) & offers;
+        self.limit_lacks(known.iter().chain(&new).map(|job| stored_bytes(job)).sum());
+
+        self.reassign(|member, job| member.lacks.contains(job));
+        self.add(new);
+        if before == Some(standing) {
+            self.take_share_of(&gained, report.id);
+        } else {
+            self.balance();
+        }
     }
 
     /// Removes a member, and gives its jobs to the others.
     pub(super) fn remove(&mut self, id: MemberId) {
         if let Some(member) = self.members.remove(&id) {
             self.place(member.jobs);
+            self.balance();
+        }
+    }
+
+    pub(super) fn is_balanced(&self) -> bool {
+        self.next_move().is_none()
+    }
+
+    pub(super) fn balance(&mut self) {
+        // Each move drains a member, or lowers the sum of the squared loads, so this ends.
+        while let Some(Move { giver, place, taker }) = self.next_move() {
+            let job = self.member(giver).jobs.remove(place);
+            self.member(taker).jobs.push(job);
         }
     }
 
@@ -79,19 +101,67 @@ impl Plan {
         Some((*id, member.slot))
     }
 
+    /// The ID and the slot of each member.
+    pub(super) fn slots(&self) -> Vec<(MemberId, u32)> {
+        self.members.iter().map(|(id, member)| (*id, member.slot)).collect()
+    }
+
+    fn member(&mut self, id: MemberId) -> &mut Member {
+        self.members.get_mut(&id).expect("the ID is from this plan")
+    }
+
+    /// Keeps the plan within one value while thousands of jobs come or go. All members keep the first names, so those get
+    /// settled and make room for the next. A member is taken to offer the rest, which at worst delays their start.
+    fn limit_lacks(&mut self, job_bytes: usize) {
+        let share = PLAN_BYTES_MAX.saturating_sub(job_bytes) / self.members.len();
+        for member in self.members.values_mut() {
+            let mut bytes = 0;
+            member.lacks.retain(|job| {
+                let fits = bytes <= share;
+                bytes += stored_bytes(job);
+                fits
+            });
+        }
+    }
+
+    /// Jobs with similar names tend to be busy together. So their hashes decide which member gets them, and which of them
+    /// it gives up first.
+    fn add(&mut self, mut new: Vec<String>) {
+        let hash = |job: &String| Rng::stream(0, job).next_u64();
+        new.sort_by_cached_key(hash);
+        for job in new {
+            if let Some(Member { jobs, .. }) = self.best_for(&job) {
+                let place = hash(&job) % (jobs.len() as u64 + 1);
+                jobs.insert(place as usize, job);
+            }
+        }
+    }
+
+    /// Finds another assignee for each job that `must_leave` its member.
+    fn reassign(&mut self, must_leave: impl Fn(&Member, &String) -> bool) {
+        let mut leaving = Vec::new();
+        for member in self.members.values_mut() {
+            let jobs = std::mem::take(&mut member.jobs);
+            let (mut left, kept) = jobs.into_iter().partition(|job| must_leave(member, job));
+            member.jobs = kept;
+            leaving.append(&mut left);
+        }
+        self.place(leaving);
+    }
+
     fn place(&mut self, unassigned: Vec<String>) {
         for job in unassigned {
-            let offering =
-                self.members.iter_mut().filter(|(_, member)| !member.lacks.contains(&job));
-            let best =
-                offering.min_by_key(|(id, it)| (!it.is_healthy, it.jobs.len(), Reverse(**id)));
-            match best {
-                Some((_, assignee)) => assignee.jobs.push(job),
+            match self.best_for(&job) {
+                Some(assignee) => assignee.jobs.push(job),
                 None => self.forget(&job),
             }
         }
-        // Each move drains a member, or lowers the sum of the squared loads, so this ends.
-        while self.move_one_job() {}
+    }
+
+    fn best_for(&mut self, job: &str) -> Option<&mut Member> {
+        let offering = self.members.iter_mut().filter(|(_, member)| !member.lacks.contains(job));
+        let best = offering.min_by_key(|(id, it)| (!it.is_healthy, it.jobs.len(), Reverse(**id)));
+        best.map(|(_, member)| member)
     }
 
     fn forget(&mut self, job: &str) {
@@ -100,22 +170,51 @@ impl Plan {
         }
     }
 
-    /// Moves the latest job of the fullest possible member to the emptiest possible one, if they differ by two or more. A
-    /// member that is draining counts as the fullest.
-    fn move_one_job(&mut self) -> bool {
-        let are_all_new = self.members.values().all(|member| !member.is_settled);
-        let mut members: Vec<&mut Member> = self.members.values_mut().collect();
-        members.sort_by_key(|member| (member.is_draining(), member.jobs.len()));
-        let mut emptiest_first = members.as_mut_slice();
-        while let Some((taker, fuller)) = emptiest_first.split_first_mut() {
-            let may_take = taker.is_healthy && (taker.is_settled || are_all_new);
-            if may_take && fuller.iter_mut().rev().any(|giver| taker.take_from(giver)) {
-                return true;
-            }
-            emptiest_first = fuller;
+    /// A new job goes to the member that offers it first. Here `taker` gets its share of the jobs that it has `gained`, so
+    /// that no older job needs to move.
+    fn take_share_of(&mut self, gained: &BTreeSet<String>, taker: MemberId) {
+        if gained.is_empty() || !self.takers().any(|(id, _)| id == taker) {
+            return;
         }
-        false
+        self.reassign(|member, job| !member.is_healthy && gained.contains(job));
+        let loads = Vec::from_iter(self.takers().map(|(_, member)| member.jobs.len()));
+        let share = loads.iter().sum::<usize>().div_ceil(loads.len());
+        let wanted = share.saturating_sub(self.member(taker).jobs.len());
+        let mut taken = Vec::new();
+        for giver in self.members.values_mut() {
+            let spare = giver.jobs.len().saturating_sub(share).min(wanted - taken.len());
+            taken.extend(giver.jobs.extract_if(.., |job| gained.contains(job)).take(spare));
+        }
+        self.member(taker).jobs.append(&mut taken);
     }
+
+    /// The members that may get jobs from others.
+    fn takers(&self) -> impl Iterator<Item = (MemberId, &Member)> {
+        let are_all_new = self.members.values().all(|member| !member.is_settled);
+        let members = self.members.iter().map(|(id, member)| (*id, member));
+        members.filter(move |(_, member)| member.is_healthy && (member.is_settled || are_all_new))
+    }
+
+    /// The last job of the fullest possible member goes to the emptiest possible one, if they differ by two or more. A member
+    /// that is draining counts as the fullest.
+    fn next_move(&self) -> Option<Move> {
+        let mut takers = Vec::from_iter(self.takers());
+        takers.sort_by_key(|(_, member)| member.jobs.len());
+        let mut givers = Vec::from_iter(&self.members);
+        givers.sort_by_key(|(_, member)| (member.is_draining(), member.jobs.len()));
+        takers.into_iter().find_map(|(taker, member)| {
+            givers.iter().rev().find_map(|(giver, fuller)| {
+                Some(Move { giver: **giver, place: member.job_to_take_from(fuller)?, taker })
+            })
+        })
+    }
+}
+
+/// The job at `place` among those of `giver` goes to `taker`.
+struct Move {
+    giver: MemberId,
+    place: usize,
+    taker: MemberId,
 }
 
 impl Member {
@@ -123,17 +222,21 @@ impl Member {
         !self.is_healthy && self.is_settled
     }
 
-    fn take_from(&mut self, giver: &mut Self) -> bool {
+    fn job_to_take_from(&self, giver: &Self) -> Option<usize> {
         if !giver.is_draining() && giver.jobs.len() < self.jobs.len() + 2 {
-            return false;
+            return None;
         }
-        let Some(latest) = giver.jobs.iter().rposition(|job| !self.lacks.contains(job)) else {
-            return false;
-        };
-        self.jobs.push(giver.jobs.remove(latest));
-        true
+        giver.jobs.iter().rposition(|job| !self.lacks.contains(job))
     }
 }
+
+/// With its quotes and a comma.
+const fn stored_bytes(job: &str) -> usize {
+    job.len() + 3
+}
+
+/// This leaves room for the members themselves, within the 1,000,000 bytes of a value.
+const PLAN_BYTES_MAX: usize = 900_000;
 
 #[cfg(test)]
 mod tests {
@@ -241,6 +344,31 @@ mod tests {
         plan.offer(MemberReport { id: 2, slot: 0, is_healthy: false, is_settled: false }, &all);
         plan.remove(3);
         assert_eq!(loads(&plan), [4, 2]);
+    }
+
+    #[test]
+    fn the_plan_fits_a_value_while_most_of_a_full_index_comes_and_goes() {
+        let all = BTreeSet::from_iter((0..800).map(|number| format!("{number:01000}")));
+        let mut plan = Plan::default();
+        for (offers, load) in [(&jobs(0..0), 0), (&all, 200), (&jobs(0..0), 0)] {
+            for id in (1..=4).cycle().take(100) {
+                offer(&mut plan, id, true, offers);
+                assert!(serde_json::to_vec(&plan).unwrap().len() <= 1_000_000);
+            }
+            plan.balance();
+            assert_eq!(loads(&plan), [load; 4]);
+        }
+    }
+
+    #[test]
+    fn a_new_job_leaves_an_unhealthy_member_once_another_offers_it() {
+        let mut plan = Plan::default();
+        let sick = MemberReport { id: 1, slot: 0, is_healthy: false, is_settled: true };
+        for offers in [jobs(0..2), jobs(0..3)] {
+            plan.offer(sick, &offers);
+            offer(&mut plan, 2, true, &offers);
+        }
+        assert_eq!(loads(&plan), [0, 3]);
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! [`Lifecycle`]: the health and the shutdown of this process, over every link.
 
+mod platform;
+pub(crate) mod shutdown_steps;
+
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,8 +10,7 @@ use std::{fmt, io};
 
 use quorate_core::{BoxFuture, StoreFuture};
 
-use super::platform;
-use super::shutdown_steps::ShutdownSteps;
+use self::shutdown_steps::ShutdownSteps;
 
 /// The health and the shutdown of this process, and of its node or connection: see
 /// [`State::lifecycle`](crate::State::lifecycle). It is cheap to clone.
