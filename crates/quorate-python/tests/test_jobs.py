@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import functools
 import glob
 import inspect
@@ -697,3 +698,113 @@ class Spreads(JobCase):
         await worker.line()
         await self.server.jobs.pause("blocking")
         await worker.logs("can't move or stop until it returns")
+
+
+@dataclasses.dataclass
+class Tenant:
+    plan: str = "free"
+
+
+class JobsForKeys(JobCase):
+    async def tenant_worker(self, kind, work, options=""):
+        """The same program in each API, with the tenants below `KIND/`."""
+        if kind != "async":
+            work = work.replace("await ", "").replace("async def", "def")
+        jobs = f"cluster.spread(name).jobs_for(cluster.collection(name + '/', T), work, {options})"
+        blocking = f"cluster = quorate.sync.connect(bind, timeout=40)\ncluster.serve({jobs})"
+        with_asyncio = f"""
+            async def main():
+                async with quorate.connect(bind, timeout=40) as cluster:
+                    await cluster.serve({jobs})"""
+        parts = [
+            "import dataclasses\nT = dataclasses.make_dataclass('T', [])",
+            inspect.cleandoc(work),
+            blocking if kind == "blocking" else inspect.cleandoc(with_asyncio),
+        ]
+        return await self.program("\n".join(parts), bind=self.server.info().address, name=kind)
+
+    async def until_jobs_are(self, kind, expected):
+        async with asyncio.timeout(DEADLINE):
+            while True:
+                names = [job.name for job in await self.server.jobs.list()]
+                if [name for name in names if name.startswith(kind)] == expected:
+                    return
+                await asyncio.sleep(0.05)
+
+    async def test_each_key_has_a_job_until_it_is_deleted_or_the_process_stops(self):
+        work = """
+            async def work(tenant, run):
+                os.write(1, f"begins {tenant} {run.name}\\n".encode())
+                await run.ends()
+                os.write(1, f"ends {tenant}\\n".encode())"""
+
+        async def check(kind):
+            tenants = self.server.collection(f"{kind}/", Tenant)
+            await tenants.set("ada", Tenant())
+            await tenants.set("x" * 4_080, Tenant())
+            worker = await self.tenant_worker(kind, work)
+            self.assertEqual(await worker.line(), f"begins ada {kind}/ada")
+            await tenants.set("bob", Tenant())
+            self.assertEqual(await worker.line(), f"begins bob {kind}/bob")
+            await tenants.delete("ada")
+            self.assertEqual(await worker.line(), "ends ada")
+            await self.until_jobs_are(kind, [f"{kind}/bob"])
+            code, output, errors = await worker.exit(signal.SIGTERM)
+            self.assertEqual((code, output.strip()), (0, "ends bob"), errors)
+            self.assertIn("this key cannot have a job", errors)
+
+        await self.each_kind(check)
+
+    async def test_the_jobs_may_have_a_schedule_and_fail_one_by_one(self):
+        work = """
+            async def work(tenant, run):
+                if tenant == "broken":
+                    raise ValueError("no such customer")
+                os.write(1, f"{run.key('mail')}\\n".encode())"""
+
+        async def check(kind):
+            tenants = self.server.collection(f"{kind}/", Tenant)
+            for tenant in "ada", "broken":
+                await tenants.set(tenant, Tenant())
+            worker = await self.tenant_worker(kind, work, "cron='* * * * * *'")
+            await worker.logs(f"a run of '{kind}/broken' failed")
+            first, second = await worker.line(), await worker.line()
+            self.assertRegex(first, rf"^{kind}/ada/\d+/mail$")
+            self.assertNotEqual(first, second)
+            await tenants.clear()
+            await self.until_jobs_are(kind, [])
+
+        await self.each_kind(check)
+
+    async def test_a_cancelled_offer_ends_its_jobs_and_can_be_repeated(self):
+        running = set()
+
+        async def work(tenant, run):
+            running.add(tenant)
+            try:
+                await asyncio.Event().wait()
+            finally:
+                running.remove(tenant)
+
+        tenants = self.server.collection("tenant/", Tenant)
+        for tenant in "ada", "bob":
+            await tenants.set(tenant, Tenant())
+        jobs = self.server.spread("tenants").jobs_for(tenants, work)
+        for _ in range(2):
+            task = asyncio.create_task(jobs.run())
+            await until(lambda: running == {"ada", "bob"})
+            task.cancel()
+            await asyncio.wait([task])
+            self.assertEqual(running, set())
+
+    async def test_mistakes_are_refused(self):
+        spread = self.server.spread("tenants")
+        with self.assertRaisesRegex(TypeError, r"work\(key, run\)"):
+            spread.jobs_for(self.server.collection("tenant/", Tenant), lambda run: None)
+        with self.assertRaisesRegex(quorate.Failed, "end it with a separator"):
+            await spread.jobs_for(self.server.collection("tenant", Tenant), lambda *_: None).run()
+        with self.assertRaisesRegex(TypeError, "takes a collection"):
+            spread.jobs_for("tenant/", lambda *_: None)
+        tenants = self.server.collection("tenant/", Tenant)
+        with self.assertRaisesRegex(quorate.Failed, "leaves no time"):
+            await spread.jobs_for(tenants, lambda *_: None, takeover=0.05).run()

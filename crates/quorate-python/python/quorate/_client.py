@@ -60,7 +60,7 @@ class Client(Keys):
             return
         stopped = _bridge.begin(state.stop())
         # The stop waits for the runs, so one of them must not wait for it.
-        if any(_runs.is_calling(offer.run) for offer in self._offers.values()):
+        if any(_runs.is_calling(offer.runs) for offer in self._offers.values()):
             self._is_closed_by_run = True
             return
         try:
@@ -129,8 +129,8 @@ class Client(Keys):
         """A set of jobs that spread evenly over the processes that offer them."""
         return Spread(name, self._job)
 
-    def _job(self, settings: _runs.JobSettings, work: _jobs.Work) -> _jobs.Job:
-        _arguments.function("work", work, "run")
+    def _job(self, settings: _runs.JobSettings, work: Callable[..., object]) -> _jobs.Job:
+        settings.check_work(work)
 
         def offer() -> _native.Call:
             return self._state().job(settings, self._max_stall)

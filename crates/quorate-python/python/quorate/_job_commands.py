@@ -49,7 +49,7 @@ class Jobs:
         await self._command("cancel", name)
 
     async def forget(self, name: str) -> None:
-        """Removes a job that no process offers any more, with its history."""
+        """Removes a job that no process offers any more, with its history. It takes 10 s."""
         await self._command("forget", name)
 
     async def _command(self, command: str, name: str) -> None:

@@ -21,6 +21,9 @@ from .sync import _locks as _sync_locks
 #: An async function gets a `quorate.Run`, and a plain one a `quorate.sync.Run`.
 Work: TypeAlias = Callable[[Run], object] | Callable[[_sync_locks.Run], object]
 
+#: The same for `jobs_for`, where it gets the key first.
+KeyWork: TypeAlias = Callable[[str, Run], object] | Callable[[str, _sync_locks.Run], object]
+
 #: How long after `finish_within` a shutdown stops waiting for a run, as in `offer.rs`.
 _LEFT_BEHIND_AFTER = 3.0
 
@@ -31,7 +34,7 @@ class Job:
     def __init__(
         self,
         settings: _runs.JobSettings,
-        work: Callable[[Any], object],
+        work: Callable[..., object],
         call: Callable[[], _native.Call],
         offers: dict[str, "Offer"],
         connect: Callable[[str], Awaitable[None]],
@@ -67,24 +70,26 @@ class Offer:
 
     def __init__(self, job: Job) -> None:
         if (earlier := job._offers.get(job.name)) and earlier._is_active():
-            raise _runs.already_running(job.name)
+            raise _runs.already_running(job._settings)
         self.job = job
         self.is_winding_down = False
         self.context = contextvars.copy_context()
         self._call = job._call()
         self._loop = asyncio.get_running_loop()
         self._outcome: asyncio.Future[_bridge.Outcome] = self._loop.create_future()
-        self._attempt: _Attempt | None = None
+        #: The attempts that may be running, by the key of their job if it has one.
+        self._attempts: dict[str | None, _Attempt] = {}
         _bridge.start(self._call, self._handle)
         job._offers[job.name] = self
 
     @property
-    def run(self) -> Run | None:
-        return self._attempt.run if self._attempt else None
+    def runs(self) -> list[Run]:
+        # Another thread may ask, so this copies the attempts in one step.
+        return [attempt.run for attempt in list(self._attempts.values())]
 
     @property
     def is_working(self) -> bool:
-        return self.run is not None and not self.run._loan.is_returned()
+        return _runs.are_working(self.runs)
 
     def wind_down(self) -> None:
         """Rust then ends the call within a bounded time."""
@@ -98,19 +103,22 @@ class Offer:
             self.wind_down()
             await asyncio.shield(self._outcome)
             raise
-        if self._attempt and self._attempt.task and not self._attempt.run.is_held:
-            await asyncio.wait([self._attempt.task], timeout=CLEANUP)
+        cancelled = [it.task for it in self._attempts.values() if it.task and not it.run.is_held]
+        if cancelled:
+            await asyncio.wait(cancelled, timeout=CLEANUP)
 
     def _is_active(self) -> bool:
         return self.is_working or not (self._outcome.done() or self._loop.is_closed())
 
     def _handle(self, kind: str, value: Any) -> None:
         if kind == "begin":
-            self._attempt = _Attempt(self, value)
+            self._attempts[value.job] = _Attempt(self, value)
         elif kind not in _bridge.EVENTS:
             _bridge.settle(self._outcome, (kind, value))
-        elif self._attempt:
-            self._attempt.end(at_once=kind == "lost")
+        elif attempt := self._attempts.get(value):
+            attempt.end(at_once=kind == "lost")
+            if attempt.run._loan.is_returned():
+                del self._attempts[value]
 
 
 class _Attempt:
@@ -119,7 +127,7 @@ class _Attempt:
     def __init__(self, offer: Offer, loan: _native.Loan) -> None:
         job = offer.job
         is_async = inspect.iscoroutinefunction(job._work)
-        self.run = (Run if is_async else PlainRun)(job.name, loan, job._zone)
+        self.run = (Run if is_async else PlainRun)(loan.job or job.name, loan, job._zone)
         self.task: asyncio.Task[BaseException | None] | None = None
         self._offer = offer
         self._loop = asyncio.get_running_loop()
@@ -130,7 +138,7 @@ class _Attempt:
         if is_async:
             context.run(self._start_task, self._call)
             return
-        name = f"quorate {job.name}"
+        name = f"quorate {self.run.name}"
         # Unlike the threads of an executor, a daemon can't keep the interpreter from exiting.
         thread = threading.Thread(target=context.run, name=name, args=[self._block], daemon=True)
         try:
@@ -167,7 +175,8 @@ class _Attempt:
 
     def _call(self) -> Any:
         self.run.check()
-        return self._offer.job._work(self.run)
+        job = self._offer.job
+        return job._settings.call(job._work, self.run)
 
     def _block(self) -> None:
         """Returns the lock from this thread, so that the outcome outlasts the event loop."""

@@ -1,9 +1,10 @@
 //! Lends a lock, a run of a job or the primary role to Python. The guard stays in its Rust task, so no Python object can
 //! keep it alive by accident.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use pyo3::prelude::*;
@@ -27,6 +28,9 @@ pub(crate) struct Loan {
     /// Only for a run on a cron schedule: its due time in seconds since 1970, and the prefix of its keys.
     #[pyo3(get)]
     run: Option<(f64, String)>,
+    /// Only for the job of a key: its full name.
+    #[pyo3(get)]
+    job: Option<String>,
     fenced: Option<State>,
     /// The lock, for the calls that Python makes in its scope. It is empty for a check.
     scope: Scope,
@@ -45,6 +49,7 @@ struct OpenLoan {
     is_held: Box<dyn Fn() -> bool + Send>,
     done: oneshot::Sender<Option<Problem>>,
     _turn: OwnedSemaphorePermit,
+    _counted: watch::Receiver<()>,
 }
 
 /// What went wrong. Only checks have a status other than unhealthy.
@@ -151,6 +156,27 @@ pub(crate) struct Borrower {
     orphaned: Arc<Notify>,
     wind_down: watch::Receiver<bool>,
     lifetime: watch::Sender<()>,
+    /// Has a receiver for each call that is running, for whichever job.
+    calls: watch::Sender<()>,
+    /// Only for the job of a key: its full name, which each event carries.
+    job: Option<String>,
+}
+
+/// Keeps the turn of each key's job for as long as its function runs, even if the job has ended and starts again.
+#[derive(Clone, Default)]
+pub(crate) struct Turns(Arc<Mutex<BTreeMap<String, Weak<Semaphore>>>>);
+
+impl Turns {
+    fn of(&self, job: &str) -> Arc<Semaphore> {
+        let mut turns = lock(&self.0);
+        if turns.len().is_power_of_two() {
+            turns.retain(|_, turn| turn.strong_count() > 0);
+        }
+        let turn =
+            turns.get(job).and_then(Weak::upgrade).unwrap_or_else(|| Arc::new(Semaphore::new(1)));
+        turns.insert(job.to_owned(), Arc::downgrade(&turn));
+        turn
+    }
 }
 
 impl Borrower {
@@ -162,7 +188,30 @@ impl Borrower {
     pub(crate) fn until(caller: Caller, wind_down: watch::Receiver<bool>) -> Self {
         let turn = Arc::new(Semaphore::new(1));
         let orphaned = Arc::default();
-        Self { caller, turn, orphaned, wind_down, lifetime: watch::Sender::default() }
+        let lifetime = watch::Sender::default();
+        Self {
+            caller,
+            turn,
+            orphaned,
+            wind_down,
+            lifetime,
+            calls: watch::Sender::default(),
+            job: None,
+        }
+    }
+
+    /// The same function for the job of one key, whose calls may overlap those for other keys.
+    pub(crate) fn for_job(&self, job: &str, turns: &Turns) -> Self {
+        Self { turn: turns.of(job), job: Some(job.to_owned()), ..self.clone() }
+    }
+
+    /// Returns when the function is not running for any job.
+    pub(crate) async fn idle(&self) {
+        self.calls.closed().await;
+    }
+
+    fn send(&self, event: &'static str) {
+        self.caller.send(event, self.job.clone().map_or(Value::NONE, Value::Text));
     }
 
     /// Returns when the function is still running a second after it has lost its lock.
@@ -193,7 +242,8 @@ impl Borrower {
     /// Sends `event`, and waits for the function's result.
     pub(crate) async fn ask(self, event: &'static str) -> Finding {
         let (terms, done) = self.open(Box::new(|| false), watch::Sender::default()).await;
-        let loan = Loan { terms, token: 0, run: None, fenced: None, scope: Scope::default() };
+        let loan =
+            Loan { terms, token: 0, run: None, job: None, fenced: None, scope: Scope::default() };
         self.caller.send(event, Value::Loan(loan));
         match problem(done).await {
             Some(Problem { status, text }) => Finding::new(status, text),
@@ -215,7 +265,14 @@ impl Borrower {
         let is_ending = watch::Sender::new(false);
         let (terms, done) = self.open(Box::new(is_held), is_ending.clone()).await;
         let fenced = Some(State::fenced(guard.state().within(timeout)));
-        let loan = Loan { terms, token: guard.token().0, run, fenced, scope: Scope::current() };
+        let loan = Loan {
+            terms,
+            token: guard.token().0,
+            run,
+            job: self.job.clone(),
+            fenced,
+            scope: Scope::current(),
+        };
         self.caller.send("begin", Value::Loan(loan));
         let _lost = Lost { borrower: &self, is_ending: &is_ending };
         // Declared last, so that the loan is void before Python hears of it.
@@ -227,7 +284,7 @@ impl Borrower {
                 () = self.winds_down() => {}
             }
             // The event comes first, so that an event loop still sees who is waiting in `ends`.
-            self.caller.send("ending", Value::NONE);
+            self.send("ending");
             is_ending.send_replace(true);
             pending().await
         };
@@ -244,7 +301,9 @@ impl Borrower {
         is_ending: watch::Sender<bool>,
     ) -> (Owned<Terms>, oneshot::Receiver<Option<Problem>>) {
         let (done, result) = oneshot::channel();
-        let open = Mutex::new(Some(OpenLoan { is_held, done, _turn: self.turn().await }));
+        let open =
+            OpenLoan { is_held, done, _turn: self.turn().await, _counted: self.calls.subscribe() };
+        let open = Mutex::new(Some(open));
         (Owned::new(Terms { open, is_ending, lender: self.lifetime.subscribe() }), result)
     }
 }
@@ -274,8 +333,8 @@ struct Lost<'a> {
 
 impl Drop for Lost<'_> {
     fn drop(&mut self) {
-        let Borrower { caller, turn, orphaned, .. } = self.borrower;
-        caller.send("lost", Value::NONE);
+        let Borrower { turn, orphaned, .. } = self.borrower;
+        self.borrower.send("lost");
         self.is_ending.send_replace(true);
         if turn.available_permits() == 0 {
             orphaned.notify_waiters();

@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use pyo3::prelude::*;
+use quorate_core::{BoxFuture, Unanswered};
+use quorate_dist_state::internal::{NewOffer, jobs_for};
 use quorate_lock::Missed;
-use quorate_lock::internal::{ThreadWork, in_thread};
+use quorate_lock::internal::{Stoppable as _, ThreadWork, in_thread};
 
 use crate::bridge::call::Call;
-use crate::bridge::loan::Borrower;
-use crate::bridge::value::{CallResult, Raise, Value};
+use crate::bridge::loan::{Borrower, Turns};
+use crate::bridge::value::{Raise, Value};
 use crate::connection::Connection;
 use crate::state::seconds;
 use crate::work::offer::{CLEANUP, Offer};
@@ -26,6 +28,8 @@ pub(crate) struct JobSettings {
     attempts: Option<u32>,
     missed: String,
     spread: Option<String>,
+    /// Whether `name` is a prefix, and each key below it has a job.
+    is_for_keys: bool,
 }
 
 #[pyfunction]
@@ -42,10 +46,47 @@ pub(crate) fn offer(
     let what = format!("the job {:?}", settings.name);
     let finish_within = seconds(settings.finish_within);
     let offer = Offer { connection, what, max_stall, finish_within, withdraws_when_stuck: false };
-    offer.call(move |borrower| compete(state.clone(), settings.clone(), borrower))
+    let turns = Turns::default();
+    offer.call(move |borrower| {
+        let state = state.clone();
+        let settings = settings.clone();
+        let turns = turns.clone();
+        async move {
+            if settings.is_for_keys {
+                compete_for_keys(state, settings, borrower, turns).await?;
+            } else {
+                let stop = Box::pin(borrower.winds_down());
+                compete(state, settings, borrower, stop).await?;
+            }
+            Ok(Value::NONE)
+        }
+    })
 }
 
-async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrower) -> CallResult {
+async fn compete_for_keys(
+    state: quorate::State,
+    settings: JobSettings,
+    borrower: Borrower,
+    turns: Turns,
+) -> Result<(), Unanswered> {
+    // Python has checked the other settings, which are the same for all keys.
+    state.job(&settings.name).takeover(seconds(settings.takeover)).check()?;
+    let keys = state.collection::<()>(&settings.name);
+    let until = borrower.winds_down();
+    let offering = state.clone();
+    let new_offer: NewOffer = Box::new(move |name, stop| {
+        let settings = JobSettings { name: name.to_owned(), ..settings.clone() };
+        Ok(Box::pin(compete(offering.clone(), settings, borrower.for_job(name, &turns), stop)))
+    });
+    jobs_for(state, keys, new_offer, until).await
+}
+
+async fn compete(
+    state: quorate::State,
+    settings: JobSettings,
+    borrower: Borrower,
+    stop: BoxFuture<'static, ()>,
+) -> Result<(), Unanswered> {
     let JobSettings { name, every, cron, zone, takeover, timeout, attempts, spread, .. } = settings;
     let missed = match settings.missed.as_str() {
         "all" => Missed::All,
@@ -72,7 +113,7 @@ async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrowe
         let function = function.clone();
         Box::pin(async move { drop(function.turn().await) })
     });
-    let job = in_thread(job.until(borrower.winds_down()), thread);
+    let job = in_thread(job.until(stop), thread);
     let wait = state.timeout();
     if let Some(cron) = cron {
         let work = |run: quorate_lock::Run<_>| {
@@ -81,13 +122,12 @@ async fn compete(state: quorate::State, settings: JobSettings, borrower: Borrowe
             let lent = borrower.clone().lend(run, Some((due, key)), wait);
             async { Ok(lent.await?) }
         };
-        job.cron(&cron, &zone).missed(missed).try_run(work).await?;
+        job.cron(&cron, &zone).missed(missed).try_run(work).await
     } else {
         let work = |lock| {
             let lent = borrower.clone().lend(lock, None, wait);
             async { Ok(lent.await?) }
         };
-        job.try_run(work).await?;
+        job.try_run(work).await
     }
-    Ok(Value::NONE)
 }

@@ -53,7 +53,7 @@ impl Offer {
                 }
                 let straggler = Process::current().connections.count_straggler();
                 tokio::spawn(async move {
-                    drop(borrower.turn().await);
+                    borrower.idle().await;
                     drop(straggler);
                 });
                 drop(running);

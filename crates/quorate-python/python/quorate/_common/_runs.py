@@ -9,7 +9,7 @@ import signal
 import threading
 import traceback
 import zoneinfo
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from types import CodeType, FrameType
@@ -60,6 +60,8 @@ class JobSettings:
     attempts: int | None = None
     missed: Missed = "once"
     spread: str | None = None
+    #: Whether `name` is a prefix, and each key below it has a job.
+    is_for_keys: bool = False
 
     def __post_init__(self) -> None:
         _arguments.text("name", self.name)
@@ -85,6 +87,13 @@ class JobSettings:
     @property
     def is_continuous(self) -> bool:
         return self.every is None and self.cron is None
+
+    def check_work(self, work: Callable[..., object]) -> None:
+        parameters = ("key", "run") if self.is_for_keys else ("run",)
+        _arguments.function("work", work, *parameters)
+
+    def call(self, work: Callable[..., object], run: HeldRun) -> object:
+        return work(run.name.removeprefix(self.name), run) if self.is_for_keys else work(run)
 
     def find_zone(self) -> tzinfo:
         """The schedule has its own zone rules, so only `Run.due` depends on Python's."""
@@ -117,9 +126,14 @@ def run_of(context: contextvars.Context) -> HeldRun | None:
     return context.get(_current)
 
 
-def is_calling(run: HeldRun | None) -> bool:
-    """Whether the caller is part of `run`, and so must not wait for its end."""
-    return run is not None and _current.get(None) is run and not run._loan.is_returned()
+def is_calling(runs: Iterable[HeldRun]) -> bool:
+    """Whether the caller is part of one of `runs`, and so must not wait for their end."""
+    current = _current.get(None)
+    return are_working(run for run in runs if run is current)
+
+
+def are_working(runs: Iterable[HeldRun]) -> bool:
+    return any(not run._loan.is_returned() for run in runs)
 
 
 def conclude(
@@ -181,5 +195,8 @@ def note_signal_handlers() -> None:
             _handlers.add(code)
 
 
-def already_running(name: str) -> Failed:
-    return Failed(f"{name!r} is already running in this process: serve it only once")
+def already_running(settings: JobSettings) -> Failed:
+    fix = "serve it only once"
+    if settings.is_for_keys:
+        fix = "a job is named by its key, so a second job for each key needs a second collection"
+    return Failed(f"{settings.name!r} is already running in this process: {fix}")

@@ -73,4 +73,4 @@ class WorkingRole(Offer):
 
     @property
     def is_primary(self) -> bool:
-        return self.run is not None and not self.run.is_ending
+        return any(not run.is_ending for run in self.runs)

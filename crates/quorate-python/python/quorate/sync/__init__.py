@@ -137,8 +137,8 @@ class Client(Keys):
         """See `quorate.Client.spread`."""
         return Spread(name, self._job)
 
-    def _job(self, settings: JobSettings, work: Callable[[Run], object]) -> Job:
-        _arguments.function("work", work, "run")
+    def _job(self, settings: JobSettings, work: Callable[..., object]) -> Job:
+        settings.check_work(work)
         if inspect.iscoroutinefunction(work):
             raise TypeError("work must be a plain function: for async ones, use quorate.connect")
         return Job(settings, work, self._connection)

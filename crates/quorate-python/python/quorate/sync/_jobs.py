@@ -62,7 +62,7 @@ class Connection:
             offer.wind_down()
         self._opener = self._new_opener()
         state = self._opened.pop("state", None)
-        if any(_runs.is_calling(offer.run) for offer in offers):
+        if any(_runs.is_calling(offer.runs) for offer in offers):
             if state:
                 _native.Inbox(state.stop())
             return
@@ -81,7 +81,7 @@ class Job:
     def __init__(
         self,
         settings: _runs.JobSettings,
-        work: Callable[[Run], object],
+        work: Callable[..., object],
         connection: Callable[[], Connection],
     ) -> None:
         self.name = settings.name
@@ -101,7 +101,7 @@ class Job:
             if earlier is None or not earlier.is_offered:
                 self._offer(lambda: None)
             elif earlier.job is not self:
-                _log.logger.error("%s", _runs.already_running(self.name))
+                _log.logger.error("%s", _runs.already_running(self._settings))
         return self
 
     def stop(self) -> None:
@@ -120,7 +120,7 @@ class Job:
         with connection.offering:
             earlier = connection.offers.get(self.name)
             if earlier and earlier.is_offered:
-                raise _runs.already_running(self.name)
+                raise _runs.already_running(self._settings)
             offer = connection.offers[self.name] = _Offer(self, connection, earlier, ended)
             offer.thread.start()
         return offer
@@ -133,7 +133,7 @@ class _Offer:
         self, job: Job, connection: Connection, earlier: "_Offer | None", ended: Callable[[], None]
     ) -> None:
         self.job = job
-        self.run: Run | None = None
+        self._running: set[Run] = set()
         self.error: Error | None = None
         self._earlier = earlier
         self._context = contextvars.copy_context()
@@ -148,8 +148,12 @@ class _Offer:
         return self.thread.is_alive() and not self._is_winding_down
 
     @property
+    def runs(self) -> list[Run]:
+        return list(self._running)
+
+    @property
     def is_working(self) -> bool:
-        return self.run is not None and not self.run._loan.is_returned()
+        return _runs.are_working(self.runs)
 
     def wind_down(self) -> None:
         self._is_winding_down = True
@@ -158,7 +162,7 @@ class _Offer:
 
     def wait(self) -> None:
         """After `wind_down`, Rust ends the call within a bounded time."""
-        if self._call and not _runs.is_calling(self.run):
+        if self._call and not _runs.is_calling(self.runs):
             self.thread.join()
 
     def _is_busy(self) -> bool:
@@ -203,28 +207,31 @@ class _Offer:
             return
         inbox = _native.Inbox(call)
         while loan := inbox.next_loan():
-            self.run = run = Run(self.job.name, loan, self.job._zone)
+            run = Run(loan.job or self.job.name, loan, self.job._zone)
+            self._running.add(run)
             context = _runs.context_of(run, self._context)
             worker = threading.Thread(
-                target=context.run, name=self.thread.name, args=(self._work, run), daemon=True
+                target=context.run, name=f"quorate {run.name}", args=(self._work, run), daemon=True
             )
             try:
                 worker.start()
             except RuntimeError as error:
                 loan.finish(ascii(error))
+                self._running.discard(run)
 
     def _work(self, run: Run) -> None:
         process = os.getpid()
         failure = None
         try:
             run.check()
-            result = self.job._work(run)
+            result = self.job._settings.call(self.job._work, run)
             _deferred.refuse_coroutine("work", result)
             _deferred.refuse("work", self.job._work, result, run)
         except BaseException as error:  # noqa: BLE001 - it is the outcome of the run
             failure = error
         if os.getpid() == process:
             _runs.conclude(run, failure, run._loan.finish)
+            self._running.discard(run)
 
 
 def serve(connection: Connection, jobs: Sequence[Job]) -> None:
