@@ -40,6 +40,7 @@ pub const MUTANTS: &[&str] = &[
     "drain-fails-lock-waits",
     "failover-sleeps-on-lost-write",
     "failure-keeps-lock",
+    "forget-trusts-the-watch",
     "hint-repeats",
     "interruption-is-failure",
     "job-not-recorded",

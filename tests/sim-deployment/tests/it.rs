@@ -39,15 +39,16 @@ fn a_failing_plan_replays_identically_from_its_file() {
 const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("program-outlives-role", 1, 40, &["primary"]),
     ("work-outlives-lock", 1, 73, &[]),
-    ("scope-does-not-fence", 1, 40, &["invoices"]),
+    ("scope-does-not-fence", 1, 21, &["invoices"]),
     ("job-not-recorded", 2, 1, &["jobs"]),
+    ("forget-trusts-the-watch", 2, 38, &["tenants"]),
     ("pause-loses-cluster", 2, 6, &[]),
     ("streamed-replay-skips-commands", 2, 27, &["small-snapshots"]),
     ("transaction-reruns-unknown-commit", 2, 152, &["transfers"]),
     ("transaction-skips-read-check", 3, 0, &["transfers"]),
     ("mirror-splits-transaction", 3, 71, &["readers"]),
     ("watch-without-gap", 3, 4, &["readers", "small-buffer"]),
-    ("pause-keeps-requests", 4, 7, &["jobs", "commands"]),
+    ("pause-keeps-requests", 4, 2, &["jobs", "commands"]),
     ("summary-judges-raft", 5, 25, &["broken-machine"]),
     ("can-stop-judges-raft", 5, 25, &["broken-machine"]),
     ("drain-fails-lock-waits", 6, 0, &["locks"]),
@@ -59,7 +60,7 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("downtime-extends-ttl", 8, 31, &["codes"]),
     ("update-restarts-ttl", 8, 1, &["codes"]),
     ("hint-repeats", 9, 3, &["wake-ups"]),
-    ("failover-sleeps-on-lost-write", 9, 5, &["wake-ups"]),
+    ("failover-sleeps-on-lost-write", 9, 3, &["wake-ups"]),
 ];
 
 fn find_the_bugs_of(invariant: u8) {

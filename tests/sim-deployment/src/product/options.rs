@@ -32,6 +32,8 @@ pub(super) const TRANSFERS: &str = "transfers";
 pub(super) const CODES: &str = "codes";
 /// Shards that spread over the pods.
 pub(super) const SPREAD: &str = "spread";
+/// A job for each key of a collection, whose keys go and return.
+pub(super) const TENANTS: &str = "tenants";
 /// A job and a primary that read a number and write the next one, through the service's own handle.
 pub(super) const INVOICES: &str = "invoices";
 /// That primary keeps its role in the outside store.
@@ -88,4 +90,5 @@ pub const OPTIONS: &[&str] = &[
     INVOICES,
     OUTSIDE_ROLE,
     WAKE_UPS,
+    TENANTS,
 ];

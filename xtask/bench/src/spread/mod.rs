@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
-use quorate_bench_report::{align_right, say, table, thousands};
+use quorate_bench_report::{align_right, cpu_seconds, say, table, thousands};
 use quorate_core::since_1970;
 use quorate_tests::{Cluster, ClusterOptions, Daemon, binary, now};
 use tempfile::TempDir;
@@ -22,7 +22,8 @@ use crate::system::CLUSTER;
 ///
 /// The instances are processes with a remote client of three nodes. Three start together, a fourth
 /// joins, and then it gets SIGTERM. A gap lasts from the end of a job's work to its next start.
-/// Each step is followed by `quoratectl jobs` and `quoratectl status`.
+/// Each step is followed by 30 s in which the CPU time of all nodes and instances is measured, and by
+/// `quoratectl jobs` and `quoratectl status`.
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Bench {
@@ -35,6 +36,9 @@ pub(crate) struct Bench {
 const QUIET: f64 = 12.0;
 const GIVE_UP_AFTER: f64 = 180.0;
 
+/// A node looks at thousands of jobs once in this time.
+const IDLE_FOR: Duration = Duration::from_secs(30);
+
 impl Bench {
     pub(crate) async fn run(self) -> Result<()> {
         let columns = [
@@ -44,6 +48,7 @@ impl Bench {
             "moves",
             "median gap",
             "longest gap",
+            "idle cores",
             "list",
             "status",
         ];
@@ -51,14 +56,14 @@ impl Bench {
         let mut rows = Vec::new();
         let mut measured = Ok(());
         for jobs in self.jobs {
-            say(&format!("Measuring {jobs} jobs, which takes about a minute."));
+            say(&format!("Measuring {jobs} jobs, which takes about three minutes."));
             measured = measure(jobs, &mut rows).await;
             if measured.is_err() {
                 break;
             }
         }
         table.add_rows(rows);
-        align_right(&mut table, 2..=7);
+        align_right(&mut table, 2..=8);
         say(&table.to_string());
         measured
     }
@@ -125,6 +130,7 @@ impl Service {
             gaps.len().to_string(),
             seconds(gaps.get(gaps.len() / 2)),
             seconds(gaps.last()),
+            format!("{:.2}", self.idle_cores().await),
             self.time_of("jobs")?,
             self.time_of("status")?,
         ])
@@ -147,6 +153,13 @@ impl Service {
             }
         }
         bail!("{} jobs were not balanced after {GIVE_UP_AFTER} s", self.jobs)
+    }
+
+    async fn idle_cores(&self) -> f64 {
+        let pids = || self.instances.iter().map(Daemon::pid).chain(self.cluster.pids());
+        let before: f64 = pids().map(cpu_seconds).sum();
+        sleep(IDLE_FOR).await;
+        (pids().map(cpu_seconds).sum::<f64>() - before) / IDLE_FOR.as_secs_f64()
     }
 
     fn time_of(&self, subcommand: &str) -> Result<String> {

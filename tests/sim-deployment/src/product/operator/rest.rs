@@ -8,7 +8,7 @@ use quorate::parts::{PeerSource as _, Registry};
 use tokio::time::sleep;
 
 use super::{Checked, FailedCheck, Operator, REPLICAS, failing_checks, planned_stops};
-use crate::product::options::{CLIENT, JOBS, LOCKS, PRIMARY, REGISTRATION, SPREAD};
+use crate::product::options::{CLIENT, JOBS, LOCKS, PRIMARY, REGISTRATION, SPREAD, TENANTS};
 use crate::product::service::VISITS;
 use crate::product::world::pods::Kind;
 use crate::product::world::work::Name;
@@ -30,6 +30,7 @@ pub(super) async fn come_to_rest(operator: &mut Operator) -> Checked {
         expect_requested_run(operator).await,
         expect_registrations(operator).await,
         expect_settled_shards(operator).await,
+        expect_tenants(operator).await,
         expect_tidy_registry(operator).await,
         expect_convergence(operator).await,
         failing_checks::expect_role_to_follow(operator).await,
@@ -119,6 +120,20 @@ async fn expect_settled_shards(operator: &Operator) -> Checked {
     };
     // A shard that its assignee didn't take in time returns after a minute, or two the second time.
     operator.expect((Invariant::Rest, "the shards settle evenly"), PATIENCE * 2, are_settled).await
+}
+
+async fn expect_tenants(operator: &Operator) -> Checked {
+    if !operator.world.has(TENANTS) {
+        return Ok(());
+    }
+    let since = operator.world.now();
+    let do_match = |world: &World| {
+        world
+            .clusters
+            .current()
+            .is_some_and(|cluster| world.tenants.match_their_keys(cluster, since))
+    };
+    operator.expect((Invariant::Rest, "the jobs match their keys"), PATIENCE, do_match).await
 }
 
 /// Another cluster may get the addresses of retired pods, so the registry must forget them.

@@ -13,9 +13,10 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::requests::{judge_failure, with_cause};
+use super::tenants::come_and_go;
 use super::{ACCOUNTS, INSTANCES, connect, rng};
 use crate::product::Outside;
-use crate::product::options::{COMMANDS, IMPORTS, JOBS, REGISTRATION};
+use crate::product::options::{COMMANDS, IMPORTS, JOBS, REGISTRATION, TENANTS};
 use crate::product::world::data::{TWINS, slot};
 use crate::product::world::job_status::Before;
 use crate::product::world::work::Name;
@@ -33,6 +34,7 @@ pub(crate) async fn run_console(me: Me<Outside>, world: Shared) -> Result<(), Ru
             never = console.write_transactions() => match never {},
             never = console.read_status() => match never {},
             never = console.command_jobs() => match never {},
+            never = come_and_go(&console.state, cluster, &console.world), if console.world.has(TENANTS) => match never {},
         }
     };
     state.runner().task("console", all).run_until(me.terminated()).await

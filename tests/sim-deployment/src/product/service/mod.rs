@@ -11,6 +11,7 @@ mod queued_link;
 mod readers;
 mod requests;
 mod shards;
+mod tenants;
 mod transfers;
 mod wake_ups;
 
@@ -29,7 +30,8 @@ use tokio::time::sleep;
 
 use super::Outside;
 use super::options::{
-    CLIENT, CODES, INVOICES, JOBS, PRIMARY, READERS, REGISTRATION, SPREAD, TRANSFERS, WAKE_UPS,
+    CLIENT, CODES, INVOICES, JOBS, PRIMARY, READERS, REGISTRATION, SPREAD, TENANTS, TRANSFERS,
+    WAKE_UPS,
 };
 use super::world::pods::{Container, Exec, Kind, PodId, Probe, Template};
 use super::world::{FIRST_DAY, Invariant, Shared, millis, seconds};
@@ -265,7 +267,8 @@ impl Service {
     /// The whole service, as the manual teaches it.
     fn runner(self, failover: Failover, node: Option<Node>) -> Runner {
         let world = self.world().clone();
-        let mut runner = self.state.runner().drain_grace(seconds(1));
+        let runner = if world.has(TENANTS) { tenants::runner(&self) } else { self.state.runner() };
+        let mut runner = runner.drain_grace(seconds(1));
         runner = requests::add_server(runner, &self, node.and_then(|node| node.merged()));
         if world.has(TRANSFERS) {
             runner = transfers::add_teller(runner, &self);

@@ -3,7 +3,7 @@
 use quorate::{Lock, Runner};
 
 use super::Service;
-use crate::product::world::shards::{SHARDS, Stay};
+use crate::product::world::shards::{SHARDS, Shards, Stay};
 use crate::product::world::{Invariant, Shared, World, seconds};
 
 pub(super) fn add_shards(mut runner: Runner, service: &Service) -> Runner {
@@ -12,7 +12,7 @@ pub(super) fn add_shards(mut runner: Runner, service: &Service) -> Runner {
         let job = spread.job(format!("shard/{shard}")).takeover(seconds(4));
         let service = service.clone();
         let work = job.try_run(move |lock| {
-            let serving = Serving::begin(&service, shard, &lock);
+            let serving = Serving::begin(&service, |world| &mut world.shards, shard, &lock);
             async move {
                 lock.ends().await;
                 serving.write(&lock).await;
@@ -25,22 +25,26 @@ pub(super) fn add_shards(mut runner: Runner, service: &Service) -> Runner {
 }
 
 /// The world learns when this is dropped.
-struct Serving {
+pub(super) struct Serving {
     world: Shared,
+    holders: Holders,
     stay: Stay,
 }
 
+/// Chooses between the shards and the tenants.
+type Holders = fn(&mut World) -> &mut Shards;
+
 impl Serving {
-    fn begin(service: &Service, shard: usize, lock: &Lock) -> Self {
+    pub(super) fn begin(service: &Service, holders: Holders, shard: usize, lock: &Lock) -> Self {
         let stay = Stay { cluster: service.cluster(), shard, token: lock.token().0 };
-        let World { shards, conditions, .. } = &mut *service.world().lock();
-        shards.begin(stay, service.process.pod, conditions.now());
-        Self { world: service.world().clone(), stay }
+        let now = service.world().now();
+        holders(&mut service.world().lock()).begin(stay, service.process.pod, now);
+        Self { world: service.world().clone(), holders, stay }
     }
 
     /// Stores the shard's position, which must be refused once another pod has begun to serve the shard.
-    async fn write(&self, lock: &Lock) {
-        let was_replaced = self.world.lock().shards.is_replaced(self.stay);
+    pub(super) async fn write(&self, lock: &Lock) {
+        let was_replaced = (self.holders)(&mut self.world.lock()).is_replaced(self.stay);
         let written = lock.state().set(format!("position/{}", self.stay.shard), "").await;
         if was_replaced && written.is_ok() {
             let detail = format_args!("shard {}", self.stay.shard);
@@ -51,6 +55,6 @@ impl Serving {
 
 impl Drop for Serving {
     fn drop(&mut self) {
-        self.world.lock().shards.end(self.stay);
+        (self.holders)(&mut self.world.lock()).end(self.stay);
     }
 }

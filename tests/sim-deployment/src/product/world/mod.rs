@@ -12,6 +12,7 @@ mod lost_members;
 pub(super) mod pods;
 pub(super) mod rounds;
 pub(super) mod shards;
+pub(super) mod tenants;
 pub(super) mod trap;
 pub(super) mod work;
 
@@ -40,6 +41,7 @@ pub(super) use pods::{GRACE_PERIOD, SEATS};
 use pods::{PodId, Pods};
 use rounds::Round;
 use shards::Shards;
+use tenants::Tenants;
 use trap::Trap;
 use work::Works;
 
@@ -91,6 +93,7 @@ pub(super) struct World {
     pub(super) bank: Bank,
     pub(super) codes: Codes,
     pub(super) shards: Shards,
+    pub(super) tenants: Tenants,
     pub(super) invoices: Invoices,
     pub(super) rounds: BTreeMap<u32, Round>,
     /// The outside store, for registries and for the primary.

@@ -1,6 +1,6 @@
 //! [`Shards`]: which pod serves each shard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate::status::ClusterId;
@@ -51,6 +51,11 @@ impl Shards {
 
     pub(crate) fn has_any(&self, cluster: ClusterId, pod: PodId) -> bool {
         self.newest.range((cluster, 0)..(cluster, SHARDS)).any(|(_, it)| it.pod == Some(pod))
+    }
+
+    pub(crate) fn served(&self, cluster: ClusterId) -> BTreeSet<usize> {
+        let holders = self.newest.range((cluster, 0)..(cluster, SHARDS));
+        holders.filter(|(_, it)| it.pod.is_some()).map(|((_, shard), _)| *shard).collect()
     }
 
     /// Whether each of `pods` serves its share.
