@@ -45,12 +45,12 @@ fn connections_that_died_while_idle_cost_no_failed_call() {
         let proxy = database.proxy().await;
         let state = connect(&proxy.postgres_url()).await.unwrap();
         let locks = PostgresLocks::from_url(&proxy.postgres_url()).unwrap();
-        let calls = async |round: u64| {
+        let calls = async |version: u64| {
             let (written, read, lock, swapped) = tokio::join!(
                 state.set("written", ""),
                 state.get("absent"),
                 locks.try_lock("x", "owner", HOUR),
-                locks.compare_and_swap("record", round, Vec::new()),
+                locks.compare_and_swap("record", version, Vec::new()),
             );
             written.unwrap();
             assert_eq!(read.unwrap(), None);
@@ -58,13 +58,14 @@ fn connections_that_died_while_idle_cost_no_failed_call() {
             assert!(matches!(lock, Ok(Some(_))), "{lock:?}");
         };
         calls(0).await;
+        let (_, first) = locks.get("record").await.unwrap().unwrap();
         // The idle time is part of the scenario.
         sleep(Duration::from_secs(2)).await;
         proxy.forget_connections();
-        calls(1).await;
+        calls(first).await;
         sleep(Duration::from_secs(2)).await;
         database.disconnect().await;
-        calls(2).await;
+        calls(first + 1).await;
     });
 }
 

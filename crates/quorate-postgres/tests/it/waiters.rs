@@ -97,6 +97,7 @@ fn a_refused_or_blocked_write_does_not_fail_the_others_in_its_batch() {
         let locks = PostgresLocks::from_url(&database.address("postgres")).unwrap();
         let held = locks.try_lock("held", "a", HOUR).await.unwrap().unwrap();
         locks.compare_and_swap("record", 0, Vec::new()).await.unwrap();
+        let (_, version) = locks.get("record").await.unwrap().unwrap();
         blocker
             .batch_execute("BEGIN; SELECT FROM quorate_locks, quorate_records FOR UPDATE")
             .await
@@ -105,7 +106,7 @@ fn a_refused_or_blocked_write_does_not_fail_the_others_in_its_batch() {
         let (refused, released, swapped, acquired) = tokio::join!(
             locks.try_lock(&too_long, "a", HOUR),
             locks.release("held", held),
-            locks.compare_and_swap("record", 1, Vec::new()),
+            locks.compare_and_swap("record", version, Vec::new()),
             locks.try_lock("free", "a", HOUR),
         );
         assert!(matches!(refused, Err(Unanswered::Refused(_))), "{refused:?}");
