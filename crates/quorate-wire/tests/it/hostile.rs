@@ -1,8 +1,9 @@
 //! Tests with malicious input: large claimed lengths, deep nesting, elements without bytes.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::marker::PhantomData;
+use std::process::Command;
+use std::{env, fmt, thread};
 
 use bytes::Bytes;
 use quorate_core::{ClusterId, Record};
@@ -29,8 +30,18 @@ fn address_space_peak() -> usize {
     kib.unwrap_or(0) << 10
 }
 
+const ALONE: &str = "TEST_RUNS_ALONE";
+
 #[test]
 fn a_claimed_gibibyte_in_twenty_bytes_allocates_nothing() {
+    // Each thread that the other tests start reserves 64 MiB for its allocations, so this test needs its own process.
+    if env::var_os(ALONE).is_none() {
+        let mut alone = Command::new(env::current_exe().unwrap());
+        alone.env(ALONE, "1").args(["--exact", thread::current().name().unwrap()]);
+        let printed = String::from_utf8(alone.output().unwrap().stdout).unwrap();
+        assert!(printed.contains("ok. 1 passed"), "{printed}");
+        return;
+    }
     // Just below the limit of a record. bincode's own deserializer would allocate the claimed
     // length.
     let claimed = (1 << 30) - 64;
@@ -43,7 +54,6 @@ fn a_claimed_gibibyte_in_twenty_bytes_allocates_nothing() {
     assert_eq!(decode::<Vec<u8>>(&body), Err(overclaimed.clone()));
     assert_eq!(decode::<Vec<[u64; 16]>>(&body), Err(overclaimed.clone()));
     assert_eq!(decode::<BTreeMap<u64, u64>>(&body), Err(overclaimed));
-    // Other tests in this process allocate memory, too, but much less.
     assert!(address_space_peak() - before < 1 << 29);
 }
 
