@@ -8,5 +8,6 @@ pub use crate::readiness::{MultiMasterState, Readiness, StoreCheck};
 pub use crate::summary::{advice, summarize};
 pub use crate::summary_log::VerdictLog;
 pub use crate::tags::{
-    Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, has_masters, shared_facts,
+    Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, has_masters, lacks_command,
+    shared_facts,
 };

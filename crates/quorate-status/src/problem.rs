@@ -81,6 +81,8 @@ pub enum Problem {
     DiskSlow,
     /// The program of a node failed when it last was the primary, and hasn't served since.
     ProgramFailed,
+    /// A node could become the primary, but lacks the `failover.command` that others have.
+    CommandMissing,
     /// `failover.stop` has lately failed on a node, or has not finished in time.
     StopCommandFailed,
     /// A node reports that failover is paused, its store doesn't respond, or the primary keeps failing. Only nodes
@@ -204,6 +206,7 @@ impl Problem {
         Self::Behind,
         Self::MemoryAlmostFull,
         Self::DiskSlow,
+        Self::CommandMissing,
         Self::StopCommandFailed,
         Self::FailoverImpaired,
         Self::Stopping,
@@ -237,6 +240,7 @@ impl Problem {
             Self::Behind => WARNING.unready(NotReady::Behind).tag(LACKS, "entries", CATCH_UP_MAX),
             Self::MemoryAlmostFull => WARNING.tag("memory", "full", AT_ONCE),
             Self::DiskSlow => WARNING.tag("syncs", "slow", AT_ONCE),
+            Self::CommandMissing => WARNING.tag("no_command", "true", AT_ONCE),
             Self::StopCommandFailed => WARNING.tag("stop", "failed", AT_ONCE),
             Self::FailoverImpaired => WARNING.tag(FAILOVER, "attention", LASTING),
             Self::Stopping => {

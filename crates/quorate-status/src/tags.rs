@@ -27,6 +27,9 @@ pub(crate) const WRITES: &str = "writes";
 /// The node's default level for multi-master data, if it has such data.
 pub(crate) const MERGED: &str = "merged";
 
+/// On a candidate with a `failover.command`, its failover group.
+const COMMAND: &str = "command";
+
 /// Whether the node's critical checks [`PASS`] or `fail` at this moment, if it has some and no failover.
 pub(crate) const CHECKS: &str = "checks";
 pub(crate) const PASS: &str = "pass";
@@ -44,6 +47,9 @@ pub fn shared_facts(me: &NodeId, config: &Config, failover: Option<&Failover>) -
     if config.replication.mode == ReplicationMode::MultiMaster {
         tags.insert(MERGED, config.multi_master_consistency().to_string());
     }
+    if is_candidate(config) && config.failover.command.is_some() {
+        tags.insert(COMMAND, group_tag(config));
+    }
     let Some(failover) = failover else { return tags };
     let role = if failover.primary.as_ref() == Some(me) {
         tags.extend(failover.successors.first().map(|id| (SUCCESSOR, id.to_string())));
@@ -57,6 +63,27 @@ pub fn shared_facts(me: &NodeId, config: &Config, failover: Option<&Failover>) -
     };
     tags.insert(ROLE, role.to_owned());
     tags
+}
+
+/// Whether this node could become the primary without the `failover.command` of another member of its group. Dead members
+/// count, because their place is the one that it would take.
+#[must_use]
+pub fn lacks_command(config: &Config, status: &NodeStatus) -> bool {
+    let group = group_tag(config);
+    let mut members = status.configuration.ids().filter_map(|id| status.neighbours.get(id));
+    is_candidate(config)
+        && config.failover.command.is_none()
+        && members.any(|peer| peer.tags.extra.get(COMMAND) == Some(&group))
+}
+
+fn is_candidate(config: &Config) -> bool {
+    let failover = &config.failover;
+    failover.enabled && failover.role != FailoverRole::Standby && !config.cluster.witness
+}
+
+fn group_tag(config: &Config) -> String {
+    // Tags have little room.
+    format!("{:.48}", config.failover.group)
 }
 
 /// Whether some member has multi-master data, going by the latest tags that this node has seen.

@@ -105,6 +105,30 @@ fn signal(name: &str, pid: &str) {
 }
 
 #[test]
+fn the_status_warns_of_a_candidate_without_the_command() {
+    let options = ClusterOptions::default().with_flags(&["--enable", "failover"]);
+    let mut cluster = Cluster::prepare(options).expect("a directory");
+    let file = cluster.data_dir(0).with_extension("toml");
+    let start = |cluster: &mut Cluster, node, options: &str| {
+        let file = file.with_file_name(format!("options-{node}.toml"));
+        fs::write(&file, format!("[failover]\n{options}")).expect("it is writable");
+        let flags = ["--config".to_owned(), file.display().to_string()];
+        cluster.start_node_with(node, &flags).expect("the process starts");
+    };
+    start(&mut cluster, 0, "command = 'exec sleep 600'");
+    start(&mut cluster, 1, "command = 'exec sleep 600'");
+    start(&mut cluster, 2, "");
+    let warning = format!("{} would not run the program", cluster.id(2));
+    let warns =
+        |cluster: &Cluster, node| ctl_at(cluster.api_address(node), "status").1.contains(&warning);
+    cluster.until(|| (0..3).all(|node| warns(&cluster, node)).then_some(()));
+
+    cluster.kill(2);
+    start(&mut cluster, 2, "role = 'standby'");
+    cluster.until(|| (ctl_at(cluster.api_address(2), "status").0 == 0).then_some(()));
+}
+
+#[test]
 fn the_command_of_a_frozen_or_killed_node_ends_before_the_next_one_starts() {
     for name in ["STOP", "KILL"] {
         // The stop command hangs, which must not delay SIGKILL.

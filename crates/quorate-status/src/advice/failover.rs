@@ -59,6 +59,16 @@ pub(super) fn failed_programs(view: &View<'_>, nodes: &BTreeSet<NodeId>) -> Advi
     Advice::new(title, nodes.iter().map(step))
 }
 
+pub(super) fn missing_commands(nodes: &BTreeSet<NodeId>) -> Advice {
+    let nodes = join(nodes, "and");
+    Advice::new(
+        format!("As the primary, {nodes} would not run the program that other nodes run"),
+        [format!(
+            "Give {nodes} the `failover.command` of the others, or `failover.role = \"standby\"`."
+        )],
+    )
+}
+
 pub(super) fn failed_stops(view: &View<'_>, nodes: &BTreeSet<NodeId>) -> Advice {
     let own =
         view.facts.symptoms.iter().filter(|(problem, _)| *problem == Problem::StopCommandFailed);

@@ -146,6 +146,7 @@ impl Problem {
             Self::PrimaryFailing => failover::failing(view),
             Self::DiskSlow => failover::slow_disks(nodes),
             Self::ProgramFailed => failover::failed_programs(view, nodes),
+            Self::CommandMissing => failover::missing_commands(nodes),
             Self::StopCommandFailed => failover::failed_stops(view, nodes),
             Self::FailoverImpaired => Advice::new("Failover needs attention", failover::reported(view, self)),
             Self::FailoverPaused => failover::paused(view),

@@ -2,6 +2,7 @@
 
 mod can_stop;
 mod summary;
+mod tags;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use quorate_machine::internal::CUT_OFF;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_status::Problem;
 use quorate_status::internal::{
-    Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, shared_facts,
+    Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, lacks_command, shared_facts,
 };
 use quorate_tokio::blocking;
 use tokio::task::JoinHandle;
@@ -117,6 +117,7 @@ impl SelfChecks {
             (Problem::WritesLost, inner.symptoms.has_problem(Problem::WritesLost)),
             (Problem::LimitReached, inner.symptoms.is_memory_limit_reached()),
             (Problem::MemoryAlmostFull, inner.symptoms.is_memory_limit_near()),
+            (Problem::CommandMissing, lacks_command(&inner.current_config.get(), status)),
             (Problem::StopCommandFailed, inner.symptoms.has_incident(Problem::StopCommandFailed)),
             (Problem::MemberWithoutLeader, is_member && status.leader.is_none()),
             (Problem::Behind, must_have_data && is_behind),
