@@ -204,7 +204,7 @@ impl ConfigBuilder {
         self.with("cluster.min_nodes", Value::Integer(nodes.into()))
     }
 
-    /// Joins an existing cluster, and never creates one. Needs [`seeds`](Self::seeds).
+    /// Joins an existing cluster, and creates one only through `init`. Needs [`seeds`](Self::seeds).
     pub fn join(self) -> Self {
         self.with("cluster.join", Value::Boolean(true))
     }

@@ -16,7 +16,7 @@ pub use crate::cluster::gossip_tags::{COPYING, left_to_copy};
 pub use crate::cluster::peers::{BOOTSTRAP_TAG, MAY_CREATE};
 pub use crate::cluster::placement::Zones;
 pub use crate::cluster::state_cap::publish_state_cap;
-pub use crate::cluster::voter_changes::outlasts_autopilot;
+pub use crate::cluster::voter_changes::{lacks_voters, outlasts_autopilot};
 pub use crate::ephemeral::{LEADERLESS_MIN, Report, Response, Survey};
 pub use crate::limit_usage::multi_master_usage;
 pub use crate::limit_usage::{is_limit_reached, is_memory_limit, limit_problem, limit_usages};

@@ -123,6 +123,13 @@ pub enum Input {
     /// This master was removed from the list. It rejects writes until it receives a new list, but still delivers
     /// those that it has accepted.
     Removed,
+    /// Adds the data of a backup, before this master has met any other.
+    Restore {
+        /// The number of the request.
+        id: RequestId,
+        /// The data. It must have seen all deletions that this master has forgotten.
+        backup: Box<crate::Store>,
+    },
 }
 
 /// An output of [`MultiMaster`](crate::MultiMaster). The driver holds each output back until all

@@ -105,6 +105,22 @@ fn overtaken<'a>(key: &'a Key, ours: &'a Cell, theirs: &'a Cell) -> Option<Rescu
     loser.is_overtaken_by(winner).then_some(Rescue { key, cell: loser, above: winner.rank })
 }
 
+/// The change that a pull from `source` in one part makes to `store`, before [`reconcile`].
+pub(crate) fn whole_pull(store: &Store, source: &Store, actor: Actor) -> Change {
+    let cells = source.cells().map(|(key, cell)| (key.clone(), cell.clone())).collect();
+    let received = Received { cells, seen: source.seen().clone(), stamp: source.rank() };
+    if is_old_copy(store, source) {
+        Change::Replace { received, forgotten: source.forgotten().clone(), actor }
+    } else {
+        Change::Merge(received)
+    }
+}
+
+/// Whether `store` lacks deletions that `other` has forgotten.
+pub(crate) fn is_old_copy(store: &Store, other: &Store) -> bool {
+    !store.seen().includes(&other.forgotten().writes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

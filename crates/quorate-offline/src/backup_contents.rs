@@ -2,7 +2,7 @@
 
 use quorate_core::{
     ClusterId, Configuration, DiskId, FencingToken, LogId, Member, MemberKind, NodeId,
-    RestoreError, since_1970,
+    RestoreError, Term, since_1970,
 };
 use quorate_kv::{Revision, Store};
 use quorate_machine::internal::{Applier, split_snapshot, store_of};
@@ -30,10 +30,28 @@ pub fn numbers_after(
     backup: &Backup,
     store: &Store,
 ) -> Result<(Revision, FencingToken), OfflineError> {
-    let now = u64::try_from(since_1970().as_micros()).map_err(|_| OfflineError::Spent)?;
-    let after = |last| Numbering::Persistent { earlier: 0 }.index_after(last, now);
+    let now = now()?;
+    let after = |last| RESTORED.index_after(last, now);
     let last_token = backup_snapshot(backup).metadata().last.index.0;
     Ok((Revision(after(store.revision().0)?), FencingToken(after(last_token)?)))
+}
+
+/// The term at which a cluster continues `backup`, and its first log index and revision.
+///
+/// # Errors
+///
+/// [`OfflineError::Spent`] if no numbers are left.
+pub fn first_position(backup: &Backup) -> Result<(Term, u64), OfflineError> {
+    let now = now()?;
+    let last = backup_snapshot(backup).metadata().last;
+    let index = RESTORED.index_after(last.index.0.max(backup.revision().0), now)?;
+    Ok((Term(RESTORED.term_after(last.term.0, now)?), index))
+}
+
+const RESTORED: Numbering = Numbering::Persistent { earlier: 0 };
+
+fn now() -> Result<u64, OfflineError> {
+    u64::try_from(since_1970().as_micros()).map_err(|_| OfflineError::Spent)
 }
 
 /// The backup of a state that comes from outside of a cluster. `source` takes the place of the cluster's ID.

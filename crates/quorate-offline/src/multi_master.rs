@@ -18,6 +18,12 @@ pub fn add_to(backup: &mut Backup, data: Bytes) {
     backup.multi_master = Some(data);
 }
 
+/// The encoded multi-master data of `backup`.
+#[must_use]
+pub fn of(backup: &Backup) -> Option<Bytes> {
+    backup.multi_master.clone()
+}
+
 /// Writes the file, in place of any that an interrupted restore has left.
 pub(crate) fn write(disk: &mut dyn Disk, data: Option<&[u8]>) -> io::Result<()> {
     remove(disk)?;

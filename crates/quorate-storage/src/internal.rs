@@ -8,7 +8,7 @@ pub use crate::journal::detached_state::{DetachedState, disk_of};
 pub use crate::journal::examine::{examine_with, is_journal_file, journal_bytes_on};
 pub use crate::journal::flags::{has_flag, set_flag};
 pub use crate::journal::options::detach_above;
-pub use crate::journal::put_aside::examine_aside_with;
+pub use crate::journal::put_aside::{examine_aside_with, prefixes as aside_prefixes};
 pub use crate::journal::receive_snapshot::{open_snapshot, receive_piece, receive_whole};
 pub use crate::journal::replace_state::replace_from;
 pub use crate::journal::restore_backup::finish_restore_from;

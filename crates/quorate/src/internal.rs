@@ -3,8 +3,10 @@
 
 pub use quorate_config::internal::{
     FILE_BYTES_MAX, ProgramDefaults, VariableValue, accept_cluster_name, api_options,
-    parse_duration, parse_size, read_variable, remove_secrets, with_program_defaults,
+    parse_duration, parse_size, read_variable, remove_secrets, takes_init, variables_of_file,
+    with_program_defaults,
 };
+pub use quorate_config::text_of_file;
 pub use quorate_failover::internal::{prolong_handover, record_failed_stop, role_holder};
 #[cfg(feature = "health")]
 pub use quorate_health::internal::passes_primary_check;

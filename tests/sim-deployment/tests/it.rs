@@ -39,7 +39,7 @@ fn a_failing_plan_replays_identically_from_its_file() {
 const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("program-outlives-role", 1, 40, &["primary"]),
     ("work-outlives-lock", 1, 73, &[]),
-    ("scope-does-not-fence", 1, 21, &["invoices"]),
+    ("scope-does-not-fence", 1, 34, &["invoices"]),
     ("job-not-recorded", 2, 1, &["jobs"]),
     ("forget-trusts-the-watch", 2, 38, &["tenants"]),
     ("pause-loses-cluster", 2, 6, &[]),
@@ -59,7 +59,7 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("spread-never-hands-over", 7, 0, &["spread"]),
     ("downtime-extends-ttl", 8, 31, &["codes"]),
     ("update-restarts-ttl", 8, 1, &["codes"]),
-    ("hint-repeats", 9, 3, &["wake-ups"]),
+    ("hint-repeats", 9, 27, &["wake-ups"]),
     ("failover-sleeps-on-lost-write", 9, 3, &["wake-ups"]),
 ];
 

@@ -19,7 +19,7 @@ use axum::routing::{MethodRouter, delete, get, post};
 use self::access::Access::{Backup, Data, DataRead, Operator, Public};
 use self::access::{AccessByPath, RouteTable};
 use self::cluster::{
-    can_stop, config, ephemeral, failover, info, keyring, leader_transfer, member_changes, members,
+    can_stop, config, creation, failover, info, keyring, leader_transfer, member_changes, members,
     node_status,
 };
 use self::monitoring::{dashboard, events, health, history, metrics, probes};
@@ -65,9 +65,9 @@ fn table() -> RouteTable<App> {
         .route("/v1/members/{id}/replace", Operator, post(member_changes::replace))
         .route("/v1/members/{id}/priority", Operator, post(member_changes::set_priority))
         .route("/v1/members/{id}/kind", Operator, post(member_changes::set_kind))
-        .route("/v1/init", Operator, post(ephemeral::init))
-        .route("/v1/restore", Operator, post(ephemeral::restore))
-        .route("/v1/recover", Operator, post(ephemeral::recover))
+        .route("/v1/init", Operator, post(creation::init))
+        .route("/v1/restore", Operator, post(creation::restore))
+        .route("/v1/recover", Operator, post(creation::recover))
         .route("/v1/backup", Operator, get(backup::download))
         .route("/v1/backup/completed", Backup, post(backup::completed))
         .route("/v1/can-stop/{node}", Operator, get(can_stop::can_stop))

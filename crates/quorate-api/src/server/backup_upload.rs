@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use crate::app::App;
 use crate::http::body::next_data;
 use crate::http::problem::Problem;
-use crate::routes::cluster::ephemeral::refuse_backup;
+use crate::routes::cluster::creation::refuse_backup;
 
 pub(crate) fn is_backup<B>(request: &hyper::Request<B>) -> bool {
     request.method() == Method::POST && request.uri().path() == "/v1/restore"

@@ -9,4 +9,4 @@ mod failover_policy;
 pub(crate) mod health_checks;
 #[cfg(feature = "tokio")]
 pub(crate) mod keyring;
-mod protocol_configs;
+pub(crate) mod protocol_configs;

@@ -148,6 +148,20 @@ impl Config {
     }
 }
 
+/// Whether `init` may create a cluster on this node: it can lead, and forms no cluster by itself.
+#[must_use]
+pub const fn takes_init(config: &Config) -> bool {
+    let cluster = &config.cluster;
+    let waits = cluster.ephemeral || (cluster.join && !cluster.seeds.is_empty());
+    waits && !cluster.witness && !cluster.observer
+}
+
+/// Whether this node forms a cluster with other empty nodes, without `init`.
+#[must_use]
+pub fn forms_cluster(config: &Config) -> bool {
+    config.min_nodes() > 1 && !config.cluster.witness && !config.cluster.observer
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

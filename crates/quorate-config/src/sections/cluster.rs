@@ -34,8 +34,7 @@ pub struct ClusterConfig {
     /// How many nodes create the cluster together; absent: 1 without seeds, 2 with one seed,
     /// otherwise 3.
     pub min_nodes: Option<u32>,
-    /// Join an existing cluster and never create one: for a node with an empty data directory that
-    /// belongs to an existing cluster. Needs `seeds`; replaces `min_nodes`. Default off.
+    /// Join an existing cluster, and create one only through `init`. Needs `seeds`; replaces `min_nodes`. Default off.
     pub join: bool,
     /// The highest number of voters, odd. Default 5.
     pub max_voters: u32,

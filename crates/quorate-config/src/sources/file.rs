@@ -9,7 +9,7 @@ use super::flags::is_flag;
 use super::layers::{Layers, Origin};
 use super::values::text_of;
 use crate::error::ConfigError;
-use crate::option_table::KEYS;
+use crate::option_table::{KEYS, Key, Shape};
 use crate::suggestions::{nearest, nearest_variable};
 
 /// The largest configuration file, in bytes. Parsing takes many times its size in memory.
@@ -53,6 +53,26 @@ impl Layers {
         }
         self.variables(variables, Origin::File)
     }
+}
+
+/// The options that a file sets, by section and in their standard spelling.
+pub fn settings_of_file(text: &str) -> Result<toml::Table, ConfigError> {
+    let mut layers = Layers::default();
+    layers.file(text)?;
+    Ok(layers.tables())
+}
+
+/// The variables that set the same options as a file, each with its short name if it has one.
+pub fn variables_of_file(text: &str) -> Result<Vec<(String, String)>, ConfigError> {
+    let mut layers = Layers::default();
+    layers.file(text)?;
+    let variable = |key: &Key| {
+        let (value, _) = layers.get(key.name)?;
+        let text = if key.shape == Shape::Lines { value.to_string() } else { text_of(value) };
+        let long = || format!("QUORATE__{}", key.name.to_ascii_uppercase().replace('.', "__"));
+        Some((key.flat.map_or_else(long, str::to_owned), text))
+    };
+    Ok(KEYS.iter().filter_map(variable).collect())
 }
 
 /// Text that is copied from a web page has such spaces. Nobody sees them, and a shell doesn't split words at them.

@@ -1,4 +1,4 @@
-//! `quoratectl init`: creates a cluster of ephemeral nodes.
+//! `quoratectl init`: creates a cluster.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -11,12 +11,18 @@ use quorate::offline::Backup;
 use super::Api;
 use crate::exit::CommandError;
 use crate::output::print_line;
+use crate::progress;
 
-/// Creates a cluster of ephemeral nodes, empty or from a backup
+/// Creates a cluster, empty or from a backup
 ///
-/// Run it once, on any one node; the others join by themselves. It is refused if a running node has data.
-/// During a network partition it would create a second cluster, so first check that no other node runs.
+/// It is for nodes with `cluster.join`, such as those from `quoratectl setup`, and for ephemeral
+/// nodes. Run it once, on any one node. It is refused if a running node has data.
 ///
+/// With `cluster.join`, every seed must answer that it is empty, and the command returns once the
+/// voters are in place. Silent ephemeral nodes count as gone, so first check that none of them
+/// runs behind a network partition.
+///
+///   quoratectl init --from quorate.backup
 ///   kubectl exec -i POD -- quoratectl init --from - <quorate.backup
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
@@ -28,16 +34,18 @@ pub(crate) struct Init {
 
 impl Init {
     pub(crate) fn run(self, api: &Api) -> Result<(), CommandError> {
-        let answer = match &self.from {
-            Some(file) => api.upload("/v1/restore", open_backup(file)?, RESTORE_MAX)?,
-            None => api.call("POST", "/v1/init", None, WAIT_MAX)?,
+        let backup = self.from.as_deref().map(open_backup).transpose()?;
+        let progress = progress::waiting("Creating the cluster");
+        let answer = match backup {
+            Some(backup) => api.upload("/v1/restore", backup, RESTORE_MAX)?,
+            None => api.call("POST", "/v1/init", None, CREATE_MAX)?,
         };
+        drop(progress);
         if !api.output.print_json(&answer) {
             let node = answer["node_id"].as_str().unwrap_or_default();
             let cluster = answer["cluster_id"].as_str().unwrap_or_default();
-            print_line(&format!(
-                "{node} has created the cluster {cluster}. The other nodes join by themselves."
-            ));
+            let status = api.command("status");
+            print_line(&format!("{node} has created the cluster {cluster}. See `{status}`."));
         }
         Ok(())
     }
@@ -59,8 +67,8 @@ fn open_backup(file: &Path) -> Result<Box<dyn BufRead>, CommandError> {
     Ok(input)
 }
 
-/// The node first queries its peer discovery and all other nodes, some of which may be silent.
-pub(super) const WAIT_MAX: Duration = Duration::from_secs(60);
+/// The node first queries all other nodes, some of which may be silent, and then waits a minute for its voters.
+const CREATE_MAX: Duration = Duration::from_secs(180);
 
 /// Enough for the largest backup over a slow network.
 const RESTORE_MAX: Duration = Duration::from_secs(3_600);

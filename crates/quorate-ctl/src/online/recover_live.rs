@@ -1,7 +1,8 @@
 //! `quoratectl recover --live`: recovers a cluster of ephemeral nodes while they run.
 
+use std::time::Duration;
+
 use super::Api;
-use super::init::WAIT_MAX;
 use crate::exit::CommandError;
 use crate::output::{print_line, print_wrapped};
 
@@ -16,3 +17,6 @@ pub(crate) fn recover_live(api: &Api) -> Result<(), CommandError> {
     );
     Ok(())
 }
+
+/// The node first queries its peer discovery and all other nodes, some of which may be silent.
+const WAIT_MAX: Duration = Duration::from_secs(60);

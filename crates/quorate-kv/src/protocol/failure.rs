@@ -12,7 +12,7 @@ pub enum Failure {
     /// No leader became known before the deadline.
     #[error(
         "no leader is known: a majority of voters must reach one another, and a new cluster \
-         waits until `cluster.min_nodes` have met"
+         waits for `cluster.min_nodes` or `quoratectl init`"
     )]
     NoLeader,
     /// The leader could not confirm its leadership before the deadline. Only reads fail this way.

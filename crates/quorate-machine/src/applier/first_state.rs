@@ -1,9 +1,7 @@
-//! [`FirstState`]: the state with which one ephemeral node creates a cluster.
-
-use std::time::Duration;
+//! [`FirstState`]: the state with which one node creates a cluster.
 
 use quorate_core::internal::SnapshotSource;
-use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member};
+use quorate_core::{ClusterId, Configuration, DiskId, LogId, Member, Term};
 use quorate_kv::{Limits, Revision};
 
 use super::Applier;
@@ -18,6 +16,7 @@ use crate::status::NodeStatus;
 #[derive(Debug, Clone)]
 pub struct FirstState {
     pub(crate) cluster: ClusterId,
+    pub(crate) term: Term,
     pub(crate) snapshot: SnapshotSource,
 }
 
@@ -29,15 +28,17 @@ impl PartialEq for FirstState {
 
 impl Eq for FirstState {}
 
-/// The node that creates a cluster, and the time at which it does.
+/// The node that creates a cluster, and the numbers with which it begins.
 #[derive(Debug, Clone, Copy)]
 pub struct Creator<'a> {
     /// Its status.
     pub status: &'a NodeStatus,
     /// Its disk.
     pub disk: DiskId,
-    /// The log index and the revision start at this Unix time in microseconds, above those of all earlier clusters.
-    pub since_1970: Duration,
+    /// The first leader gets a higher term.
+    pub term: Term,
+    /// The lowest log index and revision, above those of all earlier clusters.
+    pub index: u64,
 }
 
 impl FirstState {
@@ -68,7 +69,7 @@ impl FirstState {
 
     fn with_state(
         cluster: ClusterId,
-        Creator { status, disk, since_1970 }: Creator<'_>,
+        Creator { status, disk, term, index: lowest }: Creator<'_>,
         mut state: Applier,
     ) -> Result<Self, String> {
         let me = status.neighbours.get(&status.node).ok_or("the node is still starting")?;
@@ -82,10 +83,9 @@ impl FirstState {
         if !members.may_lead(&status.node) {
             return Err("this node can never lead".to_owned());
         }
-        let now = since_1970.as_micros() as u64;
         // The clock may be behind that of the cluster which wrote a backup.
-        let index = now.max(state.applied().index.0 + 1);
-        let revision = now.max(state.store().revision().0 + 1);
+        let index = lowest.max(state.applied().index.0 + 1);
+        let revision = lowest.max(state.store().revision().0 + 1);
         state.reset(LogId::new(0, index), Revision(revision), members);
         let image = state.image();
         let snapshot = if is_large(&image) {
@@ -93,6 +93,6 @@ impl FirstState {
         } else {
             try_encode(image).map_err(|why| why.to_string())?.into()
         };
-        Ok(Self { cluster, snapshot })
+        Ok(Self { cluster, term, snapshot })
     }
 }

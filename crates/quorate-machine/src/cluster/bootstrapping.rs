@@ -167,18 +167,15 @@ impl Bootstrapping {
         out.push(Effect::Event(NodeEvent::Founded { cluster: proposal.cluster }));
     }
 
-    /// Creates a cluster of this node alone, unless it has a cluster or a log already.
+    /// Creates a cluster of this empty node alone.
     pub(crate) fn create_alone(
         &mut self,
         now: Instant,
-        FirstState { cluster, snapshot }: FirstState,
+        FirstState { cluster, snapshot, .. }: FirstState,
         raft: &mut RaftReplica,
         peers: &mut Peers,
         out: &mut Outbox<Effect>,
     ) {
-        if raft.cluster().is_some() || !raft.configuration().is_empty() {
-            return;
-        }
         self.join(now, cluster, raft, peers, out);
         raft.bootstrap_at(now, snapshot, out);
         out.push(Effect::Event(NodeEvent::Founded { cluster }));

@@ -54,6 +54,28 @@ pub fn outlasts_autopilot(
     Ok(())
 }
 
+/// Whether the autopilot has yet to change a vote, once all learners are stable. `has_witness` says whether one runs.
+#[must_use]
+pub fn lacks_voters(
+    configuration: &Configuration,
+    config: &AutopilotConfig,
+    has_witness: bool,
+    zones: &Zones<'_>,
+) -> bool {
+    let stable = |_: &NodeId| true;
+    let grows =
+        |coming| promotion(configuration, stable, config.max_voters, coming, zones).is_some();
+    let awaits_witness = has_witness && !configuration.has_witness() && config.max_voters > 2;
+    let has_next_step = if awaits_witness {
+        wants_witness(configuration) || grows(1)
+    } else {
+        configuration
+            .voters()
+            .any(|id| pair(configuration, id, stable, config.lone_voter).is_some())
+    };
+    configuration.is_joint() || grows(0) || has_next_step
+}
+
 fn learners(configuration: &Configuration) -> impl Iterator<Item = &NodeId> {
     let learners = configuration.members.iter().filter(|(_, member)| member.kind.learns());
     learners.map(|(id, _)| id)

@@ -169,6 +169,11 @@ impl Survey {
         self.responses.iter().filter(is_creator).map(|response| &response.node).min()
     }
 
+    /// The nodes that have responded, including the one that runs the survey.
+    pub fn nodes(&self) -> impl Iterator<Item = &NodeId> {
+        self.responses.iter().map(|response| &response.node)
+    }
+
     /// The responses of the nodes that belong to a cluster.
     pub fn in_a_cluster(&self) -> impl Iterator<Item = &Response> {
         self.responses.iter().filter(|response| response.cluster.is_some())

@@ -13,6 +13,7 @@ use quorate_membership::{self as membership, HealthDigest};
 use quorate_raft::Elected;
 use quorate_replication::{self as replication, ConsensusEffect, Leadership as _};
 
+use crate::applier::first_state::FirstState;
 use crate::cluster::autopilot::Autopilot;
 use crate::cluster::bootstrapping::Bootstrapping;
 use crate::cluster::leadership_transfer::LeadershipTransfer;
@@ -132,6 +133,18 @@ impl NodeMachine {
                 self.raft.check_rollback(now, input, out);
             }
         }
+    }
+
+    /// Creates a cluster of this node alone, unless it has a cluster or a log already.
+    fn create(&mut self, now: Instant, state: FirstState, out: &mut Outbox<Effect>) {
+        if self.raft.cluster().is_some() || !self.raft.configuration().is_empty() {
+            return;
+        }
+        // The term reaches the disk before the state, so that a crash can't leave the cluster with a low one.
+        let seen = election::Input::TermSeen { term: state.term, from: self.raft.me().clone() };
+        self.raft.vote(now, seen);
+        self.settle(now, out);
+        self.bootstrapping.create_alone(now, state, &mut self.raft, &mut self.peers, out);
     }
 
     fn persisted(&mut self, now: Instant, token: Token, out: &mut Outbox<Effect>) {
@@ -402,9 +415,7 @@ impl Machine for NodeMachine {
             NodeInput::Described(head) => {
                 self.raft.replicate(now, replication::Input::Described(head));
             }
-            NodeInput::Create(state) => {
-                self.bootstrapping.create_alone(now, *state, &mut self.raft, &mut self.peers, out);
-            }
+            NodeInput::Create(state) => self.create(now, *state, out),
             NodeInput::Decoded(state) => {
                 self.raft.finish_work(state, out);
                 self.apply(now, out);

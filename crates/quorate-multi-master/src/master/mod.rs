@@ -18,7 +18,7 @@ use crate::message::{Body, Message};
 use crate::ordered_delivery::Arrival;
 use crate::peer::{Peer, Pull, SILENT_PEERS_WAIT};
 use crate::pending_writes::{PendingWrite, PendingWrites};
-use crate::reconcile::reconcile;
+use crate::reconcile::{reconcile, whole_pull};
 use crate::version_vector::{Actor, VersionVector};
 
 /// One of several masters. Each accepts writes at any time, and all of them converge.
@@ -500,6 +500,12 @@ impl Machine for MultiMaster {
             }
             Input::Masters(list) => self.set_masters(now, list, out),
             Input::Removed => self.is_removed = true,
+            Input::Restore { id, backup } => {
+                self.apply_received(whole_pull(&self.store, &backup, self.actor), out);
+                self.is_ready |= !self.store.seen().is_empty();
+                self.schedule_after_change(now, None);
+                out.push(Output::Answer { id, outcome: Ok(()) });
+            }
         }
     }
 

@@ -114,11 +114,19 @@ impl Merged {
 
     /// Performs any kind of write.
     pub async fn write(&self, write: Write) -> Result<(), WriteError> {
+        let Self { level, within, .. } = *self;
+        self.request(|id| Input::Write { id, write, level, wall: wall(), within }).await
+    }
+
+    /// Sends an input that the master responds to.
+    pub(super) async fn request(
+        &self,
+        input: impl FnOnce(RequestId) -> Input,
+    ) -> Result<(), WriteError> {
         let id = RequestId(self.shared.requests.fetch_add(1, Ordering::Relaxed));
         let (reply, answer) = oneshot::channel();
         let _waiting = self.shared.outlet.replies.insert(id, reply).ok_or(WriteError::Ended)?;
-        let input =
-            Input::Write { id, write, level: self.level, wall: wall(), within: self.within };
+        let input = input(id);
         let request = async {
             // An error means that the master has ended, which the response reports.
             let _ = self.shared.inputs.send(input.into()).await;

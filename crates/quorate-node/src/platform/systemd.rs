@@ -24,22 +24,26 @@ pub(crate) async fn extend_start() {
 /// Reports the state of a running node until it stops.
 ///
 /// `systemctl start` returns once the node is ready, or after [`READY_WAIT`]: a node of a new cluster waits for the
-/// others, which the same person may start next.
+/// others, which the same person may start next. It returns sooner if the node waits for `init`.
 pub(crate) async fn report(node: Node) {
     let started = Instant::now();
     let mut is_started = false;
     let mut reported = String::new();
     loop {
         let readiness = node.readiness();
+        let status = node.status();
+        let awaits_init = status.bootstrap == BootstrapStatus::OnlyJoins;
         let state = match &readiness {
             Ok(()) => "ready".to_owned(),
-            Err(NotReady::NoLeader) => match &node.status().bootstrap {
+            Err(why) if awaits_init && *why != NotReady::Stopping => AWAITS_INIT.to_owned(),
+            Err(NotReady::NoLeader) => match &status.bootstrap {
                 BootstrapStatus::Formed(_) => NotReady::NoLeader.to_string(),
                 waits => waits.to_string(),
             },
             Err(why) => why.to_string(),
         };
-        if !is_started && (readiness.is_ok() || started.elapsed() >= READY_WAIT) {
+        let wait = if awaits_init { SEEDS_WAIT } else { READY_WAIT };
+        if !is_started && (readiness.is_ok() || started.elapsed() >= wait) {
             is_started = true;
             send(&[NotifyState::Ready]);
         }
@@ -81,5 +85,11 @@ const START_MAX: Duration = Duration::from_secs(30);
 
 /// How long `systemctl start` waits for a node that is not ready.
 const READY_WAIT: Duration = Duration::from_secs(15);
+
+/// A seed that has a cluster has named it by then.
+const SEEDS_WAIT: Duration = Duration::from_secs(3);
+
+const AWAITS_INIT: &str =
+    "waiting for a cluster to join. If none exists, start all nodes and run `quoratectl init`";
 
 const REPORT_EVERY: Duration = Duration::from_millis(500);

@@ -131,10 +131,7 @@ pub(super) fn without_cluster(view: &View<'_>) -> Vec<String> {
         | BootstrapStatus::WaitingForNodes { .. }) => {
             format!("start the other nodes of the new cluster ({why})")
         }
-        why @ BootstrapStatus::OnlyJoins => {
-            let seeds = cluster.seeds.join(", ");
-            format!("{why}. Start a node at one of its seeds ({seeds}), or correct `cluster.seeds`")
-        }
+        BootstrapStatus::OnlyJoins => return waiting_for_init(silent),
         why @ BootstrapStatus::Joining(_) => {
             let mut others = status.neighbours.keys().filter(|id| *id != me);
             let api = others.find_map(|id| view.api_address(id));
@@ -149,4 +146,15 @@ pub(super) fn without_cluster(view: &View<'_>) -> Vec<String> {
         why => format!("not a member of a cluster yet: {why}"),
     };
     std::iter::once(why).chain(silent).collect()
+}
+
+/// The steps for a node that only joins, and has heard of no cluster.
+fn waiting_for_init(silent: Option<String>) -> Vec<String> {
+    let first = silent.map_or_else(
+        || "No seed belongs to a cluster.".to_owned(),
+        |silent| format!("Start all seeds, or correct `cluster.seeds`: {silent}"),
+    );
+    let init = "In a new installation, create the cluster once all seeds run: `quoratectl init`. If all nodes have lost \
+                their data, restore a backup instead: `quoratectl init --from FILE`";
+    vec![first, init.to_owned()]
 }

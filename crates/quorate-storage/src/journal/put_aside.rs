@@ -175,8 +175,8 @@ impl ReadableParts {
     }
 }
 
-/// The file name prefixes of all journals that were put aside.
-pub(crate) fn prefixes(disk: &dyn Disk) -> io::Result<BTreeSet<String>> {
+/// The file name prefixes of all journals that were put aside. Fails if the files cannot be listed.
+pub fn prefixes(disk: &dyn Disk) -> io::Result<BTreeSet<String>> {
     let prefix_of = |name: &String| {
         let (generation, _) = name.strip_prefix("aside-")?.split_once('-')?;
         let prefix = prefix(u64::from_str_radix(generation, 16).ok()?);

@@ -1,8 +1,8 @@
 //! Backups of a running node, and the cluster that is restored from one.
 
-use quorate::Node;
 use quorate::internal::stop_now;
 use quorate::offline::{Backup, InvalidBackup, OfflineError, Recovery, restore, restore_to};
+use quorate::{ConfigBuilder, Node};
 use quorate_core::{Ballot, NodeId, Record, Term};
 use quorate_storage::{FileDisk, Journal, Options, SimDisk};
 
@@ -117,4 +117,41 @@ async fn multi_master_data_returns_from_a_backup_even_after_a_start_in_the_other
     let merged = started(master("a").data_dir(new.path())).await.merged().unwrap();
     assert_eq!(merged.get("cart").unwrap(), "tea");
     assert_eq!(merged.status(), [], "it waits for no master of the old cluster");
+}
+
+/// A node that waits for `init`, and is its own only seed.
+async fn waiting(config: ConfigBuilder, directory: &std::path::Path) -> Node {
+    let address = crate::loopback::own_address();
+    started(config.bind(address).seeds([address.to_string()]).join().data_dir(directory)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn init_restores_multi_master_data_durably_and_continues_above_the_old_numbers() {
+    let master = |id| local(id).enable_state().flag("replication.mode", "multi_master");
+    let old = tempfile::tempdir().unwrap();
+    let node = started(master("old").data_dir(old.path())).await;
+    crate::common::until("it is ready", || node.readiness().is_ok()).await;
+    node.merged().unwrap().within(PATIENCE).add("visits", 7).await.unwrap();
+    node.state().within(PATIENCE).set("k", "before").await.unwrap();
+    let backup = node.backup(PATIENCE).await.unwrap();
+    let before = node.status();
+
+    for config in [master("a"), local("a").enable_state()] {
+        let new = tempfile::tempdir().unwrap();
+        let node = waiting(config, new.path()).await;
+        // A service gets this handle when it starts.
+        let merged = node.merged();
+        node.init_from(backup.clone()).await.unwrap();
+        if let Some(merged) = merged {
+            assert_eq!(merged.count("visits"), 7);
+        }
+        assert_eq!(node.state().within(PATIENCE).get("k").await.unwrap().unwrap().value, "before");
+        let after = node.status();
+        assert!(after.term.0 > before.term.0 + (1 << 31), "{}", after.term);
+        assert!(after.revision.0 > before.revision.0 + (1 << 39), "{}", after.revision);
+        stop_now(&node);
+        node.stopped().await;
+        let restarted = waiting(master("a"), new.path()).await;
+        assert_eq!(restarted.merged().unwrap().count("visits"), 7);
+    }
 }

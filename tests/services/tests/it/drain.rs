@@ -6,10 +6,14 @@ use quorate::config::FailoverOptions;
 use quorate::errors::Failure;
 use quorate::parts::LockService as _;
 use quorate::{Config, Error, ErrorKind, Failover, NodeId, State};
+use quorate_sim::Latency;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::support::bare_link::Bare;
-use crate::support::scene::{FOREVER, at, client_of, node, node_with, note, now, play};
+use crate::support::scene::{
+    FOREVER, at, client_of, node, node_with, note, now, play, play_with_latency,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TTL: Duration = Duration::from_secs(60);
@@ -295,4 +299,32 @@ fn an_adopted_handle_keeps_its_timeout_and_its_fence() {
         );
         Ok(())
     });
+}
+
+#[test]
+fn a_follower_that_hears_late_of_the_next_leader_learns_the_outcome_of_its_writes() {
+    for seed in 0..20 {
+        let latency = Latency::Exponential { low: 1_000_000, mean: 15_000_000 };
+        let notes = play_with_latency(latency, (seed, 8), |me| async move {
+            let node = node(&me).await?;
+            if me.index() == 0 {
+                at(5_000).await;
+                node.shutdown().await;
+                return Ok(());
+            }
+            at(4_900).await;
+            let mut writes = JoinSet::new();
+            while now() < 5_500 {
+                let state = node.state().within(FOREVER);
+                writes.spawn(async move { state.set("key", "value").await });
+                sleep(Duration::from_millis(2)).await;
+            }
+            for write in writes.join_all().await {
+                write?;
+            }
+            note(&me, "all written");
+            Ok(())
+        });
+        assert_eq!(notes.all("all written").len(), 2, "{seed}: {notes:?}");
+    }
 }

@@ -13,6 +13,7 @@ mod expiry;
 mod failed_stop;
 mod failing_checks;
 mod failover;
+mod init;
 mod jobs;
 mod jobs_for;
 mod lagging_node;

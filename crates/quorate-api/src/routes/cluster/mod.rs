@@ -3,7 +3,7 @@
 
 pub(crate) mod can_stop;
 pub(crate) mod config;
-pub(crate) mod ephemeral;
+pub(crate) mod creation;
 pub(crate) mod failover;
 pub(crate) mod info;
 pub(crate) mod keyring;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_core::{BootClock, Clock as _};
 use quorate_status::Problem;
 
-use crate::runtime::handles::ephemeral::survey::survey;
+use crate::runtime::handles::creation::survey::survey;
 use crate::runtime::inner::Inner;
 
 /// Repeats the survey on which the advice depends while this node has no leader, until the node stops.

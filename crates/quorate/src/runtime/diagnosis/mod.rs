@@ -81,6 +81,11 @@ pub async fn stop_guards(
     node: &NodeId,
     wait: Duration,
 ) -> Result<Vec<StopGuard>, Error> {
+    let status = cluster.node.status();
+    // A node that waits for a cluster has no vote and no data.
+    if *node == status.node && status.cluster.is_none() && status.configuration.is_empty() {
+        return Ok(Vec::new());
+    }
     let replication = match cluster.node.replication().status(wait).await {
         Ok(replication) => replication,
         Err(error) if error.failure() == Some(&Failure::NoLeader) => {

@@ -211,10 +211,14 @@ async fn serve(
     // Keep running for a while, so that the leave message spreads by gossip even if a datagram is
     // lost, and a new leader with all entries takes over.
     let transfer_max = machine.transfer_patience();
+    let has_led = machine.is_transferring_leadership();
     let leaving = async {
         let left = tokio::time::timeout(LEAVE_SPREAD_MAX, inner.stop.left());
         let transferred = tokio::time::timeout(transfer_max, inner.stop.transferred());
         let _ = tokio::join!(left, transferred);
+        if has_led {
+            tokio::time::sleep(LATE_FORWARDS_MAX).await;
+        }
     };
     drive(machine, &clock, inputs, performer, pulse, leaving).await.map(drop)
 }
@@ -274,6 +278,10 @@ async fn take_last_snapshot(machine: &mut NodeMachine, performer: &mut Performer
 /// How long a stopping node waits for its gossip to spread; shorter than the timeout after which it
 /// could be elected again.
 const LEAVE_SPREAD_MAX: Duration = Duration::from_millis(100);
+
+/// How long a former leader stays to refuse the writes of followers that haven't heard of its successor yet. They repeat
+/// a refused write there, but one that gets no response ends as unknown.
+const LATE_FORWARDS_MAX: Duration = Duration::from_millis(100);
 
 /// A caller uses its place in the queue at once, unless its future is no longer polled.
 const RESERVED_MAX: Duration = Duration::from_secs(1);

@@ -17,10 +17,10 @@ use quorate_storage::internal::{has_flag, set_flag};
 use quorate_tokio::internal::{Joinable, joinable_of, set_joinable};
 use tokio::time::{sleep, timeout};
 
-use crate::runtime::handles::ephemeral::init::{
+use crate::runtime::handles::creation::init::{
     become_creator, create, first_state, new_cluster_id,
 };
-use crate::runtime::handles::ephemeral::survey::{
+use crate::runtime::handles::creation::survey::{
     ask_source, query, refresh_contacts, resolve_seeds, survey,
 };
 use crate::runtime::inner::{CreationIntent, Inner};
@@ -320,7 +320,7 @@ impl<'a> Poller<'a> {
         if !self.may_create().await? {
             return Ok(None);
         }
-        let intent = become_creator(self.inner).await.ok();
+        let intent = become_creator(self.inner).await.ok().map(|(intent, _)| intent);
         // Otherwise the next poll finds the other node's cluster, or tries again.
         self.has_asked_to_create = intent.is_some();
         Ok(intent)

@@ -1,6 +1,7 @@
 //! The public handles to a running node.
 
 mod cluster;
+pub(crate) mod creation;
 pub(crate) mod ephemeral;
 pub(crate) mod failover;
 mod fitness;
@@ -13,7 +14,7 @@ mod rolled_back_writes;
 pub(crate) mod shutdown;
 
 pub use self::cluster::{Cluster, ClusterInfo, LeaderNode, Transferred};
-pub use self::ephemeral::init::InitError;
+pub use self::creation::init::InitError;
 pub use self::ephemeral::live_recovery::RecoverError;
 pub use self::failover::Failover;
 pub use self::node::{Node, NodeStats};

@@ -149,6 +149,18 @@ where
     play_plan(Plan { disk, ..plan(seed_and_seconds, &[]) }, process)
 }
 
+/// As [`play`], on a network with this `latency`.
+pub(crate) fn play_with_latency<R>(
+    latency: Latency,
+    seed_and_seconds: (u64, u64),
+    process: impl Fn(Actor) -> R + Send + 'static,
+) -> Notes
+where
+    R: Future<Output = anyhow::Result<()>> + Send + 'static,
+{
+    play_plan(Plan { latency, ..plan(seed_and_seconds, &[]) }, process)
+}
+
 /// The variant of a plan in which wall clocks are up to ten minutes off, and jump.
 pub(crate) const WRONG_CLOCKS: u64 = 4;
 

@@ -6,7 +6,7 @@ use quorate_config::Config;
 use quorate_config::internal::temporary_data_dir;
 use quorate_core::internal::large_state_bytes;
 use quorate_core::{Disk, Identity, Record, Recovered};
-use quorate_storage::internal::{detach_above, journal_bytes_on};
+use quorate_storage::internal::{aside_prefixes, detach_above, disk_of, journal_bytes_on};
 use quorate_storage::{FileDisk, Journal, Options, PutAside};
 
 use super::identity::identify;
@@ -54,13 +54,14 @@ impl DataDir {
         progress: &LoadProgress,
     ) -> Result<(Self, Stored), StartError> {
         let path = config.node.data_dir.as_deref().filter(|_| disk.is_none()).map(anchored);
-        let (mut journal, mut recovered) = open_journal(config, disk, progress.clone()).await?;
+        let (mut journal, mut recovered, was_damaged) =
+            open_journal(config, disk, progress.clone()).await?;
         log_damage(&journal);
         let (addresses, known_peers) = KnownPeers::open(path.as_deref());
         let durability = config.replication.durability;
         let (mut mark, lost_power) = PowerMark::open(path.as_deref(), durability)?;
 
-        let mut identity = identify(config, &recovered)?;
+        let mut identity = identify(config, &recovered, was_damaged)?;
         if lost_power {
             handle_power_loss(&mut identity, &recovered)?;
         }
@@ -93,11 +94,12 @@ impl DataDir {
     }
 }
 
+/// Also returns whether the disk holds a journal that was put aside.
 async fn open_journal(
     config: &Config,
     disk: Option<Part<dyn Disk>>,
     progress: LoadProgress,
-) -> Result<(Journal, Recovered), StartError> {
+) -> Result<(Journal, Recovered, bool), StartError> {
     let options = Options::default().segment_bytes(config.storage.segment_bytes);
     let options = detach_above(options, large_state_bytes());
     let directory = config.node.data_dir.clone();
@@ -112,7 +114,10 @@ async fn open_journal(
         };
         // If the disk fails, opening the journal says so.
         progress.checking(journal_bytes_on(&mut *disk).unwrap_or(0));
-        Ok(Journal::open_or_put_aside(disk, options, new_disk())?)
+        let (mut journal, recovered) = Journal::open_or_put_aside(disk, options, new_disk())?;
+        let aside = aside_prefixes(disk_of(&mut journal));
+        let aside = aside.map_err(|source| quorate_storage::WriteError::Disk { source })?;
+        Ok((journal, recovered, !aside.is_empty()))
     };
     run_blocking(open).await?
 }

@@ -1,14 +1,20 @@
 //! The identity of a starting node: its id, boot number and disk id.
 
 use quorate_config::Config;
+use quorate_config::internal::takes_init;
 use quorate_core::{BootEpoch, ClusterId, Identity, NodeId, Recovered};
 use quorate_tokio::{boot_by_clock, entropy};
 
 use crate::runtime::driver::disk_id::new_disk;
 use crate::runtime::driver::start_error::StartError;
 
-/// The node's identity: its id from the configuration, the data directory, or generated.
-pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identity, StartError> {
+/// The node's identity: its id from the configuration, the data directory, or generated. `was_damaged` says whether the
+/// directory holds a journal that was put aside.
+pub(super) fn identify(
+    config: &Config,
+    recovered: &Recovered,
+    was_damaged: bool,
+) -> Result<Identity, StartError> {
     let known = recovered.identity.clone();
     let node = match (&config.node.id, &known) {
         (Some(id), _) => id.clone(),
@@ -22,7 +28,7 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
         return Err(quorate_machine::NodeError::OtherNode { ours: node, theirs }.into());
     }
     let cluster = match &known {
-        Some(known) if !is_empty_pod(config, recovered) => known.cluster,
+        Some(known) if !has_only_cluster_id(config, recovered, was_damaged) => known.cluster,
         _ => ClusterId::NONE,
     };
     let last_boot = known.as_ref().map_or(BootEpoch::ZERO, |known| known.boot);
@@ -34,12 +40,13 @@ pub(super) fn identify(config: &Config, recovered: &Recovered) -> Result<Identit
     Ok(Identity { node, cluster, boot, disk, lease })
 }
 
-/// Whether the node is ephemeral and has no data. It may still have a cluster's ID, if it crashed while it created or
+/// Whether the node takes `init` and has no data. It may still have a cluster's ID, if it crashed while it created or
 /// joined that cluster. With that ID it would keep `init` from running, although it has nothing to recover.
-const fn is_empty_pod(config: &Config, recovered: &Recovered) -> bool {
+const fn has_only_cluster_id(config: &Config, recovered: &Recovered, was_damaged: bool) -> bool {
     let Recovered { snapshot, entries, promise, .. } = recovered;
     let is_empty = snapshot.is_none() && entries.is_empty() && promise.accepted.is_none();
-    config.cluster.ephemeral && is_empty
+    // A damaged journal may be the only copy, so its node stays in the cluster.
+    is_empty && (config.cluster.ephemeral || (takes_init(config) && !was_damaged))
 }
 
 /// `host-xxxxxx`, generated once and kept in the data directory.

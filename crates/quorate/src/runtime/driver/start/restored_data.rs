@@ -1,11 +1,12 @@
 //! Completes a restore: moves the backup's multi-master data into its journal.
 
-use quorate_config::{Config, ReplicationMode};
+use quorate_config::Config;
 use quorate_core::{Disk, NodeId};
 use quorate_offline::internal::multi_master as restored;
 use quorate_storage::WriteError;
 
 use crate::runtime::driver::start_error::StartError;
+use crate::runtime::handles::creation::restored_data::warn_if_unserved;
 
 /// Does this in either mode, because a Python program may change the mode later. Blocks.
 #[cfg_attr(
@@ -24,11 +25,6 @@ pub(super) fn import(config: &Config, me: &NodeId, disk: &mut dyn Disk) -> Resul
         restored::remove(disk).map_err(failed)?;
         tracing::info!(bytes = data.len(), "restored the multi-master data of the backup");
     }
-    if config.replication.mode != ReplicationMode::MultiMaster {
-        tracing::warn!(
-            "the backup has multi-master data, which this node keeps but doesn't serve: set `replication.mode` to \
-             `multi_master`"
-        );
-    }
+    warn_if_unserved(config);
     Ok(())
 }

@@ -34,7 +34,7 @@ use crate::runtime::driver::start_error::StartError;
 use crate::runtime::driver::transport_events::listen;
 use crate::runtime::driver::{named_master, peer_discovery};
 use crate::runtime::error::StopReason;
-use crate::runtime::handles::ephemeral::survey;
+use crate::runtime::handles::creation::survey;
 use crate::runtime::handles::{Failover, Node, shutdown};
 use crate::runtime::inner::{
     Calls, CurrentConfig, Discovery, Inner, Network, NodeHealth, NodeHooks, Published, Stop,

@@ -7,7 +7,7 @@ use quorate_machine::Remedy;
 use quorate_machine::internal::{LEADERLESS_MIN, Survey};
 use tokio::task::JoinHandle;
 
-use super::survey::{refresh_contacts, survey};
+use crate::runtime::handles::creation::survey::{refresh_contacts, survey};
 use crate::runtime::handles::node::Node;
 use crate::runtime::inner::Inner;
 

@@ -1,7 +1,4 @@
-//! The operations of ephemeral nodes: creating a cluster, leaving it, and recovering it while it runs. Before a node
-//! creates or recovers a cluster, it surveys all the other nodes that it can find.
+//! The operations of ephemeral nodes: leaving the cluster, and recovering it while it runs.
 
-pub(crate) mod init;
 pub(crate) mod leave;
 pub(crate) mod live_recovery;
-pub(crate) mod survey;

@@ -1,10 +1,11 @@
-//! `/v1/init`, `/v1/restore` and `/v1/recover`: create and recover a cluster of ephemeral nodes.
+//! `/v1/init`, `/v1/restore` and `/v1/recover`: create a cluster, or recover one of ephemeral nodes.
 
 use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
 use quorate::errors::InitError;
+use quorate::internal::takes_init;
 use quorate::offline::Backup;
 use quorate_core::ClusterId;
 use serde_json::json;
@@ -31,8 +32,8 @@ pub(crate) async fn restore(
 
 /// Why this node cannot take a backup, if that is clear before the backup has arrived.
 pub(crate) fn refuse_backup(app: &App) -> Option<Problem> {
-    if !app.node.config().cluster.ephemeral {
-        return Some(not_created(app, &InitError::NotEphemeral));
+    if !takes_init(app.node.config()) {
+        return Some(not_created(app, &InitError::NotAllowed));
     }
     let exists = InitError::Exists(app.node.id().clone());
     app.node.status().cluster.map(|_| not_created(app, &exists))
@@ -45,8 +46,8 @@ fn created(app: &App, cluster: Result<ClusterId, InitError>) -> Result<Response,
 
 fn not_created(app: &App, error: &InitError) -> Problem {
     let (what, outcome) = match error {
-        InitError::Unknown => {
-            ((504, "deadline", "the new cluster is not confirmed"), RequestOutcome::Unknown)
+        InitError::Unknown | InitError::VotersMissing => {
+            ((504, "deadline", "the new cluster is not ready"), RequestOutcome::Unknown)
         }
         _ => ((409, "conflict", "no cluster can be created here"), RequestOutcome::Failed),
     };

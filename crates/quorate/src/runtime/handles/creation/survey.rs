@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_config::internal::forms_cluster;
 use quorate_core::{BootClock, Clock as _, ClusterId, Unanswered};
 use quorate_machine::internal::{Report, Response, Survey};
 use quorate_tokio::Resolver;
@@ -22,14 +23,15 @@ pub(crate) fn respond(inner: &Arc<Inner>) {
         let Some(inner) = weak.upgrade() else { return Bytes::new() };
         let leaderless_for = inner.published.leaderless_for(BootClock.now());
         let report = Report::new(&inner.published.status(), leaderless_for)
-            .of_creator(inner.discovery.is_creator());
+            .of_creator(inner.discovery.is_creator() || forms_cluster(&inner.config));
         quorate_wire::encode(&report).map_or_default(Bytes::from)
     });
 }
 
 /// Queries the seeds, the last contacts from the peer source, the members, and all nodes that gossip knows.
 ///
-/// The error says why some address could not be queried. A node that is merely silent causes none.
+/// The error says why some address could not be queried. A node that is merely silent causes none, unless it is a seed
+/// that keeps its disk: an ephemeral node that is gone has taken its data along, but any other may return with it.
 pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
     let status = inner.published.status();
     let members = status.configuration.members.values().map(|member| &member.address);
@@ -41,6 +43,8 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
     // A node's own name resolves even while the name server is down.
     let own = resolve(inner, vec![inner.discovery.address().to_owned()]).await;
     seeds.addresses.retain(|address| !own.addresses.contains(address));
+    let unresolved = seeds.failure.clone();
+    let seed_addresses = seeds.addresses.clone();
     match seeds.at_least_one() {
         Ok(seeds) => addresses.extend(seeds),
         // A member knows its cluster without the seeds, whose names may have vanished with their nodes.
@@ -49,20 +53,42 @@ pub(crate) async fn survey(inner: &Arc<Inner>) -> Result<Survey, String> {
     }
     let Queried { responses, stranger } = query(inner, addresses).await?;
 
+    let silent = silent_seeds(&seed_addresses, &responses);
+
     let now = BootClock.now();
     let survey =
         Survey::new(&inner.published.status(), inner.published.leaderless_for(now), responses, now);
+    if survey.node_with_data().is_some() {
+        return Ok(survey);
+    }
     // In a rollout that changes these settings, the stranger has the data.
-    if let Some(address) = stranger
-        && survey.node_with_data().is_none()
-    {
+    if let Some(address) = stranger {
         return Err(format!(
             "the process at {address} refuses this node. If it is a node with another `cluster.name` or other TLS \
              settings, it may have the data, so undo that change. If it is unrelated, use only `cluster.seeds` that \
              don't lead to it"
         ));
     }
+    if !inner.config.cluster.ephemeral
+        && let Some(why) = unresolved.or(silent)
+    {
+        return Err(format!(
+            "every seed must answer that it is empty: {why}. Start all seeds, and take any that is permanently gone out \
+             of `cluster.seeds`, as `quoratectl setup --remove` does"
+        ));
+    }
     Ok(survey)
+}
+
+/// Names the `seeds` that have sent no report, if there are any. A node that is still starting sends none.
+fn silent_seeds(seeds: &[SocketAddr], responses: &[Response]) -> Option<String> {
+    let has_reported = |seed: &String| {
+        responses.iter().any(|response| response.address == *seed && response.report.is_some())
+    };
+    let mut silent: Vec<String> = seeds.iter().map(ToString::to_string).collect();
+    silent.retain(|seed| !has_reported(seed));
+    silent.sort();
+    (!silent.is_empty()).then(|| format!("no response from {}", silent.join(", ")))
 }
 
 /// The result of several queries.
