@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::iter;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_tls::ServerTls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout;
 
 use super::connection_limit::{Activity, Connections, Slot};
@@ -44,6 +45,13 @@ pub(crate) async fn serve(
     let mut connections = Connections::new(connections_max);
     // Each connection has a receiver until it ends.
     let draining = watch::Sender::new(());
+    let start = |(stream, from): (TcpStream, SocketAddr), slot| {
+        // Each response is written at once, so Nagle's algorithm would only delay it.
+        let _ = stream.set_nodelay(true);
+        let stream = WriteTimeout::new(stream, PIECE_MAX);
+        let draining = draining.subscribe();
+        tokio::spawn(serve_connection(stream, from, slot, api.clone(), tls.clone(), draining));
+    };
     let mut stop = pin!(stop);
     loop {
         let accepted = tokio::select! {
@@ -63,24 +71,32 @@ pub(crate) async fn serve(
         quorate_core::descriptors::note(&stream);
         let slot = tokio::select! {
             biased;
-            () = &mut stop => break,
             slot = connections.admit() => slot,
+            () = &mut stop => break,
         };
-        // Each response is written at once, so Nagle's algorithm would only delay it.
-        let _ = stream.set_nodelay(true);
-        let stream = WriteTimeout::new(stream, PIECE_MAX);
-        tokio::spawn(serve_connection(
-            stream,
-            from,
-            slot,
-            api.clone(),
-            tls.clone(),
-            draining.subscribe(),
-        ));
+        start((stream, from), slot);
     }
-    drop((listener, bound));
+    let queued = close(listener);
+    drop(bound);
+    for accepted in queued {
+        let Ok(slot) = timeout(Duration::ZERO, connections.admit()).await else { break };
+        start(accepted, slot);
+    }
     draining.send_replace(());
     draining.closed().await;
+}
+
+/// Closes the port, and returns the connections in its queue. Their clients couldn't tell a reset from a lost response.
+fn close(listener: TcpListener) -> Vec<(TcpStream, SocketAddr)> {
+    // Unlike tokio, this asks the kernel even if it hasn't reported a connection yet.
+    let Ok(listener) = listener.into_std() else { return Vec::new() };
+    let accept = || {
+        let (stream, from) = listener.accept().ok()?;
+        stream.set_nonblocking(true).ok()?;
+        quorate_core::descriptors::note(&stream);
+        Some((TcpStream::from_std(stream).ok()?, from))
+    };
+    iter::from_fn(accept).take(QUEUED_MAX).collect()
 }
 
 /// Serves one connection until it ends or has to make room for another one.
@@ -109,7 +125,7 @@ async fn serve_connection(
     }
 }
 
-/// Answers the requests of one connection. Once `draining` changes, it completes only the open one.
+/// Answers the requests of one connection. Once `draining` changes, it completes only the open one, or the first.
 async fn serve_http<S>(
     stream: S,
     api: impl Answer,
@@ -120,7 +136,9 @@ async fn serve_http<S>(
 {
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(HEAD_MAX);
+    let has_request = Notify::new();
     let service = service_fn(|request| {
+        has_request.notify_one();
         activity.requested();
         let api = api.clone();
         let activity = Arc::clone(activity);
@@ -136,11 +154,16 @@ async fn serve_http<S>(
     });
     let stream = TrackedStream::new(stream, Arc::clone(activity));
     let mut connection = http.serve_connection(TokioIo::new(stream), service);
+    let must_end = async {
+        let _ = draining.changed().await;
+        // Clients expect an idle connection to be closed, but repeat no write that fails on a new one.
+        let _ = timeout(FIRST_REQUEST_MAX, has_request.notified()).await;
+    };
     // Errors are the client's fault: it closed the connection or sent invalid HTTP.
     let is_draining = tokio::select! {
         biased;
         _ = &mut connection => false,
-        _ = draining.changed() => true,
+        () = must_end => true,
     };
     if is_draining {
         Pin::new(&mut connection).graceful_shutdown();
@@ -163,5 +186,11 @@ const IDLE_MAX: Duration = Duration::from_secs(620);
 /// How long a client may take to read 256 KiB of a response. The limit also applies to a terminal
 /// pager that waits for its user.
 const PIECE_MAX: Duration = Duration::from_secs(30);
+
+/// How long a stopping server waits for the first request of a connection.
+const FIRST_REQUEST_MAX: Duration = Duration::from_secs(3);
+
+/// How many queued connections a stopping server still accepts. Each needs a file descriptor.
+const QUEUED_MAX: usize = 32;
 
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-use quorate_tests::{PATIENCE, binary, wait_until};
+use quorate_tests::{Authority, PATIENCE, binary, wait_until};
 use serde_json::{Value, json};
 
 use crate::common::{ctl, single_node};
@@ -27,6 +27,21 @@ pub(super) fn server(respond: impl Fn(&str) -> (String, String) + Send + 'static
         }
     });
     address
+}
+
+#[test]
+fn a_write_has_failed_if_its_connection_is_reset_during_the_tls_handshake() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let ca = directory.path().join("ca.pem");
+    std::fs::write(&ca, Authority::create().pem()).expect("it is writable");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let api = listener.local_addr().expect("an address").to_string();
+    // Closing a socket with unread data resets it.
+    let resets = std::thread::spawn(move || listener.accept()?.0.peek(&mut [0]));
+    let (code, said) =
+        ctl(&["--api", &api, "--ca", &ca.to_string_lossy(), "kv", "put", "a", "new"]);
+    resets.join().unwrap().expect("the handshake has begun");
+    assert!(code == 1 && said.contains("reset"), "{code}: {said}");
 }
 
 #[test]

@@ -352,6 +352,17 @@ fn a_stopping_node_accepts_connections_until_balancers_have_noticed() {
 }
 
 #[test]
+fn a_stopping_node_answers_the_first_request_of_a_connection_that_it_has_accepted() {
+    let mut cluster = one_node_with(ClusterOptions::default());
+    let address = cluster.api_address(0).to_owned();
+    let mut wire = RawHttp::connect(&address).expect("the node listens");
+    sigterm(&mut cluster, 0);
+    assert!(wait_until(PATIENCE, || RawHttp::connect(&address).err()).is_some());
+    let reply = wire.call("PUT", "/v1/kv/k", "", br#"{"value":"v"}"#).expect("an answer");
+    assert!(reply.problem().is_none(), "{reply:?}");
+}
+
+#[test]
 fn a_second_signal_ends_the_wait_for_clients() {
     // The drain time is far beyond the deadline of this test, so only the second signal can end it.
     let flags = vec!["--drain-seconds".into(), "600".into()];

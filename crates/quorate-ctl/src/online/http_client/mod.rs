@@ -1,6 +1,7 @@
 //! The client for the HTTP API of a node, with the options `--api`, `--token` and `--ca`. If a node is unavailable, it
 //! tries the next one.
 
+mod connector;
 mod event_stream;
 mod proxy;
 mod response;
@@ -20,8 +21,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::HeaderValue;
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::unversioned::resolver::DefaultResolver;
 use ureq::{Agent, AsSendBody, Body, Proxy, SendBody, Timeout};
 
+use self::connector::Connections;
 pub(crate) use self::event_stream::{Received, lines_until_silent, next_event};
 use self::proxy::{is_direct, is_loopback};
 pub(crate) use self::response::cut_short;
@@ -91,7 +94,7 @@ impl Api {
     /// cluster.
     pub(crate) fn complete(&self, step: &str) -> String {
         let mut step = step.to_owned();
-        for change in ["add", "promote", "remove", "resume", "switchover"] {
+        for change in ["add", "init", "promote", "remove", "resume", "switchover"] {
             step = step
                 .replace(&format!("`quoratectl {change}"), &format!("`{}", self.command(change)));
         }
@@ -362,7 +365,7 @@ impl Api {
             // A node never redirects, and a redirected write would be repeated as a GET, which succeeds.
             .max_redirects(0)
             .tls_config(self.tls()?);
-        Ok(config.build().new_agent())
+        Ok(Agent::with_parts(config.build(), Connections::default(), DefaultResolver::default()))
     }
 
     /// The address of the API with its scheme.
