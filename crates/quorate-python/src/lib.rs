@@ -57,7 +57,9 @@ mod _native {
     #[pymodule_export]
     use super::node::Node;
     #[pymodule_export]
-    use super::node::config::{Config, check_environment, read_variable, variables};
+    use super::node::config::{
+        Config, check_environment, file_variables, read_variable, variables,
+    };
     #[pymodule_export]
     use super::node::merged::Merged;
     #[pymodule_export]

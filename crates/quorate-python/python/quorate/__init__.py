@@ -30,6 +30,7 @@ from ._locks import Lock, Run
 from ._merged import Merged
 from ._mirror import JsonMirror, Mirror
 from ._node import Failover, Node
+from ._node._settings import read_config
 from ._remote_client import connect
 from ._rows import Page, Row, RowChange
 from ._scans import RowStream, Scan
@@ -85,4 +86,5 @@ __all__ = [
     "Unknown",
     "Watch",
     "connect",
+    "read_config",
 ]

@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use quorate::config::ConfigError;
 use quorate::internal::{
     ProgramDefaults, VariableValue, api_options, check_data_dir, claim_drain_grace,
-    read_variable as read, set_api_served, with_program_defaults,
+    read_variable as read, set_api_served, text_of_file, variables_of_file, with_program_defaults,
 };
 
 use crate::bridge::call::Call;
@@ -111,6 +111,13 @@ fn warn_of_unserved_api(node: &quorate::Node, api_options: &[&str]) {
 #[pyfunction]
 pub(crate) fn variables() -> Vec<(&'static str, Option<&'static str>)> {
     quorate::Config::variables().collect()
+}
+
+/// The variables that set the same options as the contents of a configuration file.
+#[pyfunction]
+pub(crate) fn file_variables(contents: &[u8]) -> Result<Pairs, Raise> {
+    let text = text_of_file(contents).map_err(|why| Raise("ConfigError", why.to_owned()))?;
+    variables_of_file(&text).map_err(|error| invalid(&error))
 }
 
 /// Fails if a variable is misspelled or unreadable.

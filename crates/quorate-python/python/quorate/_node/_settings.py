@@ -1,4 +1,4 @@
-"""Turns Python's settings into the text that the node parses, and reads the environment."""
+"""Turns Python's settings into the text that the node parses, and reads files and the environment."""
 
 import difflib
 import functools
@@ -13,6 +13,9 @@ from . import _presets
 
 #: The prefix of variables that spell out an option: QUORATE__SECTION__NAME.
 _LONG = "QUORATE__"
+
+#: More than a configuration file may have, so that a larger one is refused.
+_READ_MAX = 2 << 20
 
 
 class WithDefaults(dict[str, Any]):
@@ -79,7 +82,24 @@ def from_environment() -> dict[str, Any]:
     # Surrogates stand for bytes that are not UTF-8, which no setting has.
     readable = [it for it in os.environ.items() if not re.search("[\ud800-\udfff]", "".join(it))]
     _native.check_environment(readable)
-    values = ((key, _native.read_variable(key, text)) for key, text in readable)
+    return _typed(readable)
+
+
+def read_config(path: str | os.PathLike[str]) -> dict[str, Any]:
+    """The settings of a TOML file, for `Node(config=..)` or `managers.configure`.
+
+    `quoratectl setup` installs such a file as /etc/quorate/quorate.toml. The result has its secrets.
+    """
+    with open(path, "rb") as file:
+        contents = file.read(_READ_MAX)
+    try:
+        return _typed(_native.file_variables(contents))
+    except ConfigError as error:
+        raise ConfigError(f"{os.fsdecode(path)}: {error}") from None
+
+
+def _typed(variables: list[tuple[str, str]]) -> dict[str, Any]:
+    values = ((key, _native.read_variable(key, text)) for key, text in variables)
     return {key: value for key, value in values if value is not None}
 
 

@@ -196,6 +196,8 @@ class ManagedNode:
                 if node._open_node().is_stopping():
                     raise
             advice = "" if node.info().leader else ". Are a majority of CLUSTER_SEED_NODES running?"
+            if node.options["cluster.join"] and node.info().cluster_id is None:
+                advice = ". If no cluster exists, start all nodes and run `quoratectl init`"
             logger.warning("%s%s", why, advice)
 
     def _offer_role(self, delay: float) -> None:
