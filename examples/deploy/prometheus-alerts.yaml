@@ -102,7 +102,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate {{ $labels.option }} of {{ $labels.instance }} has less than a week left"
-          description: "Renew it: docs/operations/deploy.md#add-renew-or-reinstall"
+          description: "Renew it: docs/operations/deploy.md#change-options-and-machines"
 
   - name: quorate-data
     rules:

@@ -7,7 +7,8 @@ use std::{fs, io};
 
 use xtask::{root, say};
 
-use crate::cargo::{command, succeeds, target};
+use crate::cargo::{command, has_nextest, succeeds, target};
+use crate::parts::all_pass;
 use crate::skips::skip;
 use crate::{dist, external};
 
@@ -41,7 +42,7 @@ fn skip_without_python() -> bool {
     is_missing
 }
 
-/// Tests a copy of the package with the library of the workspace's build.
+/// Tests a copy of the package with the library of the workspace's build, also as a service under systemd.
 pub(crate) fn in_place() -> bool {
     if skip_without_python() {
         return true;
@@ -55,7 +56,10 @@ pub(crate) fn in_place() -> bool {
         say(&format!("cannot copy the package to {}: {error}", folder.display()));
         return false;
     }
-    tests(command("python3").env("PYTHONPATH", folder))
+    all_pass([
+        tests(command("python3").env("PYTHONPATH", &folder)),
+        has_nextest() && succeeds(external::nextest("python").env("QUORATE_PYTHON_PATH", &folder)),
+    ])
 }
 
 fn assemble(folder: &Path) -> io::Result<()> {

@@ -60,9 +60,9 @@ impl Release {
         is_missing
     }
 
-    /// Builds this release's `quorated` and shop, and returns their directory.
+    /// Builds this release's programs and shop, and returns their directory.
     pub(crate) fn programs(self) -> Option<PathBuf> {
-        let mut targets = vec!["--package=quorate-node", "--bin=quorated"];
+        let mut targets = vec!["--package=quorate-node", "--bins"];
         if self.stores {
             targets.extend(["--package=quorate-examples", "--example=shop"]);
             targets.push("--features=quorate-node/stores");

@@ -55,6 +55,8 @@ mod documentation {
     struct Readme;
     #[doc = include_str!("../../../docs/guides/embedding.md")]
     struct Embedding;
+    #[doc = include_str!("../../../docs/operations/deploy.md")]
+    struct Deployment;
 }
 
 mod app;

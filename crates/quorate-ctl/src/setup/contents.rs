@@ -2,16 +2,18 @@
 
 use std::path;
 
-use quorate::Config;
-
-use super::directory::{CA_CERTIFICATE, Directory, Kind};
+use super::checksum::{is_unedited, with_checksum};
+use super::configuration::{self, INSTALLED_CA};
+use super::directory::{CA_CERTIFICATE, Directory, Kind, OPTIONS, PREVIOUS};
+use super::options::Options;
 use super::record::{API_PORT, CLUSTER_PORT, Machine, Record};
 use crate::exit::CommandError;
 
-/// Where `install.sh` puts the CA's certificate.
-const INSTALLED_CA: &str = "/etc/quorate/ca.pem";
-
-pub(super) fn prepare(record: &Record, directory: &mut Directory) -> Result<(), CommandError> {
+pub(super) fn prepare(
+    record: &Record,
+    options: &Options,
+    directory: &mut Directory,
+) -> Result<(), CommandError> {
     let ca = path::absolute(directory.path().join(CA_CERTIFICATE));
     let ca = ca.map_err(|error| CommandError::Failed(format!("the current directory: {error}")))?;
     let apis = addresses(record, API_PORT).join(",");
@@ -21,112 +23,115 @@ pub(super) fn prepare(record: &Record, directory: &mut Directory) -> Result<(), 
     if let Some(port) = record.service_port {
         directory.put("haproxy.cfg", Kind::Public, haproxy(record, port));
     }
-    record.machines.iter().try_for_each(|machine| prepare_folder(record, machine, directory))
+    record
+        .machines
+        .iter()
+        .try_for_each(|machine| prepare_folder(record, options, machine, directory))
 }
 
 fn prepare_folder(
     record: &Record,
+    options: &Options,
     machine: &Machine,
     directory: &mut Directory,
 ) -> Result<(), CommandError> {
-    let file = |name: &str| format!("{}/{name}", machine.name);
-    // Users add their own options to this file.
-    if directory.read(&file("quorate.toml"))?.is_none() {
-        let text = configuration(record, machine);
-        let invalid = |error| CommandError::Usage(format!("{}: {error}", machine.name));
-        Config::builder().file(&text).build().map_err(invalid)?;
-        directory.put(&file("quorate.toml"), Kind::Secret, text);
+    let configuration = configuration::text(record, machine, options.of(machine));
+    let (configuration, warnings) = configuration.map_err(|why| {
+        let file = directory.path().join(OPTIONS);
+        CommandError::Usage(format!(
+            "the options of {}, with {}: {why}",
+            machine.name,
+            file.display()
+        ))
+    })?;
+    for warning in warnings {
+        directory.note(format!("Warning: {warning}."));
     }
-    let mut put = |name, kind, text: &str| directory.put(&file(name), kind, text.to_owned());
-    let api = address(machine, API_PORT);
-    put("install.sh", Kind::Script, &install_script(record, machine));
-    put("keys", Kind::Secret, &format!("{}\n", record.gossip_key));
-    put("operator.env", Kind::Secret, &operator_env(record, &api, INSTALLED_CA));
-    put("seeds.env", Kind::Public, &seeds_env(record));
-    put("quorated.service", Kind::Public, include_str!("files/quorated.service"));
+    directory.put(&machine.file("install.sh"), Kind::Script, install_script(record, machine));
+    directory.put(&machine.file("keys"), Kind::Secret, format!("{}\n", record.gossip_key));
+
+    let mut folder = Folder { directory, machine };
+    let api = machine.endpoint(API_PORT);
+    folder.put("quorate.toml", Kind::Secret, &configuration, "options.toml")?;
+    folder.put(
+        "operator.env",
+        Kind::Secret,
+        &operator_env(record, &api, INSTALLED_CA),
+        "cluster.toml",
+    )?;
+    if record.unit_of(machine).is_none() {
+        folder.put_unit("quorated.service", include_str!("files/quorated.service"))?;
+    }
     if !machine.witness {
         let token = &record.read_token;
         let variables =
             format!("QUORATE_API={api}\nQUORATE_CA={INSTALLED_CA}\nQUORATE_TOKEN={token}\n");
-        put("backup.env", Kind::Secret, &variables);
-        put("quorate-backup.service", Kind::Public, include_str!("files/quorate-backup.service"));
-        put("quorate-backup.timer", Kind::Public, include_str!("files/quorate-backup.timer"));
+        folder.put("backup.env", Kind::Secret, &variables, "cluster.toml")?;
+        folder.put_unit("quorate-backup.service", include_str!("files/quorate-backup.service"))?;
+        folder.put_unit("quorate-backup.timer", include_str!("files/quorate-backup.timer"))?;
     }
     Ok(())
 }
 
-fn configuration(record: &Record, machine: &Machine) -> String {
-    let Record { name: cluster, api_token, read_token, client_token, .. } = record;
-    let name = &machine.name;
-    let cluster_port = listen(machine, CLUSTER_PORT);
-    let api_port = listen(machine, API_PORT);
-    let seeds = toml::Value::from(addresses(record, CLUSTER_PORT));
-    let mut membership = String::new();
-    if machine.witness {
-        membership += "witness = true\n";
-    }
-    if let Some(zone) = &machine.zone {
-        membership += &format!("zone = {}\n", toml::Value::from(zone.as_str()));
-    }
-    let failover =
-        if record.service_port.is_some() { "\n[failover]\nenabled = true\n" } else { "" };
-    format!(
-        r#"# Add your own options here. Neither `quoratectl setup` nor install.sh replaces this file.
-
-[node]
-id = "{name}"
-data_dir = "/var/lib/quorate/data"
-
-[state]
-enabled = true
-
-[cluster]
-name = "{cluster}"
-{cluster_port}
-# Under systemd, seeds.env overrides these two.
-seeds = {seeds}
-join = true
-{membership}tls_ca = "{INSTALLED_CA}"
-tls_cert = "/etc/quorate/node.pem"
-tls_key = "/etc/quorate/node.key"
-keyring_file = "/var/lib/quorate/keys"
-client_token = "{client_token}"
-
-[api]
-{api_port}
-tls_cert = "/etc/quorate/node.pem"
-tls_key = "/etc/quorate/node.key"
-token = "{api_token}"
-read_token = "{read_token}"
-{failover}"#
-    )
+/// Writes the files of a machine that people are tempted to edit.
+struct Folder<'a> {
+    directory: &'a mut Directory,
+    machine: &'a Machine,
 }
 
-/// The options that say where a port listens.
-fn listen(machine: &Machine, port: u16) -> String {
-    let bind = format!("address = \"{}\"", machine.address.to_bind());
-    match machine.address.ip() {
-        Some(_) => bind,
-        None => format!("{bind}\nadvertise = \"{}\"", address(machine, port)),
+impl Folder<'_> {
+    fn put_unit(&mut self, name: &str, text: &str) -> Result<(), CommandError> {
+        self.put(name, Kind::Public, text, &format!("a drop-in, with `systemctl edit {name}`"))
+    }
+
+    /// `source` says where changes to the file belong. A file that was edited is kept under another name.
+    fn put(
+        &mut self,
+        name: &str,
+        kind: Kind,
+        text: &str,
+        source: &str,
+    ) -> Result<(), CommandError> {
+        let file = self.machine.file(name);
+        let previous = self.directory.read(&self.machine.file(&format!("{PREVIOUS}/{name}")))?;
+        if let Some(old) = self.directory.read(&file)?
+            && !is_unedited(&old)
+            && previous.as_ref() != Some(&old)
+        {
+            let copy = self.free_name(&file)?;
+            self.directory.put(&copy, Kind::Secret, old);
+            self.directory.note(format!(
+                "{file} was edited, and is now {copy}, which has no effect. Put your changes into {source}."
+            ));
+        }
+        let text = with_checksum(&format!(
+            "# Don't edit this file. Put your changes into {source}.\n\n{text}"
+        ));
+        self.directory.put(&file, kind, text);
+        Ok(())
+    }
+
+    fn free_name(&self, file: &str) -> Result<String, CommandError> {
+        let mut name = format!("{file}.edited");
+        while self.directory.read(&name)?.is_some() {
+            name += ".again";
+        }
+        Ok(name)
     }
 }
 
 fn install_script(record: &Record, machine: &Machine) -> String {
+    let others = record.data_machines().filter(|other| *other != machine);
+    let apis: Vec<_> =
+        [machine].into_iter().chain(others).map(|it| it.endpoint(API_PORT)).collect();
     include_str!("files/install.sh")
         .replace("{{cluster}}", &record.name.to_string())
         .replace("{{node}}", &machine.name.to_string())
         .replace("{{address}}", &machine.address.to_bind().to_string())
-}
-
-/// The options that change when machines are added.
-fn seeds_env(record: &Record) -> String {
-    let mut text =
-        format!("QUORATE__CLUSTER__SEEDS={}\n", addresses(record, CLUSTER_PORT).join(","));
-    if let Some(count) = record.min_nodes {
-        text += "# These lines let empty nodes create a cluster. The next backup deletes them.\n";
-        text += &format!("QUORATE__CLUSTER__JOIN=false\nQUORATE__CLUSTER__MIN_NODES={count}\n");
-    }
-    text
+        .replace("{{unit}}", &record.unit_name(machine))
+        .replace("{{apis}}", &apis.join(","))
+        .replace("{{is_alone}}", &(apis.len() == 1).to_string())
+        .replace("{{has_backups}}", &(!machine.witness).to_string())
 }
 
 fn operator_env(record: &Record, apis: &str, ca: &str) -> String {
@@ -144,7 +149,8 @@ fn application_env(record: &Record) -> String {
     let nodes = addresses(record, CLUSTER_PORT).join(",");
     let apis = addresses(record, API_PORT).join(",");
     format!(
-        "# This token opens only the data. On a machine without a node, copy ca.pem to {INSTALLED_CA}.\n\
+        "# `quoratectl setup` rewrites this file, so add your own variables to another one.\n\
+         # This token opens only the data. On a machine without a node, copy ca.pem to {INSTALLED_CA}.\n\
          # For `connect` in Rust and Python:\n\
          STATE_URL=quorate://{client_token}@{nodes}/{name}?tls_ca={INSTALLED_CA}\n\
          # For HTTPS and quoratectl:\n\
@@ -162,9 +168,5 @@ fn haproxy(record: &Record, port: u16) -> String {
 }
 
 fn addresses(record: &Record, port: u16) -> Vec<String> {
-    record.data_machines().map(|machine| address(machine, port)).collect()
-}
-
-fn address(machine: &Machine, port: u16) -> String {
-    format!("{}:{port}", machine.address.in_url())
+    record.data_machines().map(|machine| machine.endpoint(port)).collect()
 }

@@ -4,17 +4,34 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use super::names::Name;
+use quorate_config::text_of_file;
+
 use crate::exit::CommandError;
 use crate::platform::{create_private_dir, new_file};
 
 pub(super) const RECORD: &str = "cluster.toml";
+pub(super) const OPTIONS: &str = "options.toml";
+pub(super) const STEPS: &str = "steps.txt";
 pub(super) const CA_CERTIFICATE: &str = "ca.pem";
 pub(super) const CA_KEY: &str = "ca.key";
 
+/// Where a machine's folder keeps the files that release 0.1.3 has installed.
+pub(super) const PREVIOUS: &str = "0.1.3";
+
+/// Where the folders of removed machines go. No machine can have this name.
+const REMOVED: &str = ".removed";
+
 /// The files beside the folders of the machines.
-pub(super) const OWN_FILES: [&str; 6] =
-    [RECORD, CA_CERTIFICATE, CA_KEY, "operator.env", "application.env", "haproxy.cfg"];
+pub(super) const OWN_FILES: [&str; 8] = [
+    RECORD,
+    OPTIONS,
+    STEPS,
+    CA_CERTIFICATE,
+    CA_KEY,
+    "operator.env",
+    "application.env",
+    "haproxy.cfg",
+];
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
@@ -28,6 +45,10 @@ pub(super) struct Directory {
     path: PathBuf,
     is_new: bool,
     changes: Vec<Change>,
+    deleted_files: Vec<String>,
+    removed_folders: Vec<String>,
+    /// What the operator must know about the changes.
+    notes: Vec<String>,
 }
 
 struct Change {
@@ -50,7 +71,14 @@ impl Directory {
                 path.display()
             )));
         }
-        Ok(Self { path, is_new, changes: Vec::new() })
+        Ok(Self {
+            path,
+            is_new,
+            changes: Vec::new(),
+            deleted_files: Vec::new(),
+            removed_folders: Vec::new(),
+            notes: Vec::new(),
+        })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -74,9 +102,41 @@ impl Directory {
         }
     }
 
+    /// The names of the folders, in order.
+    pub(super) fn folders(&self) -> Result<Vec<String>, CommandError> {
+        if self.is_new {
+            return Ok(Vec::new());
+        }
+        let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let entries = entries
+            .map_err(|error| CommandError::Refused(format!("{}: {error}", self.path.display())))?;
+        let folders = entries.into_iter().filter(|entry| entry.path().is_dir());
+        let mut names: Vec<_> =
+            folders.filter_map(|it| it.file_name().into_string().ok()).collect();
+        names.sort();
+        Ok(names)
+    }
+
     pub(super) fn require(&self, file: &str) -> Result<String, CommandError> {
-        let missing = || format!("{} is missing: put it back", self.path.join(file).display());
-        self.read(file)?.ok_or_else(|| CommandError::Refused(missing()))
+        self.read(file)?.ok_or_else(|| self.missing(file))
+    }
+
+    pub(super) fn missing(&self, file: &str) -> CommandError {
+        CommandError::Refused(format!("{} is missing: put it back", self.path.join(file).display()))
+    }
+
+    /// Reads a file that people edit. An error names the file.
+    pub(super) fn parse<T>(
+        &self,
+        file: &str,
+        parse: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Result<Option<T>, CommandError> {
+        let Some(text) = self.read(file)? else { return Ok(None) };
+        let parsed =
+            text_of_file(text.as_bytes()).map_err(str::to_owned).and_then(|text| parse(&text));
+        let in_file =
+            |why| CommandError::Usage(format!("{}: {why}", self.path.join(file).display()));
+        parsed.map(Some).map_err(in_file)
     }
 
     /// Does nothing if the file is up to date.
@@ -86,8 +146,34 @@ impl Directory {
         }
     }
 
-    pub(super) fn has_changes_in(&self, folder: &Name) -> bool {
-        self.changes.iter().any(|change| change.file.starts_with(&format!("{folder}/")))
+    /// Deletes a file, after all others are written.
+    pub(super) fn delete(&mut self, file: &str) {
+        self.deleted_files.push(file.to_owned());
+    }
+
+    /// Moves the folder of a machine out of the way.
+    pub(super) fn remove_folder(&mut self, machine: &str) {
+        self.removed_folders.push(machine.to_owned());
+    }
+
+    pub(super) fn was_removed(&self, machine: &str) -> bool {
+        self.removed_folders.iter().any(|name| name == machine)
+            || self.path.join(REMOVED).join(machine).is_dir()
+    }
+
+    /// Whether a file changes whose path begins with `prefix`.
+    pub(super) fn has_changed(&self, prefix: &str) -> bool {
+        self.changes.iter().any(|change| change.file.starts_with(prefix))
+    }
+
+    pub(super) fn note(&mut self, text: String) {
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+
+    pub(super) fn notes(&self) -> &[String] {
+        &self.notes
     }
 
     pub(super) fn write(&mut self) -> Result<(), CommandError> {
@@ -97,14 +183,30 @@ impl Directory {
             // Of two commands that run at once, only one succeeds here.
             create_private_dir(&self.path).map_err(|error| failed(&self.path, error))?;
         }
-        // With the CA and the record in place, the next command completes an interrupted one.
-        self.changes
-            .sort_by_key(|it| (![CA_KEY, CA_CERTIFICATE].contains(&&*it.file), it.file != RECORD));
+        // With these files and then the record in place, the next command completes an interrupted one.
+        let first = [CA_KEY, CA_CERTIFICATE, OPTIONS];
+        self.changes.sort_by_key(|it| (!first.contains(&&*it.file), it.file != RECORD));
         for change in &self.changes {
             let path = self.path.join(&change.file);
             replace(&path, change).map_err(|error| failed(&path, error))?;
         }
+        for file in &self.deleted_files {
+            let path = self.path.join(file);
+            fs::remove_file(&path).map_err(|error| failed(&path, error))?;
+        }
+        for name in &self.removed_folders {
+            self.move_away(name).map_err(|error| failed(&self.path.join(name), error))?;
+        }
         Ok(())
+    }
+
+    fn move_away(&self, name: &str) -> io::Result<()> {
+        let folder = self.path.join(name);
+        let removed = self.path.join(REMOVED).join(name);
+        fs::create_dir_all(&removed)?;
+        // An earlier machine may have had this name.
+        fs::remove_dir_all(&removed)?;
+        fs::rename(folder, removed)
     }
 }
 

@@ -1,32 +1,41 @@
 //! `quoratectl setup`: writes the files that install a secured cluster.
 //!
-//! The record in `cluster.toml` describes the cluster, and all other files follow from it. They are prepared in memory, so a
-//! refused command writes nothing.
+//! `cluster.toml` describes the cluster, `options.toml` has the user's options, and all other files follow from those two.
+//! They are prepared in memory, so a refused command writes nothing.
 
 mod certificates;
+mod checksum;
+mod configuration;
 mod contents;
 mod directory;
 mod names;
+mod options;
 mod record;
+mod rollout;
+mod steps;
+mod takeover;
 
 use clap::Args;
 
 use self::certificates::Authority;
-use self::directory::{CA_CERTIFICATE, CA_KEY, Directory, Kind, RECORD};
-use self::names::{Host, Name};
+use self::directory::{CA_CERTIFICATE, CA_KEY, Directory, Kind, OPTIONS, RECORD};
+use self::names::{Host, Name, Unit};
+use self::options::Options;
 use self::record::{Machine, Record};
+use self::rollout::Rollout;
 use crate::exit::CommandError;
-use crate::output::{print_line, print_wrapped};
 
 /// Writes the files that install a cluster with TLS, tokens and daily backups
 ///
-/// It creates the directory quorate-CLUSTER, with a folder for each machine, and needs no network. Copy each
-/// folder to its machine, and run its install.sh as root. The nodes use the ports 7946 and 8080.
+/// It creates the directory quorate-CLUSTER, with a folder for each machine, and needs no network.
+/// Copy each folder to its machine, run its install.sh as root, and then run `quoratectl init`.
+/// The nodes use the ports 7946 and 8080.
 ///
-/// Run it again in the same place to add machines or to renew the certificates. It never replaces a key.
+/// Run it again in the same place after you have edited options.toml or cluster.toml there, to add
+/// or remove machines, or to renew the certificates. It never replaces a key.
 ///
 ///   quoratectl setup shop n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
-///   quoratectl setup shop n4=10.0.0.4
+///   quoratectl setup shop n4=10.0.0.4 --remove n3
 ///   quoratectl setup shop --renew
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
@@ -48,6 +57,12 @@ pub(crate) struct Setup {
     /// The port of your service, for that file [default: 3000]
     #[arg(long, value_name = "PORT", requires = "failover", value_parser = clap::value_parser!(u16).range(1..))]
     service_port: Option<u16>,
+    /// Your service embeds the node, and runs as this systemd unit; only a witness still runs quorated
+    #[arg(long, value_name = "UNIT")]
+    embedded: Option<Unit>,
+    /// Take a machine out of the files; this touches no data
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    remove: Vec<Name>,
     /// Issue a new certificate for each machine
     #[arg(long)]
     renew: bool,
@@ -69,53 +84,57 @@ fn zone(text: &str) -> Result<(Name, String), String> {
 impl Setup {
     pub(crate) fn run(self) -> Result<(), CommandError> {
         let mut directory = Directory::open(format!("quorate-{}", self.cluster).into())?;
-        let record = self.record(&mut directory)?;
-        contents::prepare(&record, &mut directory)?;
+        let stored = directory.parse(RECORD, Record::parse)?;
+        match &stored {
+            Some(stored) => takeover::take_over(stored, &mut directory)?,
+            None => directory.put(OPTIONS, Kind::Secret, Options::default().to_text()),
+        }
+        let before = stored.as_ref().map_or_default(|stored| stored.machines.clone());
+        let record = self.record(stored, &mut directory)?;
+        let rollout = Rollout::plan(&record, &mut directory)?;
+        let options = options(&record, &directory)?;
+        contents::prepare(&record, &options, &mut directory)?;
         self.certify(&record, &mut directory)?;
+        let commands = steps::commands(&record, &before, &rollout, &directory)?;
+        steps::keep(&commands, &mut directory)?;
         directory.write()?;
-        print_steps(&record, &directory);
+        steps::print(&record, &commands, &directory);
         Ok(())
     }
 
-    /// The stored record with the new machines, or else a new record.
-    fn record(&self, directory: &mut Directory) -> Result<Record, CommandError> {
-        let file = directory.path().join(RECORD);
-        let in_file = |why| CommandError::Usage(format!("{}: {why}", file.display()));
-        let stored = directory.read(RECORD)?;
-        let stored = stored.map(|text| Record::parse(&text)).transpose().map_err(in_file)?;
-        let mut record = match stored.clone() {
-            Some(record) => record,
-            None => {
-                let port = self.failover.then(|| self.service_port.unwrap_or(SERVICE_PORT));
-                Record::new(self.cluster.clone(), port)?
-            }
-        };
-        if stored.is_some() {
-            self.check_failover(&record).map_err(in_file)?;
+    /// The `stored` record or else a new one, with the changes that the arguments ask for.
+    fn record(
+        &self,
+        stored: Option<Record>,
+        directory: &mut Directory,
+    ) -> Result<Record, CommandError> {
+        let mut record = stored.map_or_else(|| Record::new(self.cluster.clone()), Ok)?;
+        if self.failover {
+            record.service_port = self.service_port.or(record.service_port).or(Some(SERVICE_PORT));
         }
+        record.embedded = self.embedded.clone().or(record.embedded);
+        self.remove_machines(&mut record, directory).map_err(CommandError::Usage)?;
         self.add_machines(&mut record).map_err(CommandError::Usage)?;
-        match &stored {
-            None => record.allow_creation().map_err(CommandError::Usage)?,
-            // A new machine has an empty disk, and could complete the quorum of a second cluster.
-            Some(stored) if stored.machines != record.machines => record.min_nodes = None,
-            Some(_) => {}
-        }
         record.check().map_err(CommandError::Usage)?;
-        if stored.as_ref() != Some(&record) {
-            directory.put(RECORD, Kind::Secret, record.to_text()?);
-        }
+        let text = directory.parse(RECORD, |stored| record.update(stored))?;
+        directory.put(RECORD, Kind::Secret, text.map_or_else(|| record.to_text(), Ok)?);
         Ok(record)
     }
 
-    fn check_failover(&self, record: &Record) -> Result<(), String> {
-        let wanted = self.service_port.or(record.service_port).unwrap_or(SERVICE_PORT);
-        if !self.failover || record.service_port == Some(wanted) {
-            return Ok(());
+    fn remove_machines(&self, record: &mut Record, directory: &Directory) -> Result<(), String> {
+        for name in &self.remove {
+            if self.machines.iter().any(|(listed, _)| listed == name) {
+                return Err(format!(
+                    "{name} is both listed and removed. To move or replace it, change its address in {RECORD}"
+                ));
+            }
+            let is_known = record.machines.iter().any(|machine| machine.name == *name);
+            if !is_known && !directory.was_removed(&name.to_string()) {
+                return Err(format!("{RECORD} has no machine {name}"));
+            }
+            record.machines.retain(|machine| machine.name != *name);
         }
-        Err(format!(
-            "the cluster was set up with other failover settings. Write `service_port = {wanted}` at the top of this \
-             file, and enable failover in the quorate.toml of each machine"
-        ))
+        Ok(())
     }
 
     fn add_machines(&self, record: &mut Record) -> Result<(), String> {
@@ -152,7 +171,7 @@ impl Setup {
         }
         let ca_certificate = directory.require(CA_CERTIFICATE)?;
         for machine in &record.machines {
-            let file = |name| format!("{}/{name}", machine.name);
+            let file = |name| machine.file(name);
             directory.put(&file(CA_CERTIFICATE), Kind::Public, ca_certificate.clone());
             let key = directory.read(&file("node.key"))?;
             let certificate = directory.read(&file("node.pem"))?.unwrap_or_default();
@@ -171,47 +190,18 @@ impl Setup {
     }
 }
 
-fn print_steps(record: &Record, directory: &Directory) {
-    let path = directory.path().display();
-    let changed = || record.machines.iter().filter(|it| directory.has_changes_in(&it.name));
-    if changed().next().is_none() {
-        return print_line(&format!(
-            "The folders in {path} are up to date. `--renew` issues new certificates."
-        ));
-    }
-    print_wrapped("", &summary(record, directory));
-    print_line("\nWith quorated and quoratectl in /usr/local/bin on each machine, run:\n");
-    for Machine { name, address, .. } in changed() {
-        let host = address.in_url();
-        print_line(&format!(
-            "  scp -r {path}/{name} {host}: && ssh -t {address} sudo sh {name}/install.sh"
-        ));
-    }
-    print_line(&format!(
-        "\nThen check the cluster:\n\n  . {path}/operator.env && quoratectl status\n"
-    ));
-    print_line(&format!("Give your applications {path}/application.env."));
-    if record.service_port.is_some() {
-        print_line(&format!("Give your load balancer {path}/haproxy.cfg."));
-    }
-    if record.machines.len() == 2 {
-        print_line("Two machines survive no crash. Use three, of which one may be a --witness.");
-    }
-}
-
-fn summary(record: &Record, directory: &Directory) -> String {
-    let path = directory.path().display();
-    if directory.is_new() {
-        return format!(
-            "Wrote a NEW cluster to {path}. That directory holds its secrets, so store it safely. You need it to add \
-             machines, and to renew the certificates within two years."
-        );
-    }
-    if record.min_nodes.is_some() {
-        return format!("Updated {path}.");
-    }
-    format!(
-        "Updated {path}. Its machines only join the existing cluster. If you have never installed that, delete the \
-         directory and list all machines at once."
-    )
+/// Reads `options.toml`. Without that file, the nodes would silently lose their options.
+fn options(record: &Record, directory: &Directory) -> Result<Options, CommandError> {
+    let parse = |text: &str| {
+        let options = Options::parse(text)?;
+        let is_unknown = |name: &&String| {
+            record.machines.iter().all(|it| it.name.to_string() != **name)
+                && !directory.was_removed(name)
+        };
+        if let Some(name) = options.machines().find(is_unknown) {
+            return Err(format!("it has a section for {name}, but {RECORD} has no such machine"));
+        }
+        Ok(options)
+    };
+    directory.parse(OPTIONS, parse)?.ok_or_else(|| directory.missing(OPTIONS))
 }

@@ -3,10 +3,12 @@
 use std::fmt;
 use std::ops::Not;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use toml_edit::{DocumentMut, Item};
 
 use super::directory::OWN_FILES;
-use super::names::{Host, Name};
+use super::names::{Host, Name, Unit};
 use crate::exit::CommandError;
 
 /// It has no `Debug`, because of its secrets.
@@ -16,8 +18,8 @@ pub(super) struct Record {
     pub(super) name: Name,
     /// `None` without failover.
     pub(super) service_port: Option<u16>,
-    /// How many nodes create the cluster together. `None` once a machine was added: from then on, nodes only join.
-    pub(super) min_nodes: Option<usize>,
+    /// The unit of the service that embeds the nodes; `None` for `quorated`.
+    pub(super) embedded: Option<Unit>,
     pub(super) api_token: Token,
     pub(super) read_token: Token,
     pub(super) client_token: Token,
@@ -39,21 +41,41 @@ pub(super) const CLUSTER_PORT: u16 = 7946;
 pub(super) const API_PORT: u16 = 8080;
 
 /// The limit of `cluster.seeds`.
-const SEEDS_MAX: usize = 32;
+pub(super) const SEEDS_MAX: usize = 32;
 
 const HEADER: &str = "\
+# `quoratectl setup` generates the other files from this one and options.toml. Run it again after each change.
+
+";
+
+/// Release 0.1.3 wrote this header, and a line with `min_nodes`.
+const OLD_HEADER: &str = "\
 # `quoratectl setup` generates the files beside this one from it, but never rewrites a machine's quorate.toml.
 # When you have removed a member from the cluster, delete its section here, and its folder.
 
 ";
 
+/// Parses TOML. The error has only the number of a line, because its text may be a secret.
+pub(super) fn parse_secret_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    toml::from_str(text).map_err(|error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        format!("line {}: {}", before.split('\n').count(), error.message())
+    })
+}
+
+/// Turns what only release 0.1.3 stored into an empty line, so that errors keep their line numbers.
+fn without_min_nodes(text: &str) -> String {
+    let lines = text.lines().map(|line| if line.starts_with("min_nodes = ") { "" } else { line });
+    lines.flat_map(|line| [line, "\n"]).collect()
+}
+
 impl Record {
     /// A cluster with new secrets and no machines.
-    pub(super) fn new(name: Name, service_port: Option<u16>) -> Result<Self, CommandError> {
+    pub(super) fn new(name: Name) -> Result<Self, CommandError> {
         Ok(Self {
             name,
-            service_port,
-            min_nodes: None,
+            service_port: None,
+            embedded: None,
             api_token: Token::random()?,
             read_token: Token::random()?,
             client_token: Token::random()?,
@@ -62,12 +84,8 @@ impl Record {
         })
     }
 
-    /// The error has only the number of a line, because its text may be a secret.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        toml::from_str(text).map_err(|error| {
-            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            format!("line {}: {}", before.split('\n').count(), error.message())
-        })
+        parse_secret_toml(&without_min_nodes(text))
     }
 
     pub(super) fn to_text(&self) -> Result<String, CommandError> {
@@ -76,35 +94,56 @@ impl Record {
         Ok(format!("{HEADER}{text}"))
     }
 
+    /// Makes the `stored` text describe this record, and keeps the user's comments in it.
+    pub(super) fn update(&self, stored: &str) -> Result<String, String> {
+        let parse =
+            |text: &str| text.parse::<DocumentMut>().map_err(|error| error.message().to_owned());
+        let mut document = parse(&without_min_nodes(stored).replace(OLD_HEADER, HEADER))?;
+        let wanted = parse(&self.to_text().map_err(|error| error.text().to_owned())?)?;
+        let before = Self::parse(stored)?;
+        if self.service_port != before.service_port {
+            document["service_port"] = wanted["service_port"].clone();
+        }
+        if self.embedded != before.embedded {
+            document["embedded"] = wanted["embedded"].clone();
+        }
+        if self.machines != before.machines {
+            let tables = |item: &Item| item.clone().into_array_of_tables().unwrap_or_default();
+            let mut machines = tables(&document["machines"]);
+            let mut old = before.machines.iter();
+            machines.retain(|_| old.next().is_some_and(|machine| self.machines.contains(machine)));
+            // New machines are the last ones.
+            for mut table in tables(&wanted["machines"]).into_iter().skip(machines.len()) {
+                table.set_position(None);
+                machines.push(table);
+            }
+            document["machines"] = machines.into();
+        }
+        Ok(document.to_string())
+    }
+
+    /// The unit of the service that embeds the node of `machine`; `None` if it runs `quorated`.
+    pub(super) fn unit_of(&self, machine: &Machine) -> Option<&Unit> {
+        self.embedded.as_ref().filter(|_| !machine.witness)
+    }
+
+    /// The unit that runs the node of `machine`.
+    pub(super) fn unit_name(&self, machine: &Machine) -> String {
+        self.unit_of(machine).map_or_else(|| "quorated".to_owned(), ToString::to_string)
+    }
+
     pub(super) fn data_machines(&self) -> impl Iterator<Item = &Machine> {
         self.machines.iter().filter(|machine| !machine.witness)
     }
 
-    /// Lets as many machines as can vote create the cluster together. Fewer empty ones wait for the others, so a
-    /// reinstalled one can't create a second cluster.
-    pub(super) fn allow_creation(&mut self) -> Result<(), String> {
-        let min_nodes = match self.data_machines().count() {
-            0 | 1 => {
-                return Err(format!(
-                    "a new cluster needs at least two machines with data, such as n1=10.0.0.1 n2=10.0.0.2. For an \
-                     existing one, run this in the directory that contains quorate-{}",
-                    self.name
-                ));
-            }
-            2 => 2,
-            3 | 4 => 3,
-            _ => 5,
-        };
-        self.min_nodes = Some(min_nodes);
-        Ok(())
-    }
-
     /// Checks that the machines fit together.
     pub(super) fn check(&self) -> Result<(), String> {
-        if self.min_nodes.is_some_and(|count| count < 2) {
-            return Err(
-                "min_nodes must be at least 2, or each machine could create a cluster".to_owned()
-            );
+        if self.data_machines().next().is_none() {
+            return Err(format!(
+                "a cluster needs a machine with data, such as n1=10.0.0.1. For an existing one, run this in the \
+                 directory that contains quorate-{}",
+                self.name
+            ));
         }
         if self.service_port.is_some_and(|port| [CLUSTER_PORT, API_PORT].contains(&port)) {
             return Err(format!(
@@ -128,6 +167,15 @@ impl Record {
 }
 
 impl Machine {
+    /// The path of a file in this machine's folder.
+    pub(super) fn file(&self, name: &str) -> String {
+        format!("{}/{name}", self.name)
+    }
+
+    pub(super) fn endpoint(&self, port: u16) -> String {
+        format!("{}:{port}", self.address.in_url())
+    }
+
     /// Checks a machine that the arguments list again. They may leave out its zone, and that it is a witness.
     pub(super) fn check_is(&self, listed: &Self) -> Result<(), String> {
         let difference = if listed.address != self.address {
@@ -140,8 +188,8 @@ impl Machine {
             return Ok(());
         };
         Err(format!(
-            "{} was set up with another {difference}. Add the machine under a new name, or make the change yourself, \
-             in cluster.toml and in its quorate.toml, and run this command again",
+            "{} was set up with another {difference}. Add the machine under a new name, or make the change in \
+             cluster.toml, and run this command again",
             self.name
         ))
     }

@@ -19,4 +19,5 @@ pub(crate) mod quoratectl;
 pub(crate) mod random_keys;
 pub(crate) mod released_setup;
 pub(crate) mod setup;
+mod setup_options;
 pub(crate) mod verify_backup;

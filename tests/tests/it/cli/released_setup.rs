@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use rcgen::{KeyPair, PKCS_ECDSA_P384_SHA384};
 use tempfile::TempDir;
 
-use super::setup::{changed_by, config, files};
+use super::setup::{append, changed_by, check_refused, config, files, setup_ok};
 
 const STORED: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/quorate/tests/released/a754b90f-setup");
@@ -84,6 +84,7 @@ fn check_options(at: &Path, machine: &str, zone: &str, seeds: &[&str]) {
     assert_eq!(value("cluster.witness"), (machine == "n3").to_string());
     assert_eq!(value("failover.enabled"), "true");
     assert_eq!(config.cluster.seeds, seeds);
+    assert!(config.cluster.join);
     assert_eq!(config.api.token.expect("a token").reveal(), "a".repeat(64));
     assert_eq!(config.api.read_token.expect("a token").reveal(), "b".repeat(64));
     assert_eq!(config.cluster.client_token.expect("a token").reveal(), "c".repeat(64));
@@ -94,7 +95,6 @@ fn the_folders_of_a754b90f_still_configure_their_nodes() {
     let directory = restored();
     for (machine, zone) in [("n1", "eu-1a"), ("n2", "eu-1b"), ("n3", "eu-1c")] {
         check_options(directory.path(), machine, zone, &["10.77.2.1:7946", "10.77.2.2:7946"]);
-        assert_eq!(config(directory.path(), machine).min_nodes(), 2);
     }
 }
 
@@ -105,17 +105,82 @@ fn a_cluster_of_a754b90f_is_renewed_and_grown_with_its_own_secrets() {
     // A later release may update the scripts and units.
     let identity_changed_by = |arguments| {
         let is_identity =
-            |file: &String| [".pem", ".key", "/keys", ".toml"].iter().any(|it| file.ends_with(it));
+            |file: &String| [".pem", ".key", "/keys"].iter().any(|it| file.ends_with(it));
         changed_by(at, arguments).into_iter().filter(is_identity).collect::<Vec<_>>()
     };
     assert_eq!(identity_changed_by("shop"), [""; 0]);
     assert_eq!(identity_changed_by("shop --renew"), ["n1/node.pem", "n2/node.pem", "n3/node.pem"]);
-    assert_eq!(identity_changed_by("shop n4=10.77.2.4 --zone n4=eu-1d"), ["cluster.toml"]);
+    assert_eq!(identity_changed_by("shop n4=10.77.2.4 --zone n4=eu-1d"), [""; 0]);
 
-    let seeds = ["10.77.2.1:7946", "10.77.2.2:7946", "10.77.2.4:7946"];
+    let seeds = ["10.77.2.1:7946", "10.77.2.2:7946", "10.77.2.3:7946", "10.77.2.4:7946"];
     check_options(at, "n3", "eu-1c", &seeds);
     check_options(at, "n4", "eu-1d", &seeds);
     let files = files(at);
     assert_eq!(files["n4/keys"].trim(), "d".repeat(64));
     assert!(files["haproxy.cfg"].contains("server n4 10.77.2.4:5000 "));
+}
+
+#[test]
+fn the_options_in_the_folders_of_a754b90f_move_to_one_file() {
+    let directory = restored();
+    let at = directory.path();
+    for machine in ["n1", "n2"] {
+        let file = format!("{machine}/quorate.toml");
+        append(
+            at,
+            &file,
+            "command = 'serve'\n[health.checks.web]\nurl = 'tcp://127.0.0.1:5000'\ncritical = true\nprimary_only = true",
+        );
+    }
+    append(at, "n2/quorate.toml", "[Election]\npriority = '200'");
+    let moved = files(at)["n1/quorate.toml"].replace("/var/lib/quorate/data", "/srv/data");
+    fs::write(at.join("quorate-shop/n1/quorate.toml"), moved).unwrap();
+    append(at, "n1/quorated.service", "Nice=-5");
+    let options = |machine| {
+        let options = config(at, machine).options().collect::<Vec<_>>().into_iter();
+        let compared = options.filter(|it| it.name != "cluster.seeds");
+        compared.map(|it| (it.name, it.value)).collect::<Vec<_>>()
+    };
+    let before = ["n1", "n2", "n3"].map(options);
+    let old_files = files(at);
+
+    let printed = setup_ok(at, "shop n4=10.77.2.4 --zone n4=eu-1d");
+    assert_eq!(["n1", "n2", "n3"].map(options), before);
+    let added = config(at, "n4");
+    assert_eq!(added.failover.command.expect("it is shared").reveal(), "serve");
+    assert_eq!((added.health.checks.len(), added.election.priority), (1, 100));
+
+    assert!(printed.contains("n1/quorated.service was edited"), "{printed}");
+    let files = files(at);
+    let edited: Vec<_> = files.keys().filter(|file| file.ends_with(".edited")).collect();
+    assert_eq!(edited, ["n1/quorated.service.edited"]);
+    // `install.sh` replaces a file that equals one of these.
+    assert_eq!(files["n2/0.1.3/quorated.service"], old_files["n2/quorated.service"]);
+    assert_eq!(files["n1/0.1.3/quorate.toml"], old_files["n1/quorate.toml"]);
+    assert!(
+        !files.contains_key("n1/0.1.3/quorated.service") && !files.contains_key("n1/seeds.env")
+    );
+    assert_eq!(changed_by(at, "shop"), [""; 0]);
+
+    // An interrupted command has not deleted this file yet.
+    fs::write(at.join("quorate-shop/n2/seeds.env"), &old_files["n2/seeds.env"]).unwrap();
+    assert_eq!(changed_by(at, "shop"), ["n2/seeds.env"]);
+}
+
+#[test]
+fn a_takeover_that_would_lose_an_edit_is_refused() {
+    let directory = restored();
+    let at = directory.path();
+    let path = |file| at.join("quorate-shop").join(file);
+    let original = &files(at)["n2/quorate.toml"];
+    for (edited, fault) in [
+        (original.replace(&"a".repeat(64), &"e".repeat(64)), "api.token follows from cluster.toml"),
+        (original.replace("[failover]\nenabled = true", ""), "lacks failover.enabled"),
+    ] {
+        fs::write(path("n2/quorate.toml"), edited).unwrap();
+        check_refused(at, "shop", fault);
+    }
+    fs::write(path("n2/quorate.toml"), format!("{original}role = 'primary'\n")).unwrap();
+    fs::write(path("options.toml"), "").unwrap();
+    check_refused(at, "shop", "lacks failover.role from n2/quorate.toml");
 }

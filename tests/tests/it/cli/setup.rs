@@ -1,4 +1,4 @@
-//! The files that `quoratectl setup` writes. `external/setup.rs` installs them.
+//! The files that `quoratectl setup` writes. `external/setup` installs them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +13,7 @@ use regex::Regex;
 const THREE: &str = "shop n1=10.77.2.1 n2=10.77.2.2 n3=10.77.2.3";
 
 /// The exit code and all output. A `+` in `arguments` stands for a space.
-fn setup(at: &Path, arguments: &str) -> (i32, String) {
+pub(super) fn setup(at: &Path, arguments: &str) -> (i32, String) {
     let mut command = Command::new(binary().with_file_name("quoratectl"));
     command.arg("setup").args(arguments.split(' ').map(|word| word.replace('+', " ")));
     let output = command.current_dir(at).output().expect("quoratectl is built");
@@ -48,24 +48,39 @@ pub(super) fn files(at: &Path) -> BTreeMap<String, String> {
     found
 }
 
-/// The files of `before` that `arguments` change.
+/// The files of `before` that `arguments` change, except for the list of steps.
 pub(super) fn changed_by(at: &Path, arguments: &str) -> Vec<String> {
-    let before = files(at);
+    let mut before = files(at);
+    before.remove("steps.txt");
     setup_ok(at, arguments);
     let after = files(at);
-    before.into_iter().filter(|(name, text)| after[name] != *text).map(|(name, _)| name).collect()
+    before
+        .into_iter()
+        .filter(|(name, text)| after.get(name) != Some(text))
+        .map(|(name, _)| name)
+        .collect()
 }
 
-/// The options of a machine under systemd.
 pub(super) fn config(at: &Path, machine: &str) -> Config {
-    let files = files(at);
-    let variables =
-        files[&format!("{machine}/seeds.env")].lines().filter_map(|it| it.split_once('='));
-    let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let builder = Config::builder().file(&files[&format!("{machine}/quorate.toml")]);
-    let config = builder.environment(variables).build().expect("valid options");
+    let builder = Config::builder().file(&files(at)[&format!("{machine}/quorate.toml")]);
+    let config = builder.build().expect("valid options");
     assert_eq!(config.notes(), [""; 0]);
     config
+}
+
+/// Appends a line to a file below `quorate-shop`.
+pub(super) fn append(at: &Path, file: &str, line: &str) {
+    let text = format!("{}{line}\n", files(at)[file]);
+    fs::write(at.join("quorate-shop").join(file), text).expect("it is writable");
+}
+
+/// Checks that a command names `fault`, and changes nothing.
+#[track_caller]
+pub(super) fn check_refused(at: &Path, arguments: &str, fault: &str) {
+    let before = files(at);
+    let (code, text) = setup(at, arguments);
+    assert!(code != 0 && text.contains(fault), "{arguments}: {text}");
+    assert!(files(at) == before, "{arguments}");
 }
 
 #[test]
@@ -100,13 +115,11 @@ fn a_repeated_command_changes_only_what_it_must() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     setup_ok(at, &format!("{THREE} --failover --service-port 5000"));
-    let own = format!("{}role = 'primary'\n", files(at)["n1/quorate.toml"]);
-    fs::write(at.join("quorate-shop/n1/quorate.toml"), own).unwrap();
     assert_eq!(changed_by(at, &format!("{THREE} --failover")), [""; 0]);
     assert_eq!(changed_by(at, "shop --renew"), ["n1/node.pem", "n2/node.pem", "n3/node.pem"]);
-    assert!(!config(at, "n1").cluster.join);
-    let lists = "application.env cluster.toml haproxy.cfg n1/seeds.env n2/seeds.env n3/seeds.env";
-    assert_eq!(changed_by(at, "shop n4=10.77.2.4").join(" "), format!("{lists} operator.env"));
+    let changed = changed_by(at, "shop n4=10.77.2.4");
+    let lists = "application.env cluster.toml haproxy.cfg n1/install.sh n1/quorate.toml";
+    assert!(changed.join(" ").starts_with(&format!("{lists} n2/install.sh ")), "{changed:?}");
     let steps = setup_ok(at, &format!("{THREE} n4=10.77.2.4 n5=10.77.2.5"));
     assert!(steps.contains("n1/install.sh") && !steps.contains("NEW"), "{steps}");
     assert!(files(at)["haproxy.cfg"].contains("server n5 10.77.2.5:5000 "));
@@ -125,15 +138,69 @@ fn a_repeated_command_changes_only_what_it_must() {
 }
 
 #[test]
-fn fewer_than_all_first_voters_cannot_create_a_cluster() {
-    for (machines, flags, min_nodes) in
-        [(2, "", 2), (3, " --witness n3", 2), (4, "", 3), (6, "", 5)]
-    {
-        let directory = tempfile::tempdir().unwrap();
-        let list: String = (1..=machines).map(|n| format!(" n{n}=10.77.2.{n}")).collect();
-        setup_ok(directory.path(), &format!("shop{list}{flags}"));
-        assert_eq!(config(directory.path(), "n1").min_nodes(), min_nodes);
-    }
+fn machines_come_and_go_and_the_comments_in_the_record_stay() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    assert!(setup_ok(at, "shop n1=10.77.2.1").contains("quoratectl init"));
+    append(at, "cluster.toml", "# rack 7");
+    let commented = files(at)["cluster.toml"].replace("name = \"n1\"", "name = \"n1\" # the first");
+    fs::write(at.join("quorate-shop/cluster.toml"), commented).unwrap();
+    setup_ok(at, &format!("{THREE} --failover"));
+    append(at, "options.toml", "[machines.n2.election]\npriority = 9");
+    let key = files(at)["n2/node.key"].clone();
+
+    let printed = setup_ok(at, "shop n4=10.77.2.4 --remove n2");
+    let steps = ["n4/install.sh\n", "quoratectl remove n2", "n1/install.sh --restart"];
+    let places = steps.map(|step| printed.find(step).expect(step));
+    assert!(places.is_sorted() && !printed.contains("init"), "{printed}");
+    assert_eq!(changed_by(at, "shop n4=10.77.2.4 --remove n2"), [""; 0]);
+    assert_eq!(changed_by(at, "shop"), [""; 0]);
+    let Config { cluster, failover, .. } = config(at, "n1");
+    assert_eq!(cluster.seeds, [1, 3, 4].map(|n| format!("10.77.2.{n}:7946")));
+    assert!(failover.enabled);
+    let files = files(at);
+    assert!(
+        files["cluster.toml"].contains("# the first") && files["cluster.toml"].contains("# rack 7")
+    );
+    assert!(files[".removed/n2/node.key"] == key && !files.contains_key("n2/install.sh"));
+    assert!(!files["haproxy.cfg"].contains("n2") && !files["application.env"].contains(".2.2"));
+
+    check_refused(at, "shop --remove n7", "no machine n7");
+    check_refused(at, "shop --remove n1,n3,n4", "needs a machine with data");
+    check_refused(at, "shop --remove n1 n1=10.77.2.9", "change its address");
+}
+
+#[test]
+fn an_edit_of_the_record_has_the_same_steps_which_a_second_run_does_not_lose() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    setup_ok(at, THREE);
+    Command::new("cp")
+        .args(["-r", "n1", "n1.copy"])
+        .current_dir(at.join("quorate-shop"))
+        .status()
+        .unwrap();
+    let edited = files(at)["cluster.toml"].replace("n3", "n4").replace(".2.3", ".2.4");
+    fs::write(at.join("quorate-shop/cluster.toml"), edited).unwrap();
+    let printed = setup_ok(at, "shop");
+    assert!(
+        printed.contains("n4/install.sh\n  quoratectl remove n3\n") && !printed.contains("copy"),
+        "{printed}"
+    );
+    assert!(setup_ok(at, "shop").contains("steps.txt"));
+    assert!(setup_ok(at, "shop n3=10.77.2.3").contains("quoratectl add n3"));
+    assert!(files(at)["steps.txt"].contains("quoratectl remove n3"));
+}
+
+#[test]
+fn a_machine_with_data_must_stay_as_the_seed_of_new_ones() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    setup_ok(at, "shop n1=10.77.2.1 n2=10.77.2.2 --witness n2");
+    check_refused(at, "shop n3=10.77.2.3 --remove n1", "Add and install the new machines first");
+    let renamed = files(at)["cluster.toml"].replace("n1", "n3");
+    fs::write(at.join("quorate-shop/cluster.toml"), renamed).unwrap();
+    check_refused(at, "shop", "no machine with data would stay");
 }
 
 #[test]
@@ -145,7 +212,9 @@ fn a_bad_command_names_its_fault_and_writes_nothing() {
     for (arguments, fault) in [
         ("n1=10.77.2.1 n2=10.77.2.2", "name comes first"),
         ("../shop n1=10.77.2.1 n2=10.77.2.2", "begins with a letter"),
-        ("shop n4=10.77.2.4", "contains quorate-shop"),
+        ("shop --renew", "contains quorate-shop"),
+        ("THREE --embedded a;b", "shop.service"),
+        ("THREE --embedded quorated.service", "your own service"),
         ("THREE ..=10.77.2.4", "begins with a letter"),
         ("THREE a'b=10.77.2.4", "A-Z"),
         ("THREE CA.pem=10.77.2.4", "generated file"),
@@ -179,17 +248,11 @@ fn a_command_that_contradicts_the_directory_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let at = directory.path();
     let path = |file| at.join("quorate-shop").join(file);
-    let refused = |arguments, fault| {
-        let before = files(at);
-        let (code, text) = setup(at, arguments);
-        assert!(code != 0 && text.contains(fault), "{arguments}: {text}");
-        assert!(files(at) == before, "{arguments}");
-    };
+    let refused = |arguments, fault| check_refused(at, arguments, fault);
     setup_ok(at, THREE);
     refused("shop n1=10.77.2.9", "another address");
     refused("shop n1=10.77.2.1 --zone n1=a", "another zone");
     refused("shop n1=10.77.2.1 --witness n1", "another kind");
-    refused("shop --failover", "service_port = 3000");
     assert!(setup(&path(""), "shop n4=10.77.2.4 n5=10.77.2.5").1.contains("directory above"));
 
     fs::copy(path("n1/node.key"), path("ca.key")).unwrap();
@@ -200,7 +263,7 @@ fn a_command_that_contradicts_the_directory_changes_nothing() {
 
     let record = &files(at)["cluster.toml"];
     fs::write(path("cluster.toml"), record.replace("read_token = \"", "read_token = ")).unwrap();
-    refused("shop", "cluster.toml: line 7");
+    refused("shop", "cluster.toml: line 5");
     fs::remove_file(path("cluster.toml")).unwrap();
     refused(THREE, "has no cluster.toml");
 }

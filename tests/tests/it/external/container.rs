@@ -18,9 +18,9 @@ pub(super) struct Container {
 const CGROUPS: &str = "/sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified";
 
 impl Container {
-    /// Boots it in the namespace `network`, with `shared` as its read-only `/mnt`. Skips the test and returns `None` if this
-    /// machine cannot.
-    pub(super) fn start(network: &Path, shared: &Path) -> Option<Self> {
+    /// Boots it in the namespace `network`, with `shared` as its read-only `/mnt`, and `mounts` at their own paths. Skips
+    /// the test and returns `None` if this machine cannot.
+    pub(super) fn start(network: &Path, shared: &Path, mounts: &[PathBuf]) -> Option<Self> {
         let test = std::thread::current().name().unwrap_or_default().to_owned();
         if !Path::new("/usr/bin/systemd-nspawn").is_file() {
             skip(&test, "systemd-nspawn is not installed (Debian: systemd-container)");
@@ -40,13 +40,11 @@ impl Container {
         command.args(["-c", &script, "sh", "--directory=/", "--volatile=yes", "--register=no"]);
         command.args(["--keep-unit", "--quiet", "--boot"]);
         command.arg(format!("--network-namespace-path={}", network.display()));
-        let programs: PathBuf = binary().parent().expect("a directory").to_owned();
-        for (from, to) in [
-            (programs.as_path(), "/usr/local/bin"),
-            (shared, "/mnt"),
-            (&preset, "/etc/systemd/system-preset/00.preset"),
-        ] {
-            command.arg(format!("--bind-ro={}:{to}", from.display()));
+        command.arg("--tmpfs=/usr/local/bin");
+        command.arg(format!("--bind-ro={}:/mnt", shared.display()));
+        command.arg(format!("--bind-ro={}:/etc/systemd/system-preset/00.preset", preset.display()));
+        for path in mounts.iter().chain([&binary().with_file_name("")]) {
+            command.arg(format!("--bind-ro={}", path.display()));
         }
         command.args(["systemd.unit=basic.target", "systemd.firstboot=off"]);
         let log = File::create(directory.path().join("log")).expect("it is writable");
@@ -57,7 +55,20 @@ impl Container {
             skip(&test, &format!("systemd does not run in a container here: {log:?}"));
             return None;
         }
+        container.use_current_programs();
         Some(container)
+    }
+
+    pub(super) fn use_current_programs(&self) {
+        self.use_programs(&binary().with_file_name(""));
+    }
+
+    /// Puts the programs in `directory`, which is one of its mounts, into `/usr/local/bin`.
+    pub(super) fn use_programs(&self, directory: &Path) {
+        self.ok(&format!(
+            "cd '{}'; ln -sf \"$PWD/quorated\" \"$PWD/quoratectl\" /usr/local/bin",
+            directory.display()
+        ));
     }
 
     fn has_booted(&mut self) -> bool {
@@ -110,7 +121,7 @@ impl Container {
     }
 
     pub(super) fn log(&self) -> String {
-        let log = self.run("journalctl --unit='quorate*' --no-pager --output=cat");
+        let log = self.run("journalctl --unit='quorate*' --unit=shop --no-pager --output=cat");
         String::from_utf8_lossy(&log.stdout).into_owned()
     }
 }

@@ -1,4 +1,4 @@
-//! Four machines behind one switch, as the network namespaces `n1` to `n4` with the cables `cable1` to `cable4`.
+//! Five machines behind one switch, as the network namespaces `n1` to `n5` with the cables `cable1` to `cable5`.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ const SWITCH: &str = "
     mount -t tmpfs tmpfs /run
     ip link add switch type bridge
     ip link set switch up
-    for n in 1 2 3 4; do
+    for n in 1 2 3 4 5; do
         ip netns add n$n
         ip link add cable$n type veth peer name eth0 netns n$n
         ip link set cable$n master switch up
@@ -23,7 +23,7 @@ const SWITCH: &str = "
 pub(super) struct Machines(Namespace);
 
 impl Machines {
-    /// The machines at `subnet.1` to `subnet.4`. Skips the test and returns `None` if the system forbids namespaces.
+    /// The machines at `subnet.1` to `subnet.5`. Skips the test and returns `None` if the system forbids namespaces.
     pub(super) fn new(subnet: &str) -> Option<Self> {
         let namespace = Namespace::new(&format!("subnet={subnet}{SWITCH}")).inspect_err(|error| {
             let why = format!("cannot make a network with `unshare` and `ip`: {error}");

@@ -9,7 +9,7 @@ use super::machines::Machines;
 fn systemd_starts_watches_and_stops_a_node() {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/quorate-ctl/src/setup/files");
     let Some(machines) = Machines::new("10.77.1") else { return };
-    let Some(machine) = Container::start(&machines.network(1), &files) else { return };
+    let Some(machine) = Container::start(&machines.network(1), &files, &[]) else { return };
     let property = |name: &str| machine.ok(&format!("systemctl show --value -p {name} quorated"));
     let configure = |more: &str| {
         let options = "node.data_dir = '/var/lib/quorate/data'\nstate.enabled = true";

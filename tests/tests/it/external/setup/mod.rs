@@ -1,0 +1,6 @@
+//! The folders of `quoratectl setup`, installed on machines with a real systemd.
+
+mod installing;
+mod site;
+mod writer;
+mod year;
