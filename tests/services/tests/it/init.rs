@@ -73,6 +73,21 @@ fn it_finishes_although_its_caller_has_gone() {
 }
 
 #[test]
+fn it_reports_a_voter_that_dies_before_it_has_its_vote() {
+    let notes = play((1, 90), &[(3_000, crash(2, 120_000))], |me| async move {
+        let node = start(&me, config(), &SimDisk::new()).await?;
+        at(2_000).await;
+        if me.index() == 0 {
+            assert_eq!(node.init().await, Err(InitError::VotersMissing));
+            assert!(node.status().cluster.is_some());
+            note(&me, "reported");
+        }
+        Ok(())
+    });
+    notes.time("reported");
+}
+
+#[test]
 fn a_silent_seed_may_have_the_data() {
     for fault in [crash(2, 60_000), partition(2, Direction::Both, 60_000)] {
         let notes = play((1, 30), &[(500, fault)], |me| async move {
