@@ -19,11 +19,12 @@ pub(super) async fn are_complete(session: &Session) -> Result<bool, Fault> {
 pub(super) async fn complete(connector: Connector) {
     let mut pause = PAUSE_MIN;
     while let Some(connect) = connector.upgrade() {
-        // A pooler refuses or ignores these options. `SET` is no way out, because it would reach the pooler's other clients.
-        let session = match connect(NO_TIMEOUTS).await {
-            Ok(session) => Ok(session),
-            Err(_) => connect("").await,
-        };
+        let mut session = connect(NO_TIMEOUTS).await;
+        for options in FALLBACKS {
+            if session.is_err() {
+                session = connect(options).await;
+            }
+        }
         drop(connect);
         let result = async { build_all(&session?).await };
         match result.await {
@@ -107,7 +108,11 @@ const MISSING: &str = concat!(
     ") AS missing",
 );
 
-const NO_TIMEOUTS: &str = "-c statement_timeout=0 -c lock_timeout=0";
+const NO_TIMEOUTS: &str = "-c statement_timeout=0 -c lock_timeout=0 -c transaction_timeout=0";
+
+/// PostgreSQL before 17 has no `transaction_timeout`. A pooler refuses or ignores all these options, and `SET` is no way
+/// out, because it would reach the pooler's other clients.
+const FALLBACKS: [&str; 2] = ["-c statement_timeout=0 -c lock_timeout=0", ""];
 
 /// A build scans its table twice, and waits for all older transactions of the database.
 const BUILD_WITHIN: Duration = Duration::from_secs(24 * 3_600);

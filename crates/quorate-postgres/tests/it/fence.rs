@@ -266,13 +266,14 @@ async fn b2_a_claim_ends_another_role_s_transaction_only_if_it_may() {
     let stalled = connect("old").await;
     lock_of(&store, 1).claim(&stalled).await.unwrap();
     stalled.batch_execute("BEGIN; SELECT quorate_fence('x', 1)").await.unwrap();
-    for (change, is_blocked) in [
-        ("SELECT", true),
-        ("GRANT pg_signal_backend TO new; ALTER ROLE new SET quorate.old_holder = 'wait'", true),
-        ("ALTER ROLE new RESET ALL", false),
+    for (change, user, is_blocked) in [
+        ("SELECT", "new", true),
+        ("GRANT pg_signal_backend TO new", "new options='-c quorate.old_holder=wait'", true),
+        ("ALTER ROLE new SET quorate.old_holder = 'wait'", "new", true),
+        ("ALTER ROLE new RESET ALL", "new", false),
     ] {
         database.run(change).await;
-        match lock_of(&store, 2).claim(&connect("new").await).await {
+        match lock_of(&store, 2).claim(&connect(user).await).await {
             Err(FenceError::Blocked(text)) => {
                 assert!(is_blocked && text.contains("the role old"), "{change}: {text}");
             }
