@@ -3,10 +3,8 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use quorate::Node;
-use quorate::config::Secret;
 use quorate::internal::{request_bytes_max, set_api_served};
-use quorate_config::ApiConfig;
+use quorate::{Config, Node};
 use tokio::sync::Semaphore;
 
 use crate::http::meta::Meta;
@@ -43,12 +41,8 @@ impl Deref for App {
 }
 
 impl Responder for App {
-    fn config(&self) -> &ApiConfig {
-        &self.node.config().api
-    }
-
-    fn client_token(&self) -> Option<&Secret> {
-        self.node.config().cluster.client_token.as_ref()
+    fn config(&self) -> &Config {
+        self.node.config()
     }
 
     fn meta(&self) -> Meta {

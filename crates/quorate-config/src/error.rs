@@ -74,17 +74,9 @@ pub enum ConfigError {
         /// The problem, without the key.
         why: String,
     },
-    /// The token is too short to be secret, or too long for the handshake.
-    #[error(
-        "cluster.client_token has {bytes} bytes: give 16 to 256, as from `openssl rand -hex 32`"
-    )]
-    ClientToken {
-        /// Its length.
-        bytes: usize,
-    },
-    /// A token of the API is too short to be secure, or too long.
+    /// A token is too short to be secret, or too long for the handshake.
     #[error("{key} has {bytes} bytes: give 16 to 256, as from `openssl rand -hex 32`")]
-    ApiToken {
+    TokenLength {
         /// The option.
         key: &'static str,
         /// The length of the token.

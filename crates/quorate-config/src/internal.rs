@@ -16,3 +16,4 @@ pub use crate::secret::remove_secrets;
 pub use crate::sources::environment::{VariableValue, read_variable};
 pub use crate::sources::file::{FILE_BYTES_MAX, settings_of_file, variables_of_file};
 pub use crate::sources::lenient_parsing::{parse_duration, parse_size};
+pub use crate::tokens::{TokenKind, TokenOption, has_old_tokens};

@@ -38,6 +38,7 @@ mod secret;
 mod sections;
 mod sources;
 mod suggestions;
+mod tokens;
 mod validation;
 mod warnings;
 

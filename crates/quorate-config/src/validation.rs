@@ -2,18 +2,17 @@
 
 use std::net::SocketAddr;
 
-use quorate_core::{Durability, bare};
+use quorate_core::Durability;
 use quorate_failover::HANDOVER;
-use quorate_wire::ClientToken;
 
 use crate::config::Config;
 #[cfg(feature = "tokio")]
 use crate::derived::keyring::keyring_of_config;
 use crate::error::ConfigError;
-use crate::sections::api::ApiConfig;
 use crate::sections::cluster::{ClusterConfig, PlainGossip};
 use crate::sections::failover::FailoverConfig;
 use crate::sections::replication::ReplicationMode;
+use crate::tokens::check_tokens;
 
 impl Config {
     /// Validates the options again, after a change of the public fields.
@@ -35,8 +34,8 @@ impl Config {
         self.check_store()?;
         self.check_health()?;
         self.limits.check()?;
-        self.check_cluster_secrets()?;
-        self.check_api_tokens()?;
+        self.check_gossip_keys()?;
+        check_tokens(self)?;
         self.check_tls()?;
         self.check_ports()?;
         self.check_published_address()
@@ -109,40 +108,14 @@ impl Config {
         Ok(())
     }
 
-    /// Checks the gossip keys and the client token.
-    fn check_cluster_secrets(&self) -> Result<(), ConfigError> {
+    fn check_gossip_keys(&self) -> Result<(), ConfigError> {
         if !self.cluster.keyring.is_empty() && self.cluster.keyring_file.is_some() {
             return Err(ConfigError::TwoKeyrings);
         }
         #[cfg(feature = "tokio")]
         keyring_of_config(self)?;
-        if let Some(token) = &self.cluster.client_token {
-            let bytes = bare(token.reveal()).len();
-            if !(ClientToken::BYTES_MIN..=ClientToken::BYTES_MAX).contains(&bytes) {
-                return Err(ConfigError::ClientToken { bytes });
-            }
-        }
         if self.cluster.plain != PlainGossip::Refused && !self.cluster.has_keyring() {
             return Err(ConfigError::PlainWithoutKeyring);
-        }
-        Ok(())
-    }
-
-    fn check_api_tokens(&self) -> Result<(), ConfigError> {
-        let ApiConfig { token, read_token, .. } = &self.api;
-        if token.is_none() && read_token.is_some() {
-            let key = "api.token";
-            let fix = "without it every client may read and write";
-            return Err(ConfigError::Missing { key, fix });
-        }
-        for (key, token) in [("api.token", token), ("api.read_token", read_token)] {
-            let Some(token) = token.as_ref().map(|token| bare(token.reveal())) else { continue };
-            if !(ClientToken::BYTES_MIN..=ClientToken::BYTES_MAX).contains(&token.len()) {
-                return Err(ConfigError::ApiToken { key, bytes: token.len() });
-            }
-            if token.contains(char::is_control) {
-                return Err(ConfigError::ApiTokenLines { key });
-            }
         }
         Ok(())
     }

@@ -1,11 +1,10 @@
 //! Warnings about settings that are valid, but probably a mistake.
 
-use quorate_core::bare;
-
 use crate::config::Config;
 #[cfg(feature = "health")]
 use crate::derived::health_checks::configured_checks;
 use crate::sources::layers::Origin;
+use crate::tokens::shared_tokens;
 
 impl Config {
     /// Warnings about settings that are valid, but probably a mistake. Each one names the fix.
@@ -67,11 +66,7 @@ impl Config {
                  health.checks",
             );
         }
-        if let (Some(token), Some(read_token)) = (&self.api.token, &self.api.read_token)
-            && bare(token.reveal()) == bare(read_token.reveal())
-        {
-            note("api.read_token equals api.token, so it also allows writes: choose another one");
-        }
+        notes.extend(shared_tokens(self));
         notes
     }
 }

@@ -5,6 +5,8 @@ pub use crate::fitness::{Assessment, Fitness, ProgramHistory};
 #[cfg(feature = "tokio")]
 pub use crate::running::record_key;
 #[cfg(feature = "tokio")]
-pub use crate::running::switchover::{prolong_handover, record_failed_stop, stop_for_restart};
+pub use crate::running::switchover::{
+    prolong_handover, record_failed_stop, replace_home, stop_for_restart,
+};
 #[cfg(feature = "tokio")]
 pub use crate::running::{Host, handover_of, role_holder, start_on};

@@ -24,8 +24,8 @@ pub use crate::memory_limit::MemoryLimit;
 pub use crate::node::startup::start_loaded;
 pub use crate::node::view::{
     apply_needs_restart, copy_state, expiry_lag, freeze_log, is_applying_on_time, is_state_whole,
-    limit_memory, memory_usage, other_state_cap, read_view, run_commands_in_batches,
-    state_machine_conflict, stream_large_states, tickets_after,
+    journal_bytes_max, limit_memory, memory_usage, other_state_cap, read_view,
+    run_commands_in_batches, state_machine_conflict, stream_large_states, tickets_after,
 };
 pub use crate::replica::apply_lag::{APPLY_BEHIND, APPLY_SLOW, APPLY_STUCK};
 pub use crate::replica::witness::is_of_witness;

@@ -21,7 +21,7 @@ pub(crate) fn detect(view: &View<'_>, availability: &Availability<'_>) -> Proble
     let mut detector = Detector { view, found: Problems::new() };
     if view.facts.stop_reason.is_some() {
         detector.here(Problem::NodeStopped);
-    } else if view.members().removed.contains(view.me) && !view.is_member(view.me) {
+    } else if view.is_removed() {
         detector.here(Problem::Removed);
     } else {
         detector.surroundings();
@@ -96,6 +96,9 @@ impl Detector<'_> {
         // This may be why the node has stopped.
         let full = known().filter(|id| view.last_reported(id, Problem::DiskAlmostFull));
         self.on(Problem::DiskAlmostFull, full);
+        self.gossiped(Problem::BackupRefused);
+        self.gossiped(Problem::BackupFailed);
+        self.gossiped(Problem::OldTokens);
         for renewal in renewals(status, facts.date) {
             let problem = if renewal.has_expired {
                 Problem::CertificateExpired

@@ -9,5 +9,5 @@ pub use crate::summary::{advice, summarize};
 pub use crate::summary_log::VerdictLog;
 pub use crate::tags::{
     Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, has_masters, lacks_command,
-    shared_facts,
+    removed_nodes_tag, shared_facts,
 };

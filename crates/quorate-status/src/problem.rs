@@ -171,6 +171,10 @@ pub enum Problem {
     MemberWithoutLeader,
     /// A disk is almost full.
     DiskAlmostFull,
+    /// The last backup from a node was refused, because its disk lacks room.
+    BackupRefused,
+    /// The last backup from a node was not stored, or not handed on.
+    BackupFailed,
     /// There are three or more zones, but the loss of one would cost the quorum.
     ZoneHoldsQuorum,
     /// A node has no zone, although others do.
@@ -181,6 +185,8 @@ pub enum Problem {
     UdpBlocked,
     /// A certificate expires soon.
     CertificateExpiring,
+    /// A node accepts old tokens, so their rotation is unfinished.
+    OldTokens,
     /// An operator has paused failover.
     FailoverPaused,
 }
@@ -214,6 +220,9 @@ impl Problem {
         Self::NoSecondary,
         Self::MemberWithoutLeader,
         Self::DiskAlmostFull,
+        Self::BackupRefused,
+        Self::BackupFailed,
+        Self::OldTokens,
     ];
 
     pub(crate) fn rule(self) -> Rule {
@@ -258,6 +267,9 @@ impl Problem {
             Self::NoSecondary => WARNING.tag("no_secondary", "true", LASTING),
             Self::MemberWithoutLeader => WARNING.tag("no_leader", "true", LASTING),
             Self::DiskAlmostFull => WARNING.tag(DATA_DIR, "full", AT_ONCE),
+            Self::BackupRefused => WARNING.tag(BACKUP, "refused", AT_ONCE),
+            Self::BackupFailed => WARNING.tag(BACKUP, "failed", AT_ONCE),
+            Self::OldTokens => WARNING.tag("tokens", "old", AT_ONCE),
             Self::Removed
             | Self::NoCluster
             | Self::NeedsInit
@@ -350,6 +362,7 @@ impl Rule {
     }
 }
 
+const BACKUP: &str = "backup";
 const BAD_TLS: &str = "bad_tls";
 const DATA_DIR: &str = "node.data_dir";
 const FAILOVER: &str = "failover_problem";

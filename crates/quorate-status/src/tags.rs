@@ -34,6 +34,9 @@ const COMMAND: &str = "command";
 pub(crate) const CHECKS: &str = "checks";
 pub(crate) const PASS: &str = "pass";
 
+/// On the leader, the removed nodes that are running, separated by commas.
+pub(crate) const REMOVED: &str = "removed";
+
 /// The tags that let a node with other options, such as a witness, judge what this one needs.
 #[must_use]
 pub fn shared_facts(me: &NodeId, config: &Config, failover: Option<&Failover>) -> OwnTags {
@@ -91,6 +94,21 @@ fn group_tag(config: &Config) -> String {
 pub fn has_masters(status: &NodeStatus) -> bool {
     let mut members = status.configuration.ids().filter_map(|id| status.neighbours.get(id));
     members.any(|peer| peer.tags.extra.contains_key(MERGED))
+}
+
+/// Tells removed nodes that they are, if this node leads.
+#[must_use]
+pub fn removed_nodes_tag(status: &NodeStatus) -> Option<(&'static str, String)> {
+    let NodeStatus { configuration, neighbours, .. } = status;
+    let is_running = |id: &&NodeId| {
+        configuration.member(id).is_none()
+            && neighbours.get(id).is_some_and(|it| it.state.is_live())
+    };
+    // Tags have little room.
+    let running = configuration.removed.iter().filter(is_running).take(2);
+    let names: Vec<&str> = running.map(NodeId::as_str).collect();
+    let leads = status.leader.as_ref() == Some(&status.node);
+    (leads && !names.is_empty()).then(|| (REMOVED, names.join(",")))
 }
 
 /// Says that this node runs the service, and whether that works.

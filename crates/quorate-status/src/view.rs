@@ -9,7 +9,7 @@ use quorate_membership::{HealthDigest, Tags};
 
 use crate::facts::Facts;
 use crate::problem::Problem;
-use crate::tags::{MERGED, has_masters};
+use crate::tags::{MERGED, REMOVED, has_masters};
 use crate::text::ask;
 
 pub(crate) struct View<'a> {
@@ -52,6 +52,16 @@ impl<'a> View<'a> {
 
     pub(crate) fn is_member(&self, id: &NodeId) -> bool {
         self.members().member(id).is_some()
+    }
+
+    /// Whether this node was removed. If it was down then, it never gets that log entry, so the leader tells it by gossip.
+    pub(crate) fn is_removed(&self) -> bool {
+        let names_me = |id| {
+            self.tag(id, REMOVED)
+                .is_some_and(|names| names.split(',').any(|it| it == self.me.as_str()))
+        };
+        (self.members().removed.contains(self.me) && !self.is_member(self.me))
+            || (self.status.leader.is_none() && self.status.neighbours.keys().any(names_me))
     }
 
     pub(crate) fn data_members(&self) -> impl Iterator<Item = &'a NodeId> {

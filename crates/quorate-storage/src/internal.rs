@@ -12,3 +12,4 @@ pub use crate::journal::put_aside::{examine_aside_with, prefixes as aside_prefix
 pub use crate::journal::receive_snapshot::{open_snapshot, receive_piece, receive_whole};
 pub use crate::journal::replace_state::replace_from;
 pub use crate::journal::restore_backup::finish_restore_from;
+pub use crate::room::Room;

@@ -85,13 +85,13 @@ mod error;
 mod format;
 pub mod internal;
 mod journal;
+mod room;
 
 pub use disk::conformance::check_disk;
 pub use disk::data_dir_view::DataDirView;
 pub use disk::diskless::{Cell, CellDisk, CellError};
 pub use disk::file_disk::FileDisk;
 pub use disk::file_disk::directory_lock::DataDirError;
-pub use disk::free_space::is_almost_full;
 pub use disk::sim_disk::{BitPlace, CrashMode, DiskCounters, DiskImage, Fault, SimDisk};
 pub use error::{Damage, OpenError, WriteError};
 pub use journal::Journal;

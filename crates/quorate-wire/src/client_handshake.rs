@@ -137,8 +137,8 @@ impl ClientRefusal {
 pub struct ClientAdmission<'a> {
     /// The versions of the client protocol that the node supports.
     pub versions: Versions,
-    /// The token that clients must send; `None` if they need none.
-    pub token: Option<&'a ClientToken>,
+    /// Clients must send one of these tokens, unless there are none.
+    pub tokens: &'a [ClientToken],
     /// The node.
     pub node: &'a NodeId,
     /// The name of the node's cluster.
@@ -158,7 +158,7 @@ impl ClientAdmission<'_> {
     /// The [`ClientRefusal`] to send before the connection is closed. Without the right token, a
     /// client gets no information about the node.
     pub fn admit(&self, hello: &ClientHello) -> Result<ClientWelcome, ClientRefusal> {
-        if self.token.is_some_and(|token| *token != hello.token) {
+        if !self.tokens.is_empty() && !self.tokens.contains(&hello.token) {
             return Err(ClientRefusal::WrongToken);
         }
         let ours = self.versions;

@@ -2,7 +2,7 @@
 #![doc(hidden)]
 
 pub use quorate_config::internal::{
-    FILE_BYTES_MAX, ProgramDefaults, VariableValue, accept_cluster_name, api_options,
+    FILE_BYTES_MAX, ProgramDefaults, TokenKind, VariableValue, accept_cluster_name, api_options,
     parse_duration, parse_size, read_variable, remove_secrets, takes_init, variables_of_file,
     with_program_defaults,
 };
@@ -12,8 +12,9 @@ pub use quorate_failover::internal::{prolong_handover, record_failed_stop, role_
 pub use quorate_health::internal::passes_primary_check;
 pub use quorate_offline::internal::{BackupFile, backup_file};
 pub use quorate_tokio::KeyringError as RingError;
-pub use quorate_tokio::internal::DurationHistogram;
+pub use quorate_tokio::internal::{DurationHistogram, ipv4_instead};
 
+pub use crate::runtime::diagnosis::disk_room::{BackupOutcome, disk_room, report_backup};
 pub use crate::runtime::diagnosis::service_work::failing_jobs;
 pub use crate::runtime::diagnosis::unserved_api::set_api_served;
 pub use crate::runtime::diagnosis::{cluster_advice, stop_guards, verdict_within};

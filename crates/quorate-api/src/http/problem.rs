@@ -160,8 +160,8 @@ impl Problem {
 
     /// The request lacks the token that it needs. Nothing was changed.
     pub(crate) fn unauthorised(app: &dyn Responder, options: &[&str]) -> Self {
-        let token = options.join(" or ");
-        let detail = format!("send {token} of this node: `Authorization: Bearer TOKEN`");
+        let token = options.join("` or `");
+        let detail = format!("send `{token}` of this node: `Authorization: Bearer TOKEN`");
         Self::failed(app, (401, "unauthorised", "no valid token"), detail)
     }
 

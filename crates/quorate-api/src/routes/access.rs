@@ -15,8 +15,10 @@ pub(crate) enum Access {
     Data,
     /// Like `Data`, but any method counts as a read.
     DataRead,
-    /// `api.read_token` opens it with any method, because it changes nothing but a metric.
+    /// `api.read_token` opens it with any method, because it only reports how a backup has ended.
     Backup,
+    /// `api.metrics_token` opens it too.
+    Metrics,
     /// Nobody else.
     Operator,
 }

@@ -16,7 +16,7 @@ use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::routing::{MethodRouter, delete, get, post};
 
-use self::access::Access::{Backup, Data, DataRead, Operator, Public};
+use self::access::Access::{Backup, Data, DataRead, Metrics, Operator, Public};
 use self::access::{AccessByPath, RouteTable};
 use self::cluster::{
     can_stop, config, creation, failover, info, keyring, leader_transfer, member_changes, members,
@@ -55,7 +55,7 @@ fn table() -> RouteTable<App> {
         .route("/v1/failover/pause", Operator, post(failover::pause))
         .route("/v1/failover/resume", Operator, post(failover::resume))
         .route("/v1/leader/transfer", Operator, post(leader_transfer::transfer))
-        .route("/metrics", Operator, get(metrics::metrics))
+        .route("/metrics", Metrics, get(metrics::metrics))
         .route("/openapi.json", Operator, get(openapi::document))
         .route("/v1/cluster", Operator, get(info::info))
         .route("/v1/cluster/id", Data, get(info::id))
@@ -70,6 +70,7 @@ fn table() -> RouteTable<App> {
         .route("/v1/recover", Operator, post(creation::recover))
         .route("/v1/backup", Operator, get(backup::download))
         .route("/v1/backup/completed", Backup, post(backup::completed))
+        .route("/v1/backup/failed", Backup, post(backup::failed))
         .route("/v1/can-stop/{node}", Operator, get(can_stop::can_stop))
         .route("/v1/dashboard", Operator, get(dashboard::view))
         .route("/v1/events", Operator, get(events::events))

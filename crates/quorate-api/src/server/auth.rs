@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use axum::response::{IntoResponse as _, Response};
+use quorate::internal::TokenKind;
 use quorate_wire::ClientToken;
 
 use crate::http::problem::Problem;
@@ -16,8 +17,9 @@ pub(super) fn refuse<B>(
     request: &Request<B>,
 ) -> Option<Response> {
     let config = app.config();
-    let has_only_client_token = config.token.is_none() && app.client_token().is_some();
-    if config.token.is_none() && (!has_only_client_token || config.insecure) {
+    let api = &config.api;
+    let has_only_client_token = api.token.is_none() && config.cluster.client_token.is_some();
+    if api.token.is_none() && (!has_only_client_token || api.insecure) {
         return None;
     }
     let access = routes.of(request.uri());
@@ -25,23 +27,19 @@ pub(super) fn refuse<B>(
     if access == Access::Public && is_read {
         return None;
     }
-    let tokens = [
-        ("`api.token`", config.token.as_ref(), true),
-        ("`api.read_token`", config.read_token.as_ref(), is_read || access == Access::Backup),
-        (
-            "`cluster.client_token`",
-            app.client_token(),
-            matches!(access, Access::Data | Access::DataRead),
-        ),
-    ];
-    let accepted = tokens.into_iter().filter(|(.., is_accepted)| *is_accepted);
-    let mut secrets = accepted.clone().filter_map(|(_, secret, _)| secret);
+    let opens = |kind: &TokenKind| match kind {
+        TokenKind::Operator => true,
+        TokenKind::Read => is_read || access == Access::Backup,
+        TokenKind::Metrics => is_read && access == Access::Metrics,
+        TokenKind::Client => matches!(access, Access::Data | Access::DataRead),
+    };
+    let kinds = TokenKind::ALL.into_iter().filter(opens);
     if let Some(sent) = sent_token(request.headers())
-        && secrets.any(|secret| sent == ClientToken::new(secret.reveal()))
+        && kinds.clone().flat_map(|kind| kind.accepted(config)).any(|token| token == sent)
     {
         return None;
     }
-    let options: Vec<&str> = accepted.map(|(option, ..)| option).collect();
+    let options: Vec<&str> = kinds.map(|kind| kind.options(config)[0].0).collect();
     let hint = has_only_client_token.then(|| ONLY_CLIENT_TOKEN.to_owned());
     let mut refused = Problem::unauthorised(app, &options).with_hint(hint).into_response();
     // RFC 6750, section 3: the challenge needs a parameter.

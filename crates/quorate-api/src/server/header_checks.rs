@@ -23,7 +23,7 @@ pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Option<Response>
         // Otherwise any page that an operator opens could change a node that only listens on
         // loopback. Browsers add `Origin` to such requests. With `api.token`, only a page that knows the
         // token passes the other checks.
-        let has_token = app.config().token.is_some();
+        let has_token = app.config().api.token.is_some();
         if headers.contains_key(header::ORIGIN) && !has_token {
             return Some(Problem::from_web_page(app).into_response());
         }
@@ -44,7 +44,7 @@ pub(super) fn refuse_foreign_host<B>(
     routes: &AccessByPath,
     request: &Request<B>,
 ) -> Option<Response> {
-    let config = app.config();
+    let config = &app.config().api;
     if config.token.is_some() || config.insecure {
         return None;
     }

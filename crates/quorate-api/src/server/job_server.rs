@@ -13,11 +13,9 @@ use hyper::body::Incoming;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
 use quorate::Config;
-use quorate::config::Secret;
 use quorate::internal::request_bytes_max;
 use quorate::jobs::Jobs;
 use quorate::parts::LockService;
-use quorate_config::ApiConfig;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -109,26 +107,19 @@ struct JobApi {
 
 struct JobApp {
     jobs: Jobs<Arc<dyn LockService>>,
-    config: ApiConfig,
-    client_token: Option<Secret>,
+    config: Config,
     metrics: JobPage,
     memory: MemoryBudget,
 }
 
 impl JobApi {
     fn new(store: Arc<dyn LockService>, config: &Config) -> Self {
-        let client_token = config.cluster.client_token.clone();
         let metrics = JobPage::start(Arc::clone(&store));
         let memory = MemoryBudget::new(request_bytes_max(config));
-        let app = Arc::new(JobApp {
-            jobs: Jobs::new(store),
-            config: config.api.clone(),
-            client_token,
-            metrics,
-            memory,
-        });
+        let app =
+            Arc::new(JobApp { jobs: Jobs::new(store), config: config.clone(), metrics, memory });
         let RouteTable { router, access } =
-            job_routes().route("/metrics", Access::Operator, get(scrape));
+            job_routes().route("/metrics", Access::Metrics, get(scrape));
         let routes = router
             .fallback(unknown_path)
             .method_not_allowed_fallback(wrong_method::<Arc<JobApp>>)
@@ -158,12 +149,8 @@ impl Answer for JobApi {
 }
 
 impl Responder for Arc<JobApp> {
-    fn config(&self) -> &ApiConfig {
+    fn config(&self) -> &Config {
         &self.config
-    }
-
-    fn client_token(&self) -> Option<&Secret> {
-        self.client_token.as_ref()
     }
 
     fn meta(&self) -> Meta {

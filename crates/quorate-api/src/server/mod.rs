@@ -19,12 +19,12 @@ mod unmet_demands;
 mod write_timeout;
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use quorate::internal::{
-    LoadProgress, claim_drain_grace, hold_port, set_api_certificate, with_api_address,
-    with_load_progress,
+    LoadProgress, claim_drain_grace, hold_port, ipv4_instead, set_api_certificate,
+    with_api_address, with_load_progress,
 };
 use quorate::{Config, Node, NodeBuilder};
 use quorate_tls::ServerTls;
@@ -220,16 +220,13 @@ async fn run(
     }
 }
 
-/// Binds `address`. `[::]` stands for all addresses, so it falls back to IPv4 on a machine without IPv6.
 async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let bound = TcpListener::bind(address).await;
-    let lacks_ipv6 = |error: &io::Error| {
-        !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
-    };
-    if address.ip() == Ipv6Addr::UNSPECIFIED && bound.as_ref().is_err_and(lacks_ipv6) {
-        return TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await;
+    match TcpListener::bind(address).await {
+        Err(error) if let Some(other) = ipv4_instead(address, &error) => {
+            TcpListener::bind(other).await
+        }
+        bound => bound,
     }
-    bound
 }
 
 /// The default time that open requests get to finish at shutdown.

@@ -38,6 +38,19 @@ async fn a5_a_client_without_the_token_learns_nothing() {
     node.shutdown().await;
 }
 
+#[tokio::test]
+async fn the_old_token_works_beside_the_new_one() {
+    const OLD: &str = "the token of last year";
+    let (node, _data_dir) =
+        node(|config| config.client_token(TOKEN).flag("cluster.old_client_token", OLD)).await;
+    let address = node.address().to_string();
+    for (token, is_accepted) in [(TOKEN, true), (OLD, true), ("", false)] {
+        let connected = Client::builder().token(token).connect([&address]).await;
+        assert_eq!(connected.is_ok(), is_accepted, "{token}");
+    }
+    node.shutdown().await;
+}
+
 #[test]
 fn a5_errors_do_not_show_the_token() {
     let texts = [

@@ -26,6 +26,14 @@ pub struct ApiConfig {
     pub token: Option<Secret>,
     /// A second token, which permits only reads.
     pub read_token: Option<Secret>,
+    /// A token that opens only `/metrics`.
+    pub metrics_token: Option<Secret>,
+    /// The previous `token`, which works too until all its holders have the new one.
+    pub old_token: Option<Secret>,
+    /// The same for `read_token`.
+    pub old_read_token: Option<Secret>,
+    /// The same for `metrics_token`.
+    pub old_metrics_token: Option<Secret>,
     /// How long the API accepts new connections after SIGTERM, while `/readyz` reports 503: the time
     /// that load balancers need to notice it. Default 0 s.
     #[serde(with = "humantime_serde")]
@@ -47,6 +55,10 @@ impl Default for ApiConfig {
             insecure: false,
             token: None,
             read_token: None,
+            metrics_token: None,
+            old_token: None,
+            old_read_token: None,
+            old_metrics_token: None,
             drain_grace: Duration::ZERO,
             tls_cert: None,
             tls_key: None,

@@ -83,6 +83,8 @@ pub struct ClusterConfig {
     pub pause_tolerance: Option<Duration>,
     /// A token that clients of the cluster port must present, 16 to 256 bytes; absent: none.
     pub client_token: Option<Secret>,
+    /// The previous `client_token`, which works too until all clients have the new one.
+    pub old_client_token: Option<Secret>,
     /// PEM file with the certificate authorities of the cluster. With `tls_cert` and `tls_key` all
     /// TCP connections of the cluster port use TLS. Changed files count for new connections.
     pub tls_ca: Option<PathBuf>,
@@ -121,6 +123,7 @@ impl Default for ClusterConfig {
             timing: None,
             pause_tolerance: None,
             client_token: None,
+            old_client_token: None,
             tls_ca: None,
             tls_cert: None,
             tls_key: None,

@@ -380,6 +380,26 @@ pub async fn record_failed_stop<S: LockService + Clone + 'static>(
     failover.edit(Deadline::after(failover.lease), note).await
 }
 
+/// The node `gone` will never return. If it is the home, the primary becomes the home.
+///
+/// # Errors
+///
+/// [`MoveError::Unknown`].
+pub async fn replace_home<S: LockService + Clone + 'static>(
+    failover: &Failover<S>,
+    gone: &NodeId,
+) -> Result<(), MoveError> {
+    let replace = |view: &View, record: &mut Record| {
+        if record.home.as_ref() == Some(gone)
+            && let Some(primary) = holder(view)
+        {
+            record.home = Some(primary);
+        }
+        Ok(())
+    };
+    failover.edit(Deadline::after(failover.lease), replace).await
+}
+
 fn refuse_if_kept(view: &View) -> Result<(), MoveError> {
     match holder(view) {
         Some(primary) if view.is_role_kept() => Err(MoveError::NotStopped { primary }),

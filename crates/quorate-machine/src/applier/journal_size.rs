@@ -45,6 +45,11 @@ impl JournalSize {
         self.snapshot_bytes + self.entry_bytes >= 2 * (store.bytes() + self.other_bytes)
     }
 
+    /// The size of the journal while such a snapshot is written beside it.
+    pub(crate) fn bytes_max(&self, store: &Store) -> u64 {
+        3 * (store.bytes() + self.other_bytes)
+    }
+
     /// Whether a restart would need far more memory than `store`, because most of a large state was deleted. Deletes are
     /// tiny entries, so the log may not ask for a snapshot for a long time.
     pub(crate) fn has_shrunk(&self, store: &Store) -> bool {

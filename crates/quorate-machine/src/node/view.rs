@@ -315,3 +315,9 @@ pub fn expiry_lag(machine: &NodeMachine, now: Instant) -> Duration {
     let Some(earliest) = machine.raft.applier().earliest_deadline() else { return Duration::ZERO };
     Duration::from_micros(machine.replicator().cluster_time(now).0.saturating_sub(earliest.0))
 }
+
+/// How many bytes of snapshots and entries the journal may hold at once, for a state of the current size.
+#[must_use]
+pub fn journal_bytes_max(machine: &NodeMachine) -> u64 {
+    machine.raft.state().journal_bytes_max()
+}

@@ -6,7 +6,7 @@ use pyo3::IntoPyObjectExt as _;
 use pyo3::prelude::*;
 use quorate::config::ConfigError;
 use quorate::internal::{
-    ProgramDefaults, VariableValue, api_options, check_data_dir, claim_drain_grace,
+    ProgramDefaults, TokenKind, VariableValue, api_options, check_data_dir, claim_drain_grace,
     read_variable as read, set_api_served, text_of_file, variables_of_file, with_program_defaults,
 };
 
@@ -67,14 +67,14 @@ impl Config {
         let ours = &self.0;
         let theirs = &other.0;
         let differences = [
-            ("api.token", ours.api.token != theirs.api.token),
-            ("api.read_token", ours.api.read_token != theirs.api.read_token),
             ("arbiter.client_token", ours.arbiter.client_token != theirs.arbiter.client_token),
-            ("cluster.client_token", ours.cluster.client_token != theirs.cluster.client_token),
             ("cluster.keyring", ours.cluster.keyring != theirs.cluster.keyring),
             ("store.url", ours.store.url != theirs.store.url),
         ];
-        differences.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
+        let tokens = |config| TokenKind::ALL.into_iter().flat_map(move |kind| kind.options(config));
+        let tokens =
+            tokens(ours).zip(tokens(theirs)).map(|(ours, theirs)| (ours.0, ours != theirs));
+        tokens.chain(differences).filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }
 
     /// Starts the node, and its API if that has an address or a port.

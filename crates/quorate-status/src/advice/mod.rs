@@ -190,6 +190,17 @@ impl Problem {
             Self::DiskAlmostFull => Advice::untitled(each(&|id| format!(
                 "the disk of `{id}` is almost full (`df`, `df -i`): free some space, or {id} will stop"
             ))),
+            Self::BackupRefused => Advice::new(format!("The last backup from {first} was refused for lack of disk space"), each(&|id| format!(
+                "Free or add space where the backups from {id} go, and make another one. {SEE_BACKUP}"
+            ))),
+            Self::BackupFailed => Advice::new(format!("The last backup from {first} has failed"), each(&|id| format!(
+                "Find out why the backup from {id} has failed, and make another one. {SEE_BACKUP}"
+            ))),
+            Self::OldTokens => Advice::new(format!("{first} still accepts old tokens"), [format!(
+                "Once all programs have the new tokens, restart {} without the old ones. After `setup`, its option \
+                 `--revoke-old-tokens` prints the steps, and steps.txt keeps them.",
+                join(nodes, "and")
+            )]),
             Self::ZoneHoldsQuorum => zones::spread_votes(view),
             Self::ZoneMissing => zones::name_zones(nodes),
             Self::MixedEphemeral => Advice::untitled(ephemeral::mixed_voters(view.status)),
@@ -204,3 +215,5 @@ impl Problem {
 }
 
 const WAIT: &str = "Wait for it to catch up. If it does not, check its log.";
+const SEE_BACKUP: &str = "The output of `quoratectl backup` has the details; after `setup`, that is \
+                          `journalctl -u quorate-backup` on that machine.";

@@ -6,7 +6,6 @@ pub(crate) mod conformance;
 pub(crate) mod data_dir_view;
 pub(crate) mod diskless;
 pub(crate) mod file_disk;
-pub(crate) mod free_space;
 mod path_error;
-mod platform;
+pub(crate) mod platform;
 pub(crate) mod sim_disk;

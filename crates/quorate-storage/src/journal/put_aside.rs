@@ -27,6 +27,9 @@ use crate::journal::recovery::{Inventory, Segment};
 /// is damaged again and again needs an operator.
 const ASIDE_MAX: usize = 2;
 
+/// The names of their files begin with this.
+pub(crate) const ASIDE: &str = "aside-";
+
 pub(crate) const NO_ROOM: &str = "2 damaged journals were put aside already: replace the disk";
 
 /// A journal that was put aside.
@@ -40,7 +43,7 @@ pub struct PutAside {
 
 /// The prefix for the files that the journal of `generation` replaces.
 fn prefix(generation: u64) -> String {
-    format!("aside-{generation:016x}-")
+    format!("{ASIDE}{generation:016x}-")
 }
 
 /// Puts the old journal aside and begins one that holds only `identity`. After a crash at any
@@ -178,7 +181,7 @@ impl ReadableParts {
 /// The file name prefixes of all journals that were put aside. Fails if the files cannot be listed.
 pub fn prefixes(disk: &dyn Disk) -> io::Result<BTreeSet<String>> {
     let prefix_of = |name: &String| {
-        let (generation, _) = name.strip_prefix("aside-")?.split_once('-')?;
+        let (generation, _) = name.strip_prefix(ASIDE)?.split_once('-')?;
         let prefix = prefix(u64::from_str_radix(generation, 16).ok()?);
         name.starts_with(&prefix).then_some(prefix)
     };

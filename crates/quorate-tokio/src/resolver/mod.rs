@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,6 +48,8 @@ impl Resolver {
 
     /// A resolver for a node with sockets bound to `own`. Addresses that those sockets cannot reach
     /// are left out. For example, the IPv6 address of `localhost` is useless in an IPv4 cluster.
+    ///
+    /// A node on `[::]` reaches a dual-stack host over IPv4, if it has a route, because that host may listen only there.
     #[must_use]
     pub fn new(own: SocketAddr) -> Self {
         Self {
@@ -109,6 +111,12 @@ impl Resolver {
             Err(_) => self.ask(name).await?,
         };
         addresses.retain(|to| self.own.is_ipv6() || to.is_ipv4());
+        if self.own.ip() == Ipv6Addr::UNSPECIFIED
+            && !Self::is_srv(name)
+            && addresses.iter().any(|to| to.is_ipv4() && has_route(*to))
+        {
+            addresses.retain(SocketAddr::is_ipv4);
+        }
         addresses.sort_unstable();
         addresses.dedup();
         if addresses.is_empty() { Err(ResolveError::NoAddress) } else { Ok(addresses) }
@@ -166,6 +174,11 @@ impl Resolver {
     async fn look_up_srv(&self, _: &str) -> Result<Vec<SocketAddr>, ResolveError> {
         Err(ResolveError::NoSrv)
     }
+}
+
+/// Asks the kernel for a route to an IPv4 address. This sends nothing.
+fn has_route(to: SocketAddr) -> bool {
+    UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|socket| socket.connect(to)).is_ok()
 }
 
 impl fmt::Debug for Resolver {

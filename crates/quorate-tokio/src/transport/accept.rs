@@ -49,6 +49,7 @@ pub(crate) async fn listen(shared: Arc<Shared>, listener: TcpListener) {
             }
             accepted = listener.accept() => match accepted {
                 Ok((stream, from)) => {
+                    let from = socket::canonical(from);
                     handshakes.retain(PendingHandshake::is_pending);
                     if handshakes.len() >= handshakes_max
                         && let Some(oldest) = handshakes.pop_front()

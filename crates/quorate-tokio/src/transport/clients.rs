@@ -32,8 +32,8 @@ use super::tls::send;
 pub struct ClientAccess {
     /// The supported versions of the client protocol.
     pub versions: Versions,
-    /// The token that a client must present; `None` accepts every client.
-    pub token: Option<ClientToken>,
+    /// A client must present one of these tokens. Without any, every client is accepted.
+    pub tokens: Vec<ClientToken>,
 }
 
 /// The state that all client connections share.
@@ -146,7 +146,7 @@ fn admit(
             "this node accepts no clients: connect to a node with `state.enabled`".to_owned();
         return Err(ClientRefusal::Other { text });
     };
-    if shared.tls.is_some() && access.token.is_none() {
+    if shared.tls.is_some() && access.tokens.is_empty() {
         // Clients present no certificate, so without a token any host could connect as one.
         let text =
             "a cluster port with TLS accepts clients only by token: set cluster.client_token";
@@ -154,7 +154,7 @@ fn admit(
     }
     let door = ClientAdmission {
         versions: access.versions,
-        token: access.token.as_ref(),
+        tokens: &access.tokens,
         node: &shared.me,
         cluster_name: &shared.cluster_name,
         cluster: shared.cluster(),

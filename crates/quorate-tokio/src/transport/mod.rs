@@ -23,7 +23,7 @@ mod event;
 mod framing;
 mod gossip;
 pub(crate) mod peers;
-mod socket;
+pub(crate) mod socket;
 mod stats;
 mod tls;
 

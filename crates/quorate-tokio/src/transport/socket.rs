@@ -1,7 +1,7 @@
 //! Binds the TCP and UDP sockets of a node and sets their socket options.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use quorate_core::descriptors;
@@ -57,13 +57,34 @@ pub enum BindError {
 
 /// Binds only TCP.
 pub(crate) async fn bind_tcp(address: SocketAddr) -> Result<TcpListener, BindError> {
-    let tcp = TcpListener::bind(address).await.map_err(|e| explain(address, "TCP", e))?;
+    let tcp = match TcpListener::bind(address).await {
+        Err(error) if let Some(other) = ipv4_instead(address, &error) => {
+            TcpListener::bind(other).await
+        }
+        bound => bound,
+    };
+    let tcp = tcp.map_err(|e| explain(address, "TCP", e))?;
     #[cfg(feature = "simulated")]
     let TcpListener::Real(real) = &tcp else { return Ok(tcp) };
     #[cfg(not(feature = "simulated"))]
     let real = &tcp;
     descriptors::note(real);
     Ok(tcp)
+}
+
+/// What to bind after `address` has failed with `error`. `[::]` stands for all addresses, also on a machine without IPv6.
+#[must_use]
+pub fn ipv4_instead(address: SocketAddr, error: &io::Error) -> Option<SocketAddr> {
+    let lacks_ipv6 =
+        !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied);
+    let all = SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
+    (address.ip() == Ipv6Addr::UNSPECIFIED && lacks_ipv6).then_some(all)
+}
+
+/// The address of a sender as others know it. A socket on `[::]` sees IPv4 addresses mapped into IPv6.
+pub(crate) const fn canonical(mut from: SocketAddr) -> SocketAddr {
+    from.set_ip(from.ip().to_canonical());
+    from
 }
 
 async fn bind_udp(address: SocketAddr) -> io::Result<UdpSocket> {

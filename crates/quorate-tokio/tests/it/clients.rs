@@ -17,7 +17,7 @@ use crate::net::{Node, config, patiently};
 const VERSIONS: Versions = Versions { min: 1, max: 1 };
 
 fn open(with: impl FnOnce(&mut TransportConfig)) -> TransportConfig {
-    let access = ClientAccess { versions: VERSIONS, token: None };
+    let access = ClientAccess { versions: VERSIONS, tokens: Vec::new() };
     let mut config = TransportConfig { clients: Some(access), ..config("a") };
     with(&mut config);
     config

@@ -18,7 +18,7 @@ async fn t13_without_a_certificate_only_a_token_opens_the_port() {
     let versions = Versions { min: 1, max: 1 };
     let with_tls = |name| TransportConfig {
         tls: Some(tls.clone()),
-        clients: Some(ClientAccess { versions, token: None }),
+        clients: Some(ClientAccess { versions, tokens: Vec::new() }),
         ..config(name)
     };
     let mut a = Node::start(with_tls("a")).await;

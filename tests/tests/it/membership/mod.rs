@@ -176,3 +176,4 @@ fn a_restarted_node_rejoins_when_all_its_seeds_are_gone() {
     cluster.start_node_with(2, &["--seeds".into(), unused_address]).expect("the process starts");
     ready(&cluster);
 }
+mod removal;

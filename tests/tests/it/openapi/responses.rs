@@ -47,6 +47,7 @@ fn one_node(coverage: &Coverage) {
     jobs(&api, &cluster);
     errors(&api);
     api.ok("GET /v1/health/data");
+    api.ok(r#"POST /v1/backup/failed {"lacks_room":true}"#);
     api.ok("POST /v1/backup/completed");
     api.with("accept: application/openmetrics-text\r\n").ok("GET /metrics");
     api.until_set("GET /v1/history", "/samples/0");

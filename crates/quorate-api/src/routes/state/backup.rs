@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::State;
@@ -10,8 +11,8 @@ use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use futures_util::stream;
 use quorate::errors::BackupError;
-use quorate::internal::backup_file;
-use serde::Serialize;
+use quorate::internal::{BackupOutcome, backup_file, disk_room, report_backup};
+use serde::{Deserialize, Serialize};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -50,20 +51,49 @@ pub(crate) async fn download(
         let piece = pieces.next()?;
         Some((Ok::<_, Infallible>(piece), pieces))
     });
-    Ok((headers, Body::from_stream(pieces)).into_response())
+    Ok((headers, room_headers(&app).await, Body::from_stream(pieces)).into_response())
 }
+
+/// Tells a client how much it must leave free if it writes to the disk of this node.
+async fn room_headers(app: &App) -> Option<[(&'static str, String); 3]> {
+    let room = timeout(ROOM_WAIT, disk_room(app.node.clone())).await.ok()??;
+    let (device, size) = room.disk?;
+    Some([
+        ("quorate-disk-device", device.to_string()),
+        ("quorate-disk-size", size.to_string()),
+        ("quorate-disk-reserve", room.needed.to_string()),
+    ])
+}
+
+/// A node whose disk hangs must still be able to give its data away.
+const ROOM_WAIT: Duration = Duration::from_secs(5);
 
 /// `POST /v1/backup/completed`. Only the client knows whether it has stored the download.
 pub(crate) async fn completed(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
     let NoFields {} = body::json(&app, &body)?;
     let completed_ms = wall_clock_ms();
     app.metrics.note_backup(completed_ms);
+    report_backup(&app.node, BackupOutcome::Completed);
     Ok(ok(&app, Completed { completed_ms }))
 }
 
 #[derive(Debug, Serialize)]
 struct Completed {
     completed_ms: u64,
+}
+
+/// `POST /v1/backup/failed`.
+pub(crate) async fn failed(State(app): State<App>, body: Bytes) -> Result<Response, Problem> {
+    let failure: Failure = body::json(&app, &body)?;
+    let outcome = if failure.lacks_room { BackupOutcome::Refused } else { BackupOutcome::Failed };
+    report_backup(&app.node, outcome);
+    Ok(ok(&app, failure))
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Failure {
+    lacks_room: bool,
 }
 
 /// The rest of a backup, and its turn. It is dropped on another thread, because that frees all values which were

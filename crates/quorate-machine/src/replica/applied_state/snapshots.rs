@@ -100,6 +100,10 @@ impl State {
         self.journal.wants_snapshot(self.applier.store())
     }
 
+    pub(crate) fn journal_bytes_max(&self) -> u64 {
+        self.journal.bytes_max(self.applier.store())
+    }
+
     /// Lets the next snapshot go to the disk in any case.
     pub(crate) const fn store_next_snapshot(&mut self) {
         self.must_store = true;

@@ -2,7 +2,7 @@
 
 mod descriptor_shortage;
 pub(crate) mod directory_lock;
-mod freeing;
+pub(crate) mod freeing;
 mod presence;
 
 use std::fs::{self, DirBuilder, File};

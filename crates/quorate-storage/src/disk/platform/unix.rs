@@ -57,6 +57,12 @@ pub(crate) fn is_own_directory(path: &Path) -> io::Result<bool> {
     Ok(found.is_dir() && is_own && found.mode() & 0o002 == 0)
 }
 
+/// The device number and the size of the file system of `path`.
+pub(crate) fn identity(path: &Path) -> io::Result<Option<(u64, u64)>> {
+    let disk = rustix::fs::statvfs(path)?;
+    Ok(Some((path.metadata()?.dev(), disk.f_blocks.saturating_mul(disk.f_frsize))))
+}
+
 /// The space for new files in `directory`. There is none if the inodes are running out.
 pub(crate) fn available_bytes(directory: &Path) -> io::Result<u64> {
     let disk = rustix::fs::statvfs(directory)?;

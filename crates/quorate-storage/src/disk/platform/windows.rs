@@ -61,6 +61,12 @@ pub(crate) fn available_bytes(directory: &Path) -> io::Result<u64> {
     fs4::available_space(directory)
 }
 
+/// Windows has no device numbers.
+#[expect(clippy::unnecessary_wraps, reason = "one signature for all systems")]
+pub(crate) const fn identity(_: &Path) -> io::Result<Option<(u64, u64)>> {
+    Ok(None)
+}
+
 /// What to do if this user may not use a file, as the end of an error message.
 pub(crate) fn advice(directory: &Path, _: &Path) -> String {
     format!("; `icacls \"{}\"` shows who may use the directory", directory.display())

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::net::UdpSocket;
+use crate::transport::socket::canonical;
 use crate::transport::stats::count;
 use crate::transport::{Shared, TransportEvent};
 
@@ -17,6 +18,7 @@ pub(crate) async fn receive(shared: Arc<Shared>, socket: Arc<UdpSocket>) {
             tokio::time::sleep(ERROR_PAUSE).await;
             continue;
         };
+        let from = canonical(from);
         match shared.packets.read_datagram(&buffer[..len]) {
             Ok(bytes) => {
                 count(&shared.counters.datagrams_received, 1);

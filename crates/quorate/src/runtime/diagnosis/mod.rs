@@ -2,6 +2,7 @@
 
 #[cfg(feature = "multi-master")]
 pub(super) mod copy_progress;
+pub(crate) mod disk_room;
 pub(super) mod ephemeral;
 mod facts;
 pub(crate) mod service_work;

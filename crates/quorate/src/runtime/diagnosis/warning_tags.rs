@@ -1,31 +1,33 @@
 //! Publishes what only this node can see as gossip tags, because an operator may query any node.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_config::internal::has_old_tokens;
 use quorate_core::{BootClock, Clock as _, NodeId, since_1970};
 use quorate_failover::FailoverStatus;
 use quorate_machine::internal::CUT_OFF;
 use quorate_machine::{NodeInput, NodeStatus};
 use quorate_status::Problem;
 use quorate_status::internal::{
-    Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, lacks_command, shared_facts,
+    Debouncer, OwnTags, critical_checks_tag, failing_checks_tag, lacks_command, removed_nodes_tag,
+    shared_facts,
 };
-use quorate_tokio::blocking;
+use quorate_storage::internal::Room;
 use tokio::task::JoinHandle;
 
+use super::disk_room::disk_room;
 use super::facts::failover_in_use;
 use super::slow_syncs::SlowSyncs;
 use crate::runtime::handles::Node;
 use crate::runtime::handles::node::current_config;
 use crate::runtime::inner::Inner;
 
-/// Publishes the tags until the node stops. `directory` is that of the journal.
-pub(crate) async fn publish(node: Node, directory: Option<PathBuf>) {
+/// Publishes the tags until the node stops.
+pub(crate) async fn publish(node: Node) {
     let inner = &node.inner;
     let mut published = OwnTags::new();
-    let mut checks = SelfChecks { directory, ..SelfChecks::default() };
+    let mut checks = SelfChecks::default();
     loop {
         let tags = checks.run(&node).await;
         for name in published.keys().filter(|name| !tags.contains_key(*name)) {
@@ -49,9 +51,8 @@ pub(crate) async fn publish(node: Node, directory: Option<PathBuf>) {
 /// The results of the earlier checks of this node.
 #[derive(Debug, Default)]
 struct SelfChecks {
-    directory: Option<PathBuf>,
     /// The pending check of whether the disk is almost full. It blocks if the file system hangs.
-    space_check: Option<JoinHandle<bool>>,
+    space_check: Option<JoinHandle<Option<Room>>>,
     is_almost_full: bool,
     /// The places at which the Raft log and the multi-master journal were waiting for the disk.
     disk_waits: [Option<u64>; 2],
@@ -65,7 +66,7 @@ impl SelfChecks {
         let inner = &node.inner;
         let failover = node.failover().last_status().await.ok();
         let status = inner.published.status();
-        let mut present = self.problems(inner, &status).await;
+        let mut present = self.problems(node, &status).await;
         if failover.as_ref().is_some_and(|failover| self.is_disk_too_slow(inner, failover)) {
             present.insert(Problem::DiskSlow);
         }
@@ -80,6 +81,7 @@ impl SelfChecks {
         inner.symptoms.disk().set_hangs(lasting.contains(&Problem::DiskHangs));
 
         tags.extend(shared_facts(&inner.me, &current_config(node), failover.as_ref()));
+        tags.extend(removed_nodes_tag(&status));
         tags.extend(failing_checks_tag(&inner.health.failing_checks()));
         if failover.is_none() && inner.health.has_critical_checks() {
             tags.extend([critical_checks_tag(inner.health.is_ready())]);
@@ -101,7 +103,8 @@ impl SelfChecks {
     }
 
     /// The problems of this moment, however brief.
-    async fn problems(&mut self, inner: &Inner, status: &NodeStatus) -> BTreeSet<Problem> {
+    async fn problems(&mut self, node: &Node, status: &NodeStatus) -> BTreeSet<Problem> {
+        let inner = &node.inner;
         let own = inner.readiness_facts(status);
         let is_member = status.configuration.member(&inner.me).is_some();
         let must_have_data = status.leader.is_some()
@@ -113,7 +116,10 @@ impl SelfChecks {
             (Problem::ClusterTlsUnusable, inner.network.has_unusable_cluster_tls()),
             (Problem::ApiTlsUnusable, inner.network.has_unusable_api_tls()),
             (Problem::DiskHangs, self.is_disk_still(inner)),
-            (Problem::DiskAlmostFull, self.is_almost_full().await),
+            (Problem::DiskAlmostFull, self.is_almost_full(node).await),
+            (Problem::BackupRefused, inner.symptoms.has_incident(Problem::BackupRefused)),
+            (Problem::BackupFailed, inner.symptoms.has_incident(Problem::BackupFailed)),
+            (Problem::OldTokens, has_old_tokens(&inner.config)),
             (Problem::WritesLost, inner.symptoms.has_problem(Problem::WritesLost)),
             (Problem::LimitReached, inner.symptoms.is_memory_limit_reached()),
             (Problem::MemoryAlmostFull, inner.symptoms.is_memory_limit_near()),
@@ -153,15 +159,15 @@ impl SelfChecks {
             )
     }
 
-    async fn is_almost_full(&mut self) -> bool {
-        let Some(directory) = self.directory.clone() else { return false };
-        let ask = move || matches!(quorate_storage::is_almost_full(&directory), Ok(true));
-        let space_check = self
-            .space_check
-            .get_or_insert_with(|| tokio::spawn(async { blocking(ask).await.unwrap_or_default() }));
+    async fn is_almost_full(&mut self, node: &Node) -> bool {
+        if node.inner.journal_directory.is_none() {
+            return false;
+        }
+        let space_check =
+            self.space_check.get_or_insert_with(|| tokio::spawn(disk_room(node.clone())));
         if let Ok(answer) = tokio::time::timeout(CHECK_EVERY, space_check).await {
             self.space_check = None;
-            self.is_almost_full = answer.unwrap_or_default();
+            self.is_almost_full = matches!(answer, Ok(Some(room)) if room.is_lacking());
         }
         self.is_almost_full
     }

@@ -7,8 +7,8 @@ use quorate_config::{Config, ConfigError};
 use quorate_core::{FencingToken, LockService, Unanswered};
 use quorate_dist_state::State;
 use quorate_dist_state::internal::with_locks_in;
-use quorate_failover::internal::{handover_of, record_key, start_on};
-use quorate_failover::{FailoverOptions, FailoverRole};
+use quorate_failover::internal::{handover_of, record_key, replace_home, start_on};
+use quorate_failover::{FailoverOptions, FailoverRole, FailoverStatus};
 use quorate_lock::internal::STORE_ID_PREFIX;
 use quorate_lock::store_id;
 use quorate_machine::NodeEvent;
@@ -140,6 +140,7 @@ async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
     let mut known = None;
     while let Ok(mut status) = failover.last_status().await {
         report_problem(&inner, failover.problem().await, is_outside);
+        replace_removed_home(&inner, &failover, &status).await;
         if let Some(last) = status.changes.pop()
             && known.replace(last.epoch) != Some(last.epoch)
         {
@@ -159,6 +160,20 @@ async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
     // Failover has ended before the node, so its status no longer shows that there is no primary.
     if let Some(cause) = failover.problem().await {
         report_problem(&inner, Some(cause), is_outside);
+    }
+}
+
+/// Otherwise the state would stay `FAILED_OVER`, and wait for a failback that can't happen.
+async fn replace_removed_home(inner: &Inner, failover: &Failover, status: &FailoverStatus) {
+    let node = inner.published.status();
+    if let Some(home) = &status.home_node
+        && status.primary_node.as_ref() == Some(&inner.me)
+        && *home != inner.me
+        && node.configuration.removed.contains(home)
+        && node.configuration.member(home).is_none()
+    {
+        // After an error, the next round tries again.
+        let _ = replace_home(failover, home).await;
     }
 }
 

@@ -18,6 +18,7 @@ mod waits;
 
 use std::any::Any;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -57,6 +58,8 @@ pub(crate) struct Inner {
     /// Differs from `config` after `Node::reconfigure`. Read the options that it changes here.
     pub(crate) current_config: CurrentConfig,
     pub(crate) me: NodeId,
+    /// `None` unless the journal is in files.
+    pub(crate) journal_directory: Option<PathBuf>,
     pub(crate) calls: Calls,
     pub(crate) process: Arc<Process>,
     /// `None` without a state machine.

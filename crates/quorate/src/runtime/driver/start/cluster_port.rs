@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use quorate_config::Config;
+use quorate_config::internal::TokenKind;
 use quorate_core::Identity;
 use quorate_tls::PeerTls;
 use quorate_tokio::{ClientAccess, Transport, TransportConfig, TransportEvent, TransportLimits};
-use quorate_wire::{CLIENT_VERSIONS, ClientToken};
+use quorate_wire::CLIENT_VERSIONS;
 use tokio::sync::mpsc;
 
 use super::memory_limit::request_bytes_max;
@@ -102,6 +103,6 @@ fn peer_tls(config: &Config) -> Result<Option<PeerTls>, StartError> {
 
 /// How remote clients may use the cluster port; `None` if the shared state is disabled.
 fn client_access(config: &Config) -> Option<ClientAccess> {
-    let token = config.cluster.client_token.as_ref().map(|token| ClientToken::new(token.reveal()));
-    config.state.enabled.then_some(ClientAccess { versions: CLIENT_VERSIONS, token })
+    let tokens = TokenKind::Client.accepted(config).collect();
+    config.state.enabled.then_some(ClientAccess { versions: CLIENT_VERSIONS, tokens })
 }

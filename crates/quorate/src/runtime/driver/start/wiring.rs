@@ -1,6 +1,5 @@
 //! Connects the parts of a starting node with queues, and spawns its loop and its background tasks.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -60,7 +59,6 @@ pub(super) struct WiredNode {
     threads: Option<Threads>,
     mark: Option<PowerMark>,
     known_peers: Option<(KnownPeers, Writer)>,
-    directory: Option<PathBuf>,
     is_record_settled: bool,
 }
 
@@ -106,6 +104,7 @@ impl WiredNode {
             current_config: CurrentConfig::new(config.clone()),
             config,
             me: identity.node,
+            journal_directory: data_dir.path,
             calls,
             process: Process::new(stop.steps().clone(), Arc::new(hooks), profile),
             dry_runs: replayed.dry_runs,
@@ -141,7 +140,6 @@ impl WiredNode {
             threads: port.threads,
             mark: data_dir.mark,
             known_peers: data_dir.known_peers,
-            directory: data_dir.path,
             is_record_settled: data_dir.is_record_settled,
         })
     }
@@ -209,7 +207,7 @@ impl WiredNode {
             "stopping the node",
             shutdown::on_request(node.clone()),
         );
-        spawn_diagnosis(&node, self.directory);
+        spawn_diagnosis(&node);
         node
     }
 }
@@ -255,10 +253,10 @@ fn spawn_pollers(node: &Node, master: Option<Part<dyn MasterSource>>, is_record_
 }
 
 /// Spawns the tasks that warn operators of problems.
-fn spawn_diagnosis(node: &Node, directory: Option<PathBuf>) {
+fn spawn_diagnosis(node: &Node) {
     let inner = &node.inner;
     inner.tasks.spawn("checking that its API is served", unserved_api::warn(inner.clone()));
-    inner.tasks.spawn("publishing its warnings", warning_tags::publish(node.clone(), directory));
+    inner.tasks.spawn("publishing its warnings", warning_tags::publish(node.clone()));
     #[cfg(feature = "multi-master")]
     crate::runtime::diagnosis::copy_progress::spawn(inner);
     inner.tasks.spawn("monitoring the jobs", service_work::watch_jobs(node.clone()));

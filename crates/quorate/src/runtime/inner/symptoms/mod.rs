@@ -6,14 +6,15 @@ mod stalls;
 mod udp_loss;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_core::internal::FailingJob;
 use quorate_core::{BootClock, Clock as _, Instant};
 use quorate_machine::internal::{
-    apply_needs_restart, expiry_lag, is_limit_reached, limit_problem, limit_usages, memory_usage,
+    apply_needs_restart, expiry_lag, is_limit_reached, journal_bytes_max, limit_problem,
+    limit_usages, memory_usage,
 };
 use quorate_machine::{LimitUsage, NodeMachine};
 use quorate_status::Problem;
@@ -41,6 +42,7 @@ pub(crate) struct Symptoms {
     stalls: Mutex<Stalls>,
     limits: Mutex<Option<[LimitUsage; 3]>>,
     memory: Mutex<Option<LimitUsage>>,
+    journal_bytes_max: AtomicU64,
     expiry_lag: Mutex<Duration>,
     /// Whether the crate `quorate-api` serves this node.
     has_api: AtomicBool,
@@ -66,6 +68,7 @@ impl Symptoms {
             stalls: Mutex::new(Stalls::new(now)),
             limits: Mutex::default(),
             memory: Mutex::default(),
+            journal_bytes_max: AtomicU64::new(0),
             expiry_lag: Mutex::default(),
             has_api: AtomicBool::new(false),
             is_primary_optional: AtomicBool::new(false),
@@ -143,6 +146,10 @@ impl Symptoms {
         }
     }
 
+    pub(crate) fn end_incident(&self, kind: Problem) {
+        self.incidents.lock().remove(&kind);
+    }
+
     pub(crate) fn has_incident(&self, kind: Problem) -> bool {
         self.incidents.lock().get(&kind).is_some_and(|(_, until)| BootClock.now() < *until)
     }
@@ -168,10 +175,15 @@ impl Symptoms {
         self.memory.lock().is_some_and(|usage| is_limit_reached(&usage))
     }
 
+    pub(crate) fn journal_bytes_max(&self) -> u64 {
+        self.journal_bytes_max.load(Ordering::Relaxed)
+    }
+
     /// Records a turn of the node's loop.
     pub(crate) fn turned(&self, now: Instant, machine: &NodeMachine) {
         *self.limits.lock() = Some(limit_usages(machine.store()));
         *self.memory.lock() = memory_usage(machine);
+        self.journal_bytes_max.store(journal_bytes_max(machine), Ordering::Relaxed);
         *self.expiry_lag.lock() = expiry_lag(machine, now);
         self.apply_needs_restart.store(apply_needs_restart(machine), Ordering::Relaxed);
         self.stalls.lock().turned(now, machine.voter().clock().skipped());
