@@ -7,8 +7,8 @@ pub(crate) enum CommandError {
     Failed(String),
     /// The node did nothing, because of a condition that may be temporary.
     Later(String),
-    /// The node did nothing, because it lacks the feature. Another node may have it.
-    Disabled(String),
+    /// The node did nothing, because it lacks the feature or doesn't know the token. Another node may.
+    Declined(String),
     /// Another owner has the lock.
     Held(String),
     /// The command would do harm, or was not confirmed. Nothing was changed.
@@ -25,7 +25,7 @@ impl CommandError {
 
     pub(crate) const fn code(&self) -> u8 {
         match self {
-            Self::Failed(_) | Self::Later(_) | Self::Disabled(_) | Self::Held(_) => 1,
+            Self::Failed(_) | Self::Later(_) | Self::Declined(_) | Self::Held(_) => 1,
             Self::Refused(_) => 3,
             Self::Unknown(_) => 4,
             Self::Usage(_) => Self::USAGE,
@@ -36,7 +36,7 @@ impl CommandError {
         match self {
             Self::Failed(text)
             | Self::Later(text)
-            | Self::Disabled(text)
+            | Self::Declined(text)
             | Self::Held(text)
             | Self::Refused(text)
             | Self::Unknown(text)

@@ -2,12 +2,21 @@
 
 #[cfg(unix)]
 pub(crate) use unix::{
-    create_private_dir, new_file, other_owner, print_durably, prints_to_file, private_file,
+    bytes_freed_by_deleting, create_private_dir, disk_of, new_file, other_owner, print_durably,
+    prints_to_file, private_file,
 };
 #[cfg(windows)]
 pub(crate) use windows::{
-    create_private_dir, new_file, other_owner, print_durably, prints_to_file, private_file,
+    bytes_freed_by_deleting, create_private_dir, disk_of, new_file, other_owner, print_durably,
+    prints_to_file, private_file,
 };
+
+/// A file system, with its size and its free space in bytes.
+pub(crate) struct Disk {
+    pub(crate) device: u64,
+    pub(crate) size: u64,
+    pub(crate) free: u64,
+}
 
 #[cfg(unix)]
 mod unix {
@@ -16,6 +25,25 @@ mod unix {
     use std::os::fd::AsFd as _;
     use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
     use std::path::Path;
+
+    use super::Disk;
+
+    /// `None` for a file system without a size, as some mounts of object stores are.
+    pub(crate) fn disk_of(directory: &Path) -> io::Result<Option<Disk>> {
+        let disk = rustix::fs::statvfs(directory)?;
+        let device = directory.metadata()?.dev();
+        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        Ok((size > 0).then_some(Disk { device, size, free }))
+    }
+
+    /// Nothing for a file that has another name too, or is gone.
+    pub(crate) fn bytes_freed_by_deleting(file: &Path) -> u64 {
+        match file.metadata() {
+            Ok(file) if file.nlink() == 1 => file.len(),
+            _ => 0,
+        }
+    }
 
     /// Writes to standard output, which may be a pipe or a file.
     pub(crate) fn print_durably(print: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
@@ -66,6 +94,18 @@ mod windows {
     use std::io::{self, ErrorKind};
     use std::os::windows::io::AsHandle as _;
     use std::path::Path;
+
+    use super::Disk;
+
+    /// No backup goes to a file here, because of [`private_file`].
+    #[expect(clippy::unnecessary_wraps, reason = "one signature for all systems")]
+    pub(crate) const fn disk_of(_: &Path) -> io::Result<Option<Disk>> {
+        Ok(None)
+    }
+
+    pub(crate) const fn bytes_freed_by_deleting(_: &Path) -> u64 {
+        0
+    }
 
     /// Writes to standard output. For a pipe, the sync waits until the reader has read everything.
     pub(crate) fn print_durably(print: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {

@@ -26,7 +26,7 @@ use serde_json::Value;
 
 use crate::output::print_table;
 
-pub(crate) use backup::Backup;
+pub(crate) use backup::{Backup, HandOver};
 pub(crate) use can_stop::CanStop;
 pub(crate) use events::Events;
 pub(crate) use failover::{Failover, FailoverAction, Pause, Switchover};

@@ -117,8 +117,9 @@ fn a_backup_is_whole_or_missing() {
         let backup = ["backup", text(&file), "--api", api];
         let (code, said) = ctl(&backup, Stdio::piped(), place.limit());
         let killed = place.limit().is_some();
-        assert_eq!(code, if killed { None } else { Some(1) }, "{end:?}: {said}");
-        assert!(killed || said.contains(text(&file)), "{end:?}: {said}");
+        let failure = if end == End::FullDisk { 3 } else { 1 };
+        assert_eq!(code, if killed { None } else { Some(failure) }, "{end:?}: {said}");
+        assert!(killed || said.contains(text(&place.path)), "{end:?}: {said}");
         assert!(!file.exists(), "{end:?}");
         if end == End::FullDisk {
             assert_eq!(place.path.read_dir().expect("a directory").count(), 0, "it stays full");

@@ -7,9 +7,9 @@ use std::process::Command;
 
 use quorate_tests::{Cluster, RawHttp, binary};
 
-use crate::common::{ctl_at, ctl_ok, single_node};
+use crate::common::{ctl, ctl_at, ctl_json, ctl_ok, single_node, three_nodes};
 
-fn files(directory: &Path) -> BTreeSet<String> {
+pub(super) fn files(directory: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(directory).expect("it exists");
     entries.map(|entry| entry.expect("it is readable").file_name().display().to_string()).collect()
 }
@@ -83,9 +83,48 @@ fn a_failed_backup_deletes_nothing_and_does_not_count_as_completed() {
     assert_eq!(without_room.output().unwrap().status.code(), Some(1));
     assert_eq!(files(at), [good].into());
     assert!(!has_completed_a_backup(&cluster));
+    assert!(ctl_at(cluster.api_address(0), "status").1.contains("backup from n1 has failed"));
 
-    for wrong in ["DIR --keep 0", "DIR/missing --keep 1", "DIR/missing/", "- --keep 1"] {
+    for wrong in [
+        "DIR --keep 0",
+        "DIR/missing --keep 1",
+        "DIR/missing/",
+        "- --keep 1",
+        "- --then $1",
+        "DIR --then true",
+    ] {
         let line = format!("backup {wrong}").replace("DIR", &at.display().to_string());
         assert_eq!(ctl_at(cluster.api_address(0), &line).0, 64, "{wrong}");
     }
+}
+
+#[test]
+fn a_backup_is_completed_only_once_its_command_has_succeeded() {
+    let (cluster, _) = three_nodes(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let [here, away] = ["it's $(here)", "away"].map(|name| directory.path().join(name));
+    fs::create_dir(&here).unwrap();
+    let copy = format!(r#"cp "$1" {} | cat; true"#, away.join("copy").display());
+    let back_up = || {
+        let api = cluster.api_address(0);
+        ctl(&["--api", api, "backup", "--keep=1", "--then", &copy, here.to_str().unwrap()])
+    };
+    let is_shown_elsewhere = || {
+        let (_, status) = ctl_at(cluster.api_address(1), "-o json status");
+        status.contains("backup_failed")
+    };
+    for _ in 0..2 {
+        let (code, said) = back_up();
+        assert!(code == 1 && said.contains("not completed"), "{said}");
+        assert_eq!(files(&here).len(), 1);
+    }
+    assert!(!has_completed_a_backup(&cluster));
+    cluster.until(|| is_shown_elsewhere().then_some(()));
+
+    fs::create_dir(&away).unwrap();
+    assert_eq!(back_up().0, 0);
+    assert!(has_completed_a_backup(&cluster));
+    let verify = format!("verify-backup {}", away.join("copy").display());
+    assert!(ctl_json(cluster.api_address(0), &verify)["revision"].is_u64());
+    cluster.until(|| (!is_shown_elsewhere()).then_some(()));
 }

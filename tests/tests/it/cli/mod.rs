@@ -2,7 +2,8 @@
 
 pub(crate) mod atomic_output;
 pub(crate) mod backup;
-pub(crate) mod backup_series;
+pub(crate) mod backup_room;
+mod backup_series;
 pub(crate) mod binary_values;
 pub(crate) mod durations;
 pub(crate) mod exports;

@@ -6,11 +6,15 @@ use quorate_tests::{Cluster, ClusterOptions};
 
 use super::call;
 use super::document::Operation;
-use crate::common::{ctl_at, ctl_command, ctl_ok};
+use crate::common::{ctl_at, ctl_command, ctl_ok, single_node};
 
 const OPERATOR: &str = "token-of-the-operator";
 const READER: &str = "token-of-the-readers";
 const APPLICATION: &str = "token-of-the-applications";
+const SCRAPER: &str = "token-of-prometheus";
+
+/// The old token of each kind has this prefix.
+const OLD: &str = "old-";
 
 const DATA: [&str; 11] = [
     "/v1/kv",
@@ -29,7 +33,9 @@ const DATA: [&str; 11] = [
 fn node_with_tokens() -> Cluster {
     let file = format!(
         "state.enabled = true\ncluster.client_token = '{APPLICATION}'\n\
-         api.token = '{OPERATOR}'\napi.read_token = '{READER}'\n"
+         api.token = '{OPERATOR}'\napi.read_token = '{READER}'\napi.metrics_token = '{SCRAPER}'\n\
+         cluster.old_client_token = '{OLD}{APPLICATION}'\napi.old_token = '{OLD}{OPERATOR}'\n\
+         api.old_read_token = '{OLD}{READER}'\napi.old_metrics_token = '{OLD}{SCRAPER}'\n"
     );
     let options = ClusterOptions { file: Some(file), ..ClusterOptions::of(1) };
     let cluster = Cluster::start(options).expect("the process starts");
@@ -58,10 +64,17 @@ fn each_route_accepts_only_its_tokens() {
             ("", is_public),
             ("token-of-nobody-at-all", is_public),
             (OPERATOR, true),
-            (READER, method == "GET" || ["/v1/backup/completed", "/v1/get-many"].contains(path)),
+            (READER, method == "GET" || path.starts_with("/v1/backup/") || *path == "/v1/get-many"),
             (APPLICATION, is_public || is_data),
+            (SCRAPER, is_public || *path == "/metrics"),
         ] {
-            assert_eq!(opens(&cluster, token, method, path), expected, "{method} {path}: {token}");
+            for token in [token, &format!("{OLD}{token}")] {
+                assert_eq!(
+                    opens(&cluster, token, method, path),
+                    expected,
+                    "{method} {path}: {token}"
+                );
+            }
         }
     }
 }
@@ -102,4 +115,12 @@ fn quoratectl_writes_locks_and_watches_with_the_token_of_applications() {
     assert!(status.success());
     let (code, text) = ctl_at(api, &line("remove n1"));
     assert!(code == 1 && text.contains("`api.token`"), "{text}");
+}
+
+#[test]
+fn quoratectl_goes_on_to_a_node_that_knows_its_token() {
+    let nodes = [node_with_tokens(), single_node()];
+    let both = format!("{},{}", nodes[0].api_address(0), nodes[1].api_address(0));
+    ctl_ok(&both, "--token token-of-the-second-node kv put cart tea");
+    assert_eq!(ctl_ok(&both, "--token token-of-the-second-node kv get cart").trim(), "tea");
 }

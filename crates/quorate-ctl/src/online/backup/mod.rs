@@ -1,33 +1,38 @@
 //! `quoratectl backup`: stores the shared state of a running cluster or of a database in a file.
 
+mod file;
+mod hand_over;
+mod room;
 mod series;
 
-use std::fs::{self, File, TryLockError};
-use std::io::{self, BufReader, ErrorKind, IsTerminal as _, Read, Write as _};
+use std::io::{self, IsTerminal as _, Read};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use quorate::offline;
-use quorate::state::{Bytes, Revision};
+use quorate::state::Bytes;
 use quorate_offline::internal::{BackupFile, backup_file};
+use serde_json::json;
 
+use self::file::{to_file, to_stdout};
+pub(crate) use self::hand_over::HandOver;
+use self::room::Demand;
 use self::series::Series;
 use super::Api;
-use super::http_client::{READ_WITHIN, cut_short};
+use super::http_client::READ_WITHIN;
 use crate::database::Database;
 use crate::exit::CommandError;
-use crate::output::{print_error, print_line};
-use crate::platform;
+use crate::output::print_error;
 
 /// Saves the shared state of a running cluster or of PostgreSQL to a file
 ///
 /// The file is a consistent snapshot that includes every committed write from before the command. The
 /// cluster keeps running meanwhile. `quoratectl restore` creates a new cluster from the file.
+/// A file is refused if it doesn't fit, or would take the room that the node needs on the same disk.
 /// A backup into a pipe fails if the next program reads nothing for 30 s.
 ///
-///   quoratectl backup --keep 7 /var/backups/quorate
+///   quoratectl backup --keep 7 /var/backups/quorate --then 'rclone copy "$1" remote:backups'
 ///   set -o pipefail   # in bash: otherwise the exit code is that of gzip alone
 ///   quoratectl backup - | gzip >quorate.backup.gz
 ///   quoratectl backup quorate.backup --from "$URL"
@@ -36,9 +41,14 @@ use crate::platform;
 pub(crate) struct Backup {
     /// The new file, an existing directory for it, or `-` for standard output; an existing file is kept
     file: PathBuf,
-    /// Once the new backup is verified, delete all but the newest N that this cluster has in the directory
+    /// Once the new backup is verified, delete all but the newest N that this cluster has in the directory; if
+    /// it needs room, first delete the oldest ones, but never the newest
     #[arg(long, value_name = "N")]
     keep: Option<NonZeroUsize>,
+    /// A bash command that copies the verified file, "$1", elsewhere; the backup is completed only if that succeeds
+    /// within 6 h
+    #[arg(long, value_name = "COMMAND", env = "QUORATE_BACKUP_THEN", hide_env_values = true)]
+    then: Option<String>,
     /// Save the keys and the records of jobs in this database instead; needs memory for all of them
     #[arg(long, value_name = "URL")]
     from: Option<String>,
@@ -46,45 +56,17 @@ pub(crate) struct Backup {
 
 impl Backup {
     pub(crate) fn run(mut self, api: &Api) -> Result<(), CommandError> {
-        let target = self.target()?;
-        match self.from.take() {
-            Some(url) => self.of_database(&Database::at(url)?, target),
-            None => self.of_cluster(api, target),
+        // An error of clap would quote the command, which may contain a password.
+        let then = self.then.take().map(HandOver::try_from).transpose();
+        let then = then.map_err(|why| CommandError::Usage(format!("--then: {why}")))?;
+        let plan = Plan { target: self.target()?, path: self.file, keep: self.keep, then };
+        if plan.target == Target::Stdout && plan.then.is_some() {
+            let text = "--then needs a file: name one in place of `-`, or use only the pipe";
+            return Err(CommandError::Usage(text.to_owned()));
         }
-    }
-
-    fn of_cluster(&self, api: &Api, target: Target) -> Result<(), CommandError> {
-        let (download, node) = api.download("/v1/backup", DOWNLOAD_MAX)?;
-        self.save(download, target, || node.cluster_id(READ_WITHIN))?;
-        if let Err(error) = node.call("POST", "/v1/backup/completed", None, READ_WITHIN) {
-            let why = error.text();
-            print_error(&format!(
-                "the backup is complete, but the node's metrics don't show it: {why}"
-            ));
-        }
-        Ok(())
-    }
-
-    fn of_database(&self, database: &Database, target: Target) -> Result<(), CommandError> {
-        let (backup, id) = database.back_up()?;
-        self.save(Pieces { rest: backup_file(&backup), piece: Bytes::new() }, target, || Ok(id))
-    }
-
-    fn save(
-        &self,
-        download: impl Read,
-        target: Target,
-        cluster_id: impl FnOnce() -> Result<String, CommandError>,
-    ) -> Result<(), CommandError> {
-        match target {
-            Target::Stdout => to_stdout(download),
-            Target::File => to_file(&self.file, download),
-            Target::Directory => {
-                let series = Series::new(&self.file, &cluster_id()?);
-                let file = series.new_file();
-                to_file(&file, download)?;
-                self.keep.map_or(Ok(()), |keep| series.keep_newest(keep, &file))
-            }
+        match self.from {
+            Some(url) => plan.back_up_database(&Database::at(url)?),
+            None => plan.back_up_cluster(api),
         }
     }
 
@@ -112,11 +94,95 @@ impl Backup {
     }
 }
 
-#[derive(Clone, Copy)]
+/// The checked arguments.
+struct Plan {
+    target: Target,
+    path: PathBuf,
+    keep: Option<NonZeroUsize>,
+    then: Option<HandOver>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Target {
     Stdout,
     File,
     Directory,
+}
+
+impl Plan {
+    fn back_up_cluster(&self, api: &Api) -> Result<(), CommandError> {
+        let (response, node) = api.download("/v1/backup", DOWNLOAD_MAX)?;
+        let demand = Demand::of(response.headers());
+        let download = response.into_body().into_reader();
+        let saved = self.save(download, demand, || node.cluster_id(READ_WITHIN));
+        self.report(&node, saved.as_ref().err());
+        saved
+    }
+
+    /// Tells the node the outcome, for its metrics and the health summary.
+    fn report(&self, node: &Api, failure: Option<&CommandError>) {
+        let reported = match failure {
+            None => node.call("POST", "/v1/backup/completed", None, READ_WITHIN),
+            // The reader of a pipe may have stopped on purpose.
+            Some(_) if self.target == Target::Stdout => return,
+            Some(failure) => {
+                let body = json!({ "lacks_room": matches!(failure, CommandError::Refused(_)) });
+                node.call("POST", "/v1/backup/failed", Some(&body), READ_WITHIN)
+            }
+        };
+        if let Err(error) = reported {
+            let outcome = if failure.is_some() { "has failed" } else { "is complete" };
+            let why = error.text();
+            print_error(&format!("the backup {outcome}, but the node doesn't show it: {why}"));
+        }
+    }
+
+    fn back_up_database(&self, database: &Database) -> Result<(), CommandError> {
+        let (backup, id) = database.back_up()?;
+        let file = backup_file(&backup);
+        let demand = Demand::without_node(file.size() as u64);
+        self.save(Pieces { rest: file, piece: Bytes::new() }, demand, || Ok(id))
+    }
+
+    /// The error is `Refused` only if the disk lacks room.
+    fn save(
+        &self,
+        download: impl Read,
+        demand: Demand,
+        cluster_id: impl FnOnce() -> Result<String, CommandError>,
+    ) -> Result<(), CommandError> {
+        match self.target {
+            Target::Stdout => to_stdout(download),
+            Target::File => {
+                demand.make_room(file::directory_of(&self.path), &[])?;
+                to_file(&self.path, download)?;
+                self.hand_over(&self.path)
+            }
+            Target::Directory => {
+                self.add_to(&Series::new(&self.path, &cluster_id()?), download, demand)
+            }
+        }
+    }
+
+    fn add_to(
+        &self,
+        series: &Series,
+        download: impl Read,
+        demand: Demand,
+    ) -> Result<(), CommandError> {
+        let expendable = if self.keep.is_some() { series.expendable()? } else { Vec::new() };
+        demand.make_room(&self.path, &expendable)?;
+        let file = series.new_file();
+        to_file(&file, download)?;
+        // The file is verified, so older ones go even if it stays on this machine.
+        let handed_over = self.hand_over(&file);
+        let pruned = self.keep.map_or(Ok(()), |keep| series.keep_newest(keep, &file));
+        handed_over.and(pruned)
+    }
+
+    fn hand_over(&self, file: &Path) -> Result<(), CommandError> {
+        self.then.as_ref().map_or(Ok(()), |command| command.run(file))
+    }
 }
 
 /// Reads the file of a backup that is in memory.
@@ -135,91 +201,6 @@ impl Read for Pieces {
         buffer[..count].copy_from_slice(&self.piece.split_to(count));
         Ok(count)
     }
-}
-
-fn to_stdout(download: impl Read) -> Result<(), CommandError> {
-    let failed = |error| format!("standard output: {error}; what was written is not a backup");
-    platform::print_durably(|stdout| copy(download, stdout).map(drop))
-        .map_err(|error| CommandError::Failed(failed(error)))
-}
-
-fn to_file(file: &Path, download: impl Read) -> Result<(), CommandError> {
-    let failed = |error| format!("{}: {error}; there is no backup", file.display());
-    let (revision, bytes) =
-        write(file, download).map_err(|error| CommandError::Failed(failed(error)))?;
-    print_line(&format!("{}: revision {revision}, {} KiB", file.display(), bytes.div_ceil(1024)));
-    Ok(())
-}
-
-/// Copies a backup and checks it. Returns its revision and its size in bytes.
-fn copy(download: impl Read, output: &mut File) -> io::Result<(Revision, u64)> {
-    let mut copying = Copying { download, output, bytes: 0 };
-    let revision = offline::Backup::check(BufReader::with_capacity(256 << 10, &mut copying))?;
-    Ok((revision, copying.bytes))
-}
-
-/// Writes all that is read from `download` to `output`.
-struct Copying<'a, R> {
-    download: R,
-    output: &'a mut File,
-    bytes: u64,
-}
-
-impl<R: Read> Read for Copying<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.download.read(buffer).map_err(|error| {
-            let text = format!(
-                "{}, or the output accepted nothing for 30 s. Try again, or query another node",
-                cut_short(&error)
-            );
-            io::Error::new(error.kind(), text)
-        })?;
-        self.output.write_all(&buffer[..count])?;
-        self.bytes += count as u64;
-        Ok(count)
-    }
-}
-
-/// Writes the new file `path`. If this fails or the process exits early, there is no such file. Only its
-/// owner can read it. A killed process leaves `FILE.part`, which the next backup to that path replaces.
-fn write(path: &Path, download: impl Read) -> io::Result<(Revision, u64)> {
-    let mut draft = path.as_os_str().to_owned();
-    draft.push(".part");
-    let mut options = platform::private_file()?;
-    let mut part = options.write(true).create(true).truncate(false).open(&draft)?;
-    // Two backups to the same file would mix their bytes in the draft. Some file systems have no locks.
-    if matches!(part.try_lock(), Err(TryLockError::WouldBlock)) {
-        return Err(io::Error::other("another backup to this file is running"));
-    }
-    let written = complete_draft(&mut part, Path::new(&draft), path, download);
-    if written.is_err() {
-        // The draft may have filled the disk. If this fails, the next backup overwrites it.
-        let _ = fs::remove_file(&draft);
-    }
-    let written = written?;
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    // Some file systems cannot sync a directory. The backup is complete nevertheless.
-    let _ = File::open(directory.unwrap_or_else(|| Path::new(".")))
-        .and_then(|directory| directory.sync_all());
-    Ok(written)
-}
-
-/// Copies `download` to `file`, which is open at `draft`, reads it back, and renames it to `path`.
-fn complete_draft(
-    file: &mut File,
-    draft: &Path,
-    path: &Path,
-    download: impl Read,
-) -> io::Result<(Revision, u64)> {
-    if path.exists() {
-        return Err(ErrorKind::AlreadyExists.into());
-    }
-    file.set_len(0)?;
-    let copied = copy(download, file)?;
-    file.sync_all()?;
-    offline::Backup::check(BufReader::new(File::open(draft)?))?;
-    fs::rename(draft, path)?;
-    Ok(copied)
 }
 
 /// Enough for the largest state over a slow network.

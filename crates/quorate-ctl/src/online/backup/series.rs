@@ -34,34 +34,48 @@ impl Series {
         self.directory.join(format!("{PREFIX}{time}{}", self.suffix))
     }
 
-    /// Deletes older backups, and the drafts of killed commands. `new` stays even if the clock was set back.
-    pub(super) fn keep_newest(&self, count: NonZeroUsize, new: &Path) -> Result<(), CommandError> {
-        self.delete_all_but(count.get() - 1, new).map_err(|error| {
+    /// The files that may go to make room, in that order: the drafts of killed commands, and then all backups but the newest.
+    pub(super) fn expendable(&self) -> Result<Vec<PathBuf>, CommandError> {
+        self.all_but(1, None).map_err(|error| {
             CommandError::Failed(format!(
-                "the backup is complete, but older ones in {} could not be deleted: {error}",
+                "{}: {error}; there is no backup",
                 self.directory.display()
             ))
         })
     }
 
-    fn delete_all_but(&self, count: usize, new: &Path) -> io::Result<()> {
+    /// Deletes older backups, and the drafts of killed commands. `new` stays even if the clock was set back.
+    pub(super) fn keep_newest(&self, count: NonZeroUsize, new: &Path) -> Result<(), CommandError> {
+        let surplus = self.all_but(count.get() - 1, Some(new));
+        surplus.and_then(|files| files.iter().try_for_each(|file| delete(file))).map_err(|error| {
+            CommandError::Failed(format!(
+                "the backup is verified, but older ones in {} could not be deleted: {error}",
+                self.directory.display()
+            ))
+        })
+    }
+
+    /// The abandoned drafts, and then the backups besides `new` and the newest `count`, the oldest one first.
+    fn all_but(&self, count: usize, new: Option<&Path>) -> io::Result<Vec<PathBuf>> {
+        let mut drafts = Vec::new();
         let mut backups = Vec::new();
         for entry in fs::read_dir(&self.directory)? {
             let entry = entry?;
             let path = entry.path();
             let name = entry.file_name();
             let Some(name) = name.to_str() else { continue };
-            if path == new || !entry.file_type()?.is_file() {
+            if Some(&*path) == new || !entry.file_type()?.is_file() {
                 continue;
             }
             match name.strip_suffix(".part") {
                 None if self.contains(name) => backups.push(path),
-                Some(name) if self.contains(name) && is_abandoned(&path) => delete(&path)?,
+                Some(name) if self.contains(name) && is_abandoned(&path) => drafts.push(path),
                 _ => {}
             }
         }
         backups.sort();
-        backups.iter().rev().skip(count).try_for_each(|path| delete(path))
+        backups.truncate(backups.len().saturating_sub(count));
+        Ok([drafts, backups].concat())
     }
 
     fn contains(&self, name: &str) -> bool {
@@ -77,7 +91,7 @@ fn is_abandoned(draft: &Path) -> bool {
     File::open(draft).is_ok_and(|draft| draft.try_lock().is_ok())
 }
 
-fn delete(path: &Path) -> io::Result<()> {
+pub(super) fn delete(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Ok(()) => print_line(&format!("{}: deleted", path.display())),
         // Another machine may write to the same directory.

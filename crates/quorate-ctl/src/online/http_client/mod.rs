@@ -19,7 +19,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use quorate_core::{BootClock, Clock as _, bare};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use ureq::http::HeaderValue;
+use ureq::http::{HeaderValue, Response};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::{Agent, AsSendBody, Body, Proxy, SendBody, Timeout};
@@ -231,7 +231,7 @@ impl Api {
         &self,
         path: &str,
         wait: Duration,
-    ) -> Result<(impl Read + use<>, Self), CommandError> {
+    ) -> Result<(Response<Body>, Self), CommandError> {
         self.check_addresses()?;
         let mut unreachable = None;
         let mut refusal = None;
@@ -244,7 +244,7 @@ impl Api {
                 continue;
             }
             match node.request("GET", path, &[], RESPONSE_MAX, Some(wait)) {
-                Ok(body) => return Ok((body.into_reader(), node)),
+                Ok(response) => return Ok((response, node)),
                 Err(error) => refusal = Some(error),
             }
         }
@@ -258,7 +258,7 @@ impl Api {
         whole: Option<Duration>,
     ) -> Result<impl BufRead + use<>, CommandError> {
         let answer = self.request("GET", path, &[], READ_WITHIN, whole)?;
-        Ok(BufReader::new(answer.into_reader()))
+        Ok(BufReader::new(answer.into_body().into_reader()))
     }
 
     /// Sends a request. The response must begin within `wait`, and end within `whole`. If a node fails without having
@@ -270,12 +270,12 @@ impl Api {
         body: &[u8],
         wait: Duration,
         whole: Option<Duration>,
-    ) -> Result<Body, CommandError> {
+    ) -> Result<Response<Body>, CommandError> {
         self.check_addresses()?;
         let addresses: Vec<String> = self.addresses().flat_map(with_ports).collect();
         let current = self.current.load(Ordering::Relaxed);
         let mut first_error = None;
-        let mut disabled = None;
+        let mut declined = None;
         let mut end = BootClock.now() + wait;
         let order = (current..addresses.len()).chain(0..current);
         for (index, others) in order.zip((0..addresses.len() as u32).rev()) {
@@ -297,14 +297,14 @@ impl Api {
                 Err(error @ CommandError::Later(_)) => {
                     first_error.get_or_insert(error);
                 }
-                Err(error @ CommandError::Disabled(_)) => disabled = Some(error),
+                Err(error @ CommandError::Declined(_)) => declined = Some(error),
                 answer => {
                     self.current.store(index, Ordering::Relaxed);
                     return answer;
                 }
             }
         }
-        Err(disabled.or(first_error).unwrap_or_else(no_address))
+        Err(declined.or(first_error).unwrap_or_else(no_address))
     }
 
     /// Fails if a write should go to another node. Once it is sent to a node that hangs, its outcome is unknown, and it
@@ -327,7 +327,7 @@ impl Api {
         path: &str,
         body: impl AsSendBody,
         timeouts: Timeouts,
-    ) -> Result<Body, CommandError> {
+    ) -> Result<Response<Body>, CommandError> {
         let mut request = ureq::http::Request::builder();
         if let Some(token) = self.token() {
             let header = HeaderValue::from_str(&format!("Bearer {token}")).ok();

@@ -9,11 +9,14 @@ use ureq::http::{Response, StatusCode, header};
 
 use crate::exit::CommandError;
 
-/// The body of a response, unless its status is an error or a redirect.
-pub(super) fn accept(method: &str, mut response: Response<Body>) -> Result<Body, CommandError> {
+/// The response, unless its status is an error or a redirect.
+pub(super) fn accept(
+    method: &str,
+    mut response: Response<Body>,
+) -> Result<Response<Body>, CommandError> {
     let status = response.status();
     if status.is_success() {
-        return Ok(response.into_body());
+        return Ok(response);
     }
     if status.is_redirection() {
         let location = response.headers().get(header::LOCATION).and_then(|it| it.to_str().ok());
@@ -27,7 +30,7 @@ pub(super) fn accept(method: &str, mut response: Response<Body>) -> Result<Body,
     if status == StatusCode::UNAUTHORIZED {
         let hint = problem.as_ref().ok().and_then(|problem| problem["hint"].as_str());
         let fix = hint.unwrap_or("set QUORATE_TOKEN (--token) to the `api.token` of the node");
-        return Err(CommandError::Failed(format!("no valid token: {fix}")));
+        return Err(CommandError::Declined(format!("no valid token: {fix}")));
     }
     match problem {
         Ok(problem) if problem["code"].is_string() => Err(error_of(&problem, status)),
@@ -64,7 +67,7 @@ fn error_of(problem: &Value, status: StatusCode) -> CommandError {
     } else if problem["code"] == "lock_held" {
         CommandError::Held(text)
     } else if problem["code"] == "feature_disabled" {
-        CommandError::Disabled(text)
+        CommandError::Declined(text)
     } else if problem["retry_after_ms"].is_u64() || problem["code"] == "stopping" {
         CommandError::Later(text)
     } else {
@@ -77,8 +80,8 @@ fn responded_with(status: StatusCode) -> String {
 }
 
 /// Reads the JSON of a successful response. A node adds `meta` to each of them.
-pub(super) fn read_json(method: &str, body: Body) -> Result<Value, CommandError> {
-    match serde_json::from_slice::<Value>(&read_whole(method, body)?) {
+pub(super) fn read_json(method: &str, response: Response<Body>) -> Result<Value, CommandError> {
+    match serde_json::from_slice::<Value>(&read_whole(method, response)?) {
         Ok(json) if json["meta"]["node"].is_string() => Ok(json),
         _ => Err(not_from_a_node(method)),
     }
@@ -93,12 +96,15 @@ pub(super) fn not_from_a_node(method: &str) -> CommandError {
     }
 }
 
-pub(super) fn read_whole(method: &str, mut body: Body) -> Result<Vec<u8>, CommandError> {
-    body.with_config().limit(BODY_MAX).read_to_vec().map_err(|error| match method {
-        "GET" => {
-            CommandError::Failed(format!("{}. Try again, or query another node", cut_short(&error)))
+pub(super) fn read_whole(method: &str, response: Response<Body>) -> Result<Vec<u8>, CommandError> {
+    response.into_body().into_with_config().limit(BODY_MAX).read_to_vec().map_err(|error| {
+        match method {
+            "GET" => CommandError::Failed(format!(
+                "{}. Try again, or query another node",
+                cut_short(&error)
+            )),
+            _ => CommandError::Unknown(cut_short(&error)),
         }
-        _ => CommandError::Unknown(cut_short(&error)),
     })
 }
 
