@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use quorate_core::since_1970;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose,
+    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
 };
 use rustls::RootCertStore;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -15,7 +15,8 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 
 use super::names::{Host, Name};
-use super::record::{Machine, random};
+use super::record::Machine;
+use super::tokens::random;
 use crate::exit::CommandError;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -32,7 +33,7 @@ pub(super) struct Authority {
 
 impl Authority {
     pub(super) fn create(cluster: &Name) -> Result<Self, CommandError> {
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = generate_key()?;
         let parameters = ca_parameters(cluster)?;
         let certificate = parameters.self_signed(&key).map_err(failed)?.pem();
         Ok(Self { issuer: Issuer::new(parameters, key), certificate })
@@ -91,7 +92,12 @@ pub(super) fn is_for(certificate: &str, host: &Host) -> bool {
 
 /// A private key in PEM format.
 pub(super) fn new_key() -> Result<String, CommandError> {
-    Ok(KeyPair::generate().map_err(failed)?.serialize_pem())
+    Ok(generate_key()?.serialize_pem())
+}
+
+/// A TLS 1.2 client must support the curve of the server's key, and some have no other than this one.
+fn generate_key() -> Result<KeyPair, CommandError> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)
 }
 
 /// The parser's error is left out, because it may quote the key.

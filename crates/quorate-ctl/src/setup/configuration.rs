@@ -10,27 +10,32 @@ use super::record::{API_PORT, CLUSTER_PORT, Machine, Record, SEEDS_MAX};
 pub(super) const INSTALLED_CA: &str = "/etc/quorate/ca.pem";
 
 /// The options that only `cluster.toml` sets, because the other generated files must agree with them.
-const FROM_RECORD: [&str; 8] = [
+const FROM_RECORD: [&str; 13] = [
     "node.id",
     "cluster.name",
     "cluster.seeds",
     "cluster.zone",
     "cluster.witness",
     "cluster.client_token",
+    "cluster.old_client_token",
     "api.token",
+    "api.old_token",
     "api.read_token",
+    "api.old_read_token",
+    "api.metrics_token",
+    "api.old_metrics_token",
 ];
 
 /// The options that are the same in every cluster from this command.
 const FIXED: [&str; 5] =
     ["cluster.join", "cluster.min_nodes", "cluster.ephemeral", "cluster.port", "api.port"];
 
-/// The checked text of the file with the user's `options`, and the warnings that the node would log about it.
+/// The checked text of the file with the user's `options`, and what the node makes of it.
 pub(super) fn text(
     record: &Record,
     machine: &Machine,
     options: Settings,
-) -> Result<(String, Vec<String>), String> {
+) -> Result<(String, Config), String> {
     let mut settings = generated(record, machine);
     for (name, value) in options {
         if settings.get(&name) != Some(&value) {
@@ -43,7 +48,7 @@ pub(super) fn text(
     if record.unit_of(machine).is_some() && config.failover.command.is_some() {
         return Err("only quorated runs a failover.command: remove it, and let your service act as the primary".to_owned());
     }
-    Ok((text, config.notes()))
+    Ok((text, config))
 }
 
 /// Fails unless the user may choose the value of this option.
@@ -72,9 +77,15 @@ pub(super) fn generated(record: &Record, machine: &Machine) -> Settings {
     set("cluster.join", true.into());
     set("cluster.tls_ca", text(&INSTALLED_CA));
     set("cluster.keyring_file", text(&"/var/lib/quorate/keys"));
-    set("cluster.client_token", text(&record.client_token));
-    set("api.token", text(&record.api_token));
-    set("api.read_token", text(&record.read_token));
+    for (prefix, tokens) in [("", Some(record.tokens())), ("old_", record.old_tokens.clone())] {
+        let Some(tokens) = tokens else { continue };
+        set(&format!("cluster.{prefix}client_token"), text(&tokens.client));
+        set(&format!("api.{prefix}token"), text(&tokens.operator));
+        set(&format!("api.{prefix}read_token"), text(&tokens.read));
+        if let Some(token) = &tokens.metrics {
+            set(&format!("api.{prefix}metrics_token"), text(token));
+        }
+    }
     for (section, port) in [("cluster", CLUSTER_PORT), ("api", API_PORT)] {
         set(&format!("{section}.address"), text(&machine.address.to_bind()));
         set(&format!("{section}.port"), i64::from(port).into());

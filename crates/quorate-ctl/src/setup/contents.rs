@@ -2,9 +2,12 @@
 
 use std::path;
 
+use quorate::Config;
+
 use super::checksum::{is_unedited, with_checksum};
 use super::configuration::{self, INSTALLED_CA};
-use super::directory::{CA_CERTIFICATE, Directory, Kind, OPTIONS, PREVIOUS};
+use super::directory::{CA_CERTIFICATE, Directory, Kind, METRICS_TOKEN, OPTIONS, PREVIOUS};
+use super::haproxy;
 use super::options::Options;
 use super::record::{API_PORT, CLUSTER_PORT, Machine, Record};
 use crate::exit::CommandError;
@@ -20,23 +23,38 @@ pub(super) fn prepare(
     directory.put(".gitignore", Kind::Public, "*\n".to_owned());
     directory.put("operator.env", Kind::Secret, operator_env(record, &apis, &ca.to_string_lossy()));
     directory.put("application.env", Kind::Secret, application_env(record));
-    if let Some(port) = record.service_port {
-        directory.put("haproxy.cfg", Kind::Public, haproxy(record, port));
+    if let Some(token) = record.tokens().metrics {
+        directory.put(METRICS_TOKEN, Kind::Secret, format!("{token}\n"));
     }
-    record
-        .machines
-        .iter()
-        .try_for_each(|machine| prepare_folder(record, options, machine, directory))
+    let folders = record.machines.iter().map(|it| prepare_folder(record, options, it, directory));
+    let configs: Vec<Config> = folders.collect::<Result<_, _>>()?;
+    check_leases(&configs)?;
+    if let Some(port) = record.service_port {
+        directory.put("haproxy.cfg", Kind::Public, haproxy::text(record, port, &configs));
+    }
+    Ok(())
 }
 
+fn check_leases(configs: &[Config]) -> Result<(), CommandError> {
+    let lease = |config: &Config| config.replication_config().lease_terms();
+    if configs.array_windows().any(|[one, next]| lease(one) != lease(next)) {
+        return Err(CommandError::Usage(format!(
+            "nodes with different leases refuse each other: in {OPTIONS}, set the lease, drift and timing of [election] \
+             for all machines"
+        )));
+    }
+    Ok(())
+}
+
+/// Returns the options of the machine.
 fn prepare_folder(
     record: &Record,
     options: &Options,
     machine: &Machine,
     directory: &mut Directory,
-) -> Result<(), CommandError> {
+) -> Result<Config, CommandError> {
     let configuration = configuration::text(record, machine, options.of(machine));
-    let (configuration, warnings) = configuration.map_err(|why| {
+    let (configuration, config) = configuration.map_err(|why| {
         let file = directory.path().join(OPTIONS);
         CommandError::Usage(format!(
             "the options of {}, with {}: {why}",
@@ -44,7 +62,7 @@ fn prepare_folder(
             file.display()
         ))
     })?;
-    for warning in warnings {
+    for warning in config.notes() {
         directory.note(format!("Warning: {warning}."));
     }
     directory.put(&machine.file("install.sh"), Kind::Script, install_script(record, machine));
@@ -63,14 +81,11 @@ fn prepare_folder(
         folder.put_unit("quorated.service", include_str!("files/quorated.service"))?;
     }
     if !machine.witness {
-        let token = &record.read_token;
-        let variables =
-            format!("QUORATE_API={api}\nQUORATE_CA={INSTALLED_CA}\nQUORATE_TOKEN={token}\n");
-        folder.put("backup.env", Kind::Secret, &variables, "cluster.toml")?;
+        folder.put("backup.env", Kind::Secret, &backup_env(record, &api), "cluster.toml")?;
         folder.put_unit("quorate-backup.service", include_str!("files/quorate-backup.service"))?;
         folder.put_unit("quorate-backup.timer", include_str!("files/quorate-backup.timer"))?;
     }
-    Ok(())
+    Ok(config)
 }
 
 /// Writes the files of a machine that people are tempted to edit.
@@ -127,7 +142,7 @@ fn install_script(record: &Record, machine: &Machine) -> String {
     include_str!("files/install.sh")
         .replace("{{cluster}}", &record.name.to_string())
         .replace("{{node}}", &machine.name.to_string())
-        .replace("{{address}}", &machine.address.to_bind().to_string())
+        .replace("{{address}}", &machine.address.ip().map_or_default(|ip| ip.to_string()))
         .replace("{{unit}}", &record.unit_name(machine))
         .replace("{{apis}}", &apis.join(","))
         .replace("{{is_alone}}", &(apis.len() == 1).to_string())
@@ -139,13 +154,29 @@ fn operator_env(record: &Record, apis: &str, ca: &str) -> String {
     format!(
         "# For quoratectl, with the token that may do everything. Load it into a shell with `.`\n\
          export QUORATE_API='{apis}'\nexport QUORATE_CA='{ca}'\nexport QUORATE_TOKEN={}\n",
-        record.api_token
+        record.established_tokens().operator
     )
+}
+
+fn backup_env(record: &Record, api: &str) -> String {
+    let token = record.established_tokens().read;
+    let mut text = format!("QUORATE_API={api}\nQUORATE_CA={INSTALLED_CA}\nQUORATE_TOKEN={token}\n");
+    if let Some(command) = &record.backup_then {
+        text += &format!("QUORATE_BACKUP_THEN={}\n", quoted(command.text()));
+    }
+    text
+}
+
+/// A value for `EnvironmentFile=`, which escapes between double quotes as a shell does.
+fn quoted(text: &str) -> String {
+    let escape = |text: String, special: char| text.replace(special, &format!("\\{special}"));
+    format!("\"{}\"", ['\\', '"', '$', '`'].into_iter().fold(text.to_owned(), escape))
 }
 
 /// Without `export` or quotes, which systemd or Docker would misread.
 fn application_env(record: &Record) -> String {
-    let Record { name, client_token, .. } = record;
+    let name = &record.name;
+    let client_token = record.tokens().client;
     let nodes = addresses(record, CLUSTER_PORT).join(",");
     let apis = addresses(record, API_PORT).join(",");
     format!(
@@ -156,15 +187,6 @@ fn application_env(record: &Record) -> String {
          # For HTTPS and quoratectl:\n\
          QUORATE_API={apis}\nQUORATE_CA={INSTALLED_CA}\nQUORATE_TOKEN={client_token}\n"
     )
-}
-
-/// The port follows the last colon, so an IPv6 address has no brackets here.
-fn haproxy(record: &Record, port: u16) -> String {
-    let server = |Machine { name, address, .. }: &Machine| {
-        format!("  server {name} {address}:{port} port {API_PORT} check\n")
-    };
-    let servers: String = record.data_machines().map(server).collect();
-    include_str!("files/haproxy.cfg").replace("{{servers}}\n", &servers)
 }
 
 fn addresses(record: &Record, port: u16) -> Vec<String> {

@@ -12,6 +12,8 @@ use crate::platform::{create_private_dir, new_file};
 pub(super) const RECORD: &str = "cluster.toml";
 pub(super) const OPTIONS: &str = "options.toml";
 pub(super) const STEPS: &str = "steps.txt";
+pub(super) const REVOKED: &str = "revoked.toml";
+pub(super) const METRICS_TOKEN: &str = "metrics.token";
 pub(super) const CA_CERTIFICATE: &str = "ca.pem";
 pub(super) const CA_KEY: &str = "ca.key";
 
@@ -22,14 +24,16 @@ pub(super) const PREVIOUS: &str = "0.1.3";
 const REMOVED: &str = ".removed";
 
 /// The files beside the folders of the machines.
-pub(super) const OWN_FILES: [&str; 8] = [
+pub(super) const OWN_FILES: [&str; 10] = [
     RECORD,
     OPTIONS,
     STEPS,
+    REVOKED,
     CA_CERTIFICATE,
     CA_KEY,
     "operator.env",
     "application.env",
+    METRICS_TOKEN,
     "haproxy.cfg",
 ];
 

@@ -8,22 +8,25 @@ mod checksum;
 mod configuration;
 mod contents;
 mod directory;
+mod haproxy;
 mod names;
 mod options;
 mod record;
 mod rollout;
 mod steps;
 mod takeover;
+mod tokens;
 
 use clap::Args;
 
 use self::certificates::Authority;
-use self::directory::{CA_CERTIFICATE, CA_KEY, Directory, Kind, OPTIONS, RECORD};
+use self::directory::{CA_CERTIFICATE, CA_KEY, Directory, Kind, OPTIONS, RECORD, REVOKED};
 use self::names::{Host, Name, Unit};
 use self::options::Options;
 use self::record::{Machine, Record};
 use self::rollout::Rollout;
 use crate::exit::CommandError;
+use crate::online::HandOver;
 
 /// Writes the files that install a cluster with TLS, tokens and daily backups
 ///
@@ -32,13 +35,14 @@ use crate::exit::CommandError;
 /// The nodes use the ports 7946 and 8080.
 ///
 /// Run it again in the same place after you have edited options.toml or cluster.toml there, to add
-/// or remove machines, or to renew the certificates. It never replaces a key.
+/// or remove machines, to renew the certificates, or to rotate the tokens. It never replaces a key.
 ///
 ///   quoratectl setup shop n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3
 ///   quoratectl setup shop n4=10.0.0.4 --remove n3
 ///   quoratectl setup shop --renew
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
+#[expect(clippy::struct_excessive_bools, reason = "one for each flag")]
 pub(crate) struct Setup {
     /// The name of the cluster
     cluster: Name,
@@ -66,9 +70,21 @@ pub(crate) struct Setup {
     /// Issue a new certificate for each machine
     #[arg(long)]
     renew: bool,
+    /// A bash command that copies each daily backup, "$1", to another machine, as for `backup --then`
+    #[arg(long, value_name = "COMMAND")]
+    backup_then: Option<String>,
+    /// Add new tokens, the first step of a rotation; the old ones keep working
+    #[arg(long)]
+    new_tokens: bool,
+    /// Finish the rotation, once everyone has the new tokens
+    #[arg(long, conflicts_with = "new_tokens")]
+    revoke_old_tokens: bool,
 }
 
 const SERVICE_PORT: u16 = 3000;
+
+const TRY_BACKUP: &str = "The command for backups runs as the user quorate, who must be able to read its credentials. \
+                          Afterwards, try it on a machine with `systemctl start quorate-backup`.";
 
 fn machine(text: &str) -> Result<(Name, Host), String> {
     let (name, host) = text.split_once('=').ok_or("write NAME=ADDRESS, such as n1=10.0.0.1")?;
@@ -113,12 +129,38 @@ impl Setup {
             record.service_port = self.service_port.or(record.service_port).or(Some(SERVICE_PORT));
         }
         record.embedded = self.embedded.clone().or(record.embedded);
+        if let Some(command) = self.backup_then.clone() {
+            let wrong = |why| CommandError::Usage(format!("--backup-then: {why}"));
+            record.backup_then = Some(HandOver::try_from(command).map_err(wrong)?);
+            directory.note(TRY_BACKUP.to_owned());
+        }
+        self.rotate_tokens(&mut record, directory)?;
         self.remove_machines(&mut record, directory).map_err(CommandError::Usage)?;
         self.add_machines(&mut record).map_err(CommandError::Usage)?;
         record.check().map_err(CommandError::Usage)?;
         let text = directory.parse(RECORD, |stored| record.update(stored))?;
         directory.put(RECORD, Kind::Secret, text.map_or_else(|| record.to_text(), Ok)?);
         Ok(record)
+    }
+
+    fn rotate_tokens(
+        &self,
+        record: &mut Record,
+        directory: &mut Directory,
+    ) -> Result<(), CommandError> {
+        if self.new_tokens && !directory.is_new() {
+            record.add_new_tokens()?;
+        }
+        if self.revoke_old_tokens
+            && let Some(old) = record.old_tokens.take()
+        {
+            // The nodes may have yet to get the new ones.
+            directory.put(REVOKED, Kind::Secret, old.to_old_table()?);
+            directory.note(
+                "operator.env now has the new token, so first replace any copies of it.".to_owned(),
+            );
+        }
+        Ok(())
     }
 
     fn remove_machines(&self, record: &mut Record, directory: &Directory) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! Names and addresses. They consist only of characters that are plain text in a path, a script, a URL and every generated file.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use quorate_core::NodeId;
@@ -85,14 +85,18 @@ impl Host {
         self.0.parse().ok()
     }
 
-    /// A machine's own name often resolves to loopback there, so such a node listens on all interfaces.
+    pub(super) fn is_ipv6(&self) -> bool {
+        self.ip().is_some_and(|ip| ip.is_ipv6())
+    }
+
+    /// A machine's own name often resolves to loopback there, so such a node listens on all IPv4 and IPv6 addresses.
     pub(super) fn to_bind(&self) -> IpAddr {
-        self.ip().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
+        self.ip().unwrap_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED))
     }
 
     /// With the brackets that an IPv6 address needs before a colon.
     pub(super) fn in_url(&self) -> String {
-        if self.to_bind().is_ipv6() { format!("[{self}]") } else { self.0.clone() }
+        if self.is_ipv6() { format!("[{self}]") } else { self.0.clone() }
     }
 }
 

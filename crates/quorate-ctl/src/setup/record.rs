@@ -1,15 +1,16 @@
 //! [`Record`]: the machines and secrets of a cluster, as `cluster.toml` stores them.
 
-use std::fmt;
 use std::ops::Not;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use toml_edit::{DocumentMut, Item};
 
-use super::directory::OWN_FILES;
+use super::directory::{OWN_FILES, STEPS};
 use super::names::{Host, Name, Unit};
+use super::tokens::{Token, Tokens};
 use crate::exit::CommandError;
+use crate::online::HandOver;
 
 /// It has no `Debug`, because of its secrets.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,10 +21,15 @@ pub(super) struct Record {
     pub(super) service_port: Option<u16>,
     /// The unit of the service that embeds the nodes; `None` for `quorated`.
     pub(super) embedded: Option<Unit>,
-    pub(super) api_token: Token,
-    pub(super) read_token: Token,
-    pub(super) client_token: Token,
+    /// Takes each daily backup off its machine.
+    pub(super) backup_then: Option<HandOver>,
+    api_token: Token,
+    read_token: Token,
+    client_token: Token,
+    metrics_token: Option<Token>,
     pub(super) gossip_key: Token,
+    /// The nodes accept these too, until they are revoked.
+    pub(super) old_tokens: Option<Tokens>,
     pub(super) machines: Vec<Machine>,
 }
 
@@ -76,12 +82,46 @@ impl Record {
             name,
             service_port: None,
             embedded: None,
+            backup_then: None,
             api_token: Token::random()?,
             read_token: Token::random()?,
             client_token: Token::random()?,
+            metrics_token: Some(Token::random()?),
             gossip_key: Token::random()?,
+            old_tokens: None,
             machines: Vec::new(),
         })
+    }
+
+    pub(super) fn tokens(&self) -> Tokens {
+        Tokens {
+            operator: self.api_token.clone(),
+            read: self.read_token.clone(),
+            client: self.client_token.clone(),
+            metrics: self.metrics_token.clone(),
+        }
+    }
+
+    /// The tokens that every node accepts, even one that has yet to be restarted with the new ones.
+    pub(super) fn established_tokens(&self) -> Tokens {
+        self.old_tokens.clone().unwrap_or_else(|| self.tokens())
+    }
+
+    /// The first step of a rotation.
+    pub(super) fn add_new_tokens(&mut self) -> Result<(), CommandError> {
+        if self.old_tokens.is_some() {
+            return Err(CommandError::Refused(format!(
+                "the cluster has new tokens already. Follow the steps in quorate-{}/{STEPS}, hand the tokens out, and \
+                 finish with --revoke-old-tokens",
+                self.name
+            )));
+        }
+        self.old_tokens = Some(self.tokens());
+        self.api_token = Token::random()?;
+        self.read_token = Token::random()?;
+        self.client_token = Token::random()?;
+        self.metrics_token = Some(Token::random()?);
+        Ok(())
     }
 
     pub(super) fn parse(text: &str) -> Result<Self, String> {
@@ -98,14 +138,22 @@ impl Record {
     pub(super) fn update(&self, stored: &str) -> Result<String, String> {
         let parse =
             |text: &str| text.parse::<DocumentMut>().map_err(|error| error.message().to_owned());
+        let text = |record: &Self| record.to_text().map_err(|error| error.text().to_owned());
         let mut document = parse(&without_min_nodes(stored).replace(OLD_HEADER, HEADER))?;
-        let wanted = parse(&self.to_text().map_err(|error| error.text().to_owned())?)?;
         let before = Self::parse(stored)?;
-        if self.service_port != before.service_port {
-            document["service_port"] = wanted["service_port"].clone();
+        let found = parse(&text(&before)?)?;
+        let wanted = parse(&text(self)?)?;
+        for (key, value) in wanted.iter().filter(|(_, item)| item.is_value()) {
+            if found.get(key).map(Item::to_string) != Some(value.to_string()) {
+                document[key] = value.clone();
+            }
         }
-        if self.embedded != before.embedded {
-            document["embedded"] = wanted["embedded"].clone();
+        if self.old_tokens != before.old_tokens {
+            document.remove("old_tokens");
+            if let Some(mut table) = wanted.get("old_tokens").and_then(Item::as_table).cloned() {
+                table.set_position(None);
+                document["old_tokens"] = table.into();
+            }
         }
         if self.machines != before.machines {
             let tables = |item: &Item| item.clone().into_array_of_tables().unwrap_or_default();
@@ -202,7 +250,7 @@ impl Machine {
             "have the same name: give each machine its own"
         } else if self.address == other.address {
             "have the same address: give each machine its own. A reinstalled machine uses its old folder"
-        } else if own.is_ipv6() != theirs.is_ipv6() {
+        } else if self.address.is_ipv6() != other.address.is_ipv6() {
             "couldn't reach each other: give all machines an IPv6 address, or none"
         } else if own.is_loopback() != theirs.is_loopback() {
             "couldn't reach each other: give all machines a loopback address, or none"
@@ -212,40 +260,5 @@ impl Machine {
             return Ok(());
         };
         Err(format!("{} and {} {problem}", other.name, self.name))
-    }
-}
-
-/// A secret that needs no quoting in any generated file.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String")]
-pub(super) struct Token(String);
-
-impl Token {
-    fn random() -> Result<Self, CommandError> {
-        Ok(Self(hex::encode(random::<32>()?)))
-    }
-}
-
-pub(super) fn random<const N: usize>() -> Result<[u8; N], CommandError> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| CommandError::Failed(format!("the system has no randomness: {error}")))?;
-    Ok(bytes)
-}
-
-impl TryFrom<String> for Token {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        if text.len() == 64 && text.chars().all(|digit| digit.is_ascii_hexdigit()) {
-            return Ok(Self(text));
-        }
-        Err("a secret has 64 hexadecimal digits, as from `openssl rand -hex 32`")
-    }
-}
-
-impl fmt::Display for Token {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
     }
 }

@@ -2,6 +2,7 @@
 
 use quorate::Config;
 use quorate_config::ReplicationMode;
+use quorate_config::internal::TokenKind;
 
 use super::directory::{Directory, RECORD};
 use super::record::{Machine, Record};
@@ -58,6 +59,7 @@ impl<'a> Rollout<'a> {
         let Some((before, after)) = self.options_before.as_ref().zip(after.as_ref()) else {
             return Ok(Restart::Rolling);
         };
+        check_tokens(before, after)?;
         let lease = |config: &Config| config.replication_config().lease_terms();
         let is_master = |config: &Config| config.replication.mode == ReplicationMode::MultiMaster;
         Ok(if lease(before) != lease(after) {
@@ -68,6 +70,21 @@ impl<'a> Rollout<'a> {
             Restart::Rolling
         })
     }
+}
+
+/// While the nodes restart, some token of each kind must work at all of them.
+fn check_tokens(before: &Config, after: &Config) -> Result<(), CommandError> {
+    for kind in TokenKind::ALL {
+        let [(option, token), _] = kind.options(before);
+        let stays = |token| kind.accepted(after).any(|it| it == token);
+        if token.is_some() && !kind.accepted(before).any(stays) {
+            return Err(CommandError::Refused(format!(
+                "{RECORD} has another value for {option}, so the nodes would refuse all who have the previous one. \
+                 Put that back, from the quorate.toml of any folder, and rotate the tokens with --new-tokens"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The names of the folders that this command has written, without any copies of them.

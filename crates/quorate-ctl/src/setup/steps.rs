@@ -4,17 +4,39 @@ use std::time::UNIX_EPOCH;
 
 use quorate_core::since_1970;
 
-use super::directory::{Directory, Kind, OPTIONS, STEPS};
+use super::directory::{Directory, Kind, METRICS_TOKEN, OPTIONS, STEPS};
 use super::record::{Machine, Record};
 use super::rollout::{Restart, Rollout};
 use crate::exit::CommandError;
 use crate::output::{print_line, print_wrapped};
 
 pub(super) fn print(record: &Record, commands: &[String], directory: &Directory) {
-    let path = directory.path().display();
     for note in directory.notes() {
         print_wrapped("", note);
     }
+    print_commands(record, commands, directory);
+    print_reminders(record);
+}
+
+/// What is left to do, whatever this command has changed.
+fn print_reminders(record: &Record) {
+    let setup = format!("quoratectl setup {}", record.name);
+    if record.old_tokens.is_some() {
+        print_line(
+            "\nThe old tokens still work. After all steps, and once applications and Prometheus have the new ones:",
+        );
+        print_line(&format!("{setup} --revoke-old-tokens"));
+    }
+    if record.backup_then.is_none() {
+        print_line(
+            "\nThe daily backups stay on the disks of the nodes, and would be lost with them. To copy them away:",
+        );
+        print_line(&format!(r#"{setup} --backup-then 'rclone copy "$1" remote:backups'"#));
+    }
+}
+
+fn print_commands(record: &Record, commands: &[String], directory: &Directory) {
+    let path = directory.path().display();
     if commands.is_empty() {
         let text = format!(
             "The folders in {path} are up to date, which says nothing about the machines: {path}/{STEPS} has the steps \
@@ -44,7 +66,10 @@ pub(super) fn print(record: &Record, commands: &[String], directory: &Directory)
         print_line(&format!("  {command}"));
     }
     print_line("  quoratectl status\n");
-    print_line(&format!("Give your applications {path}/application.env."));
+    print_line(&format!("Then give your applications {path}/application.env."));
+    if record.tokens().metrics.is_some() {
+        print_line(&format!("Give Prometheus {path}/{METRICS_TOKEN} and ca.pem."));
+    }
     if record.service_port.is_some() {
         print_line(&format!("Give your load balancer {path}/haproxy.cfg."));
     }

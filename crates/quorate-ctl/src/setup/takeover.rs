@@ -71,7 +71,13 @@ fn take_folder(
     let file = machine.file("quorate.toml");
     let is_replaced = directory.read(&file)?.is_some_and(|text| is_unedited(&text));
     let file = if is_replaced { previous("quorate.toml") } else { file };
-    let own = |text: &str| own_options(parse_settings(text)?, &generated(record, machine));
+    let mut generated = generated(record, machine);
+    // That release bound a machine with a host name only to IPv4, which was not the user's choice.
+    if machine.address.ip().is_none() {
+        generated
+            .extend(["cluster.address", "api.address"].map(|it| (it.to_owned(), "0.0.0.0".into())));
+    }
+    let own = |text: &str| own_options(parse_settings(text)?, &generated);
     Ok(directory.parse(&file, own)?.unwrap_or_default())
 }
 

@@ -21,4 +21,5 @@ pub(crate) mod random_keys;
 pub(crate) mod released_setup;
 pub(crate) mod setup;
 mod setup_options;
+mod setup_tokens;
 pub(crate) mod verify_backup;

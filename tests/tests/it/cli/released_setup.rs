@@ -184,3 +184,26 @@ fn a_takeover_that_would_lose_an_edit_is_refused() {
     fs::write(path("options.toml"), "").unwrap();
     check_refused(at, "shop", "lacks failover.role from n2/quorate.toml");
 }
+
+#[test]
+fn machines_of_a754b90f_with_host_names_begin_to_listen_on_ipv6() {
+    let directory = restored();
+    let at = directory.path();
+    for (name, mut text) in files(at) {
+        for n in 1..=3 {
+            for port in [7946, 8080] {
+                let named = format!("address = '0.0.0.0'\nadvertise = 'm{n}.invalid:{port}'");
+                if name.ends_with("quorate.toml") {
+                    text = text.replacen(&format!("address = \"10.77.2.{n}\""), &named, 1);
+                }
+            }
+            text = text.replace(&format!("10.77.2.{n}"), &format!("m{n}.invalid"));
+        }
+        fs::write(at.join("quorate-shop").join(name), text).unwrap();
+    }
+    setup_ok(at, "shop");
+    let config = config(at, "n1");
+    assert!(config.cluster.address.is_ipv6() && config.api.address.is_ipv6());
+    // That release would refuse this option.
+    assert_eq!(config.api.metrics_token, None);
+}

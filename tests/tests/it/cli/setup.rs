@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::Ipv6Addr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -106,6 +107,8 @@ fn only_the_owner_can_read_a_secret_and_each_file_has_only_its_token() {
     assert_eq!(holders(api.read_token.unwrap().reveal()), readers);
     let applications = "application.env cluster.toml n1/quorate.toml";
     assert_eq!(holders(cluster.client_token.unwrap().reveal()), applications);
+    let scrapers = "cluster.toml metrics.token n1/quorate.toml";
+    assert_eq!(holders(api.metrics_token.unwrap().reveal()), scrapers);
     assert_eq!(holders(&files["ca.key"]), "ca.key");
     assert_ne!(files["n1/node.key"], files["n2/node.key"]);
 }
@@ -184,7 +187,7 @@ fn an_edit_of_the_record_has_the_same_steps_which_a_second_run_does_not_lose() {
     fs::write(at.join("quorate-shop/cluster.toml"), edited).unwrap();
     let printed = setup_ok(at, "shop");
     assert!(
-        printed.contains("n4/install.sh\n  quoratectl remove n3\n") && !printed.contains("copy"),
+        printed.contains("n4/install.sh\n  quoratectl remove n3\n") && !printed.contains("n1.copy"),
         "{printed}"
     );
     assert!(setup_ok(at, "shop").contains("steps.txt"));
@@ -228,6 +231,8 @@ fn a_bad_command_names_its_fault_and_writes_nothing() {
         ("THREE n4=localhost", "127.0.0.2"),
         ("THREE n4=127.0.0.1", "loopback"),
         ("THREE n4=fd00::4", "IPv6"),
+        ("THREE --backup-then rclone+copy", "\"$1\""),
+        ("THREE --new-tokens --revoke-old-tokens", "cannot be used with"),
         ("THREE --witness n9", "n9=ADDRESS"),
         ("THREE --zone n1=a", "both have a zone"),
         ("THREE --zone n1=a,n2=b,n3=c,n3=d", "two zones"),
@@ -287,7 +292,7 @@ fn a_host_name_is_advertised_and_never_looked_up() {
     let directory = tempfile::tempdir().unwrap();
     setup_ok(directory.path(), "shop a=A.invalid b=b.invalid");
     let Config { cluster, api, .. } = config(directory.path(), "a");
-    assert!(cluster.address.is_unspecified() && api.address.is_unspecified());
+    assert_eq!([cluster.address, api.address], [Ipv6Addr::UNSPECIFIED; 2]);
     assert_eq!(cluster.advertise.as_deref(), Some("a.invalid:7946"));
     assert_eq!(api.advertise.as_deref(), Some("a.invalid:8080"));
 }
@@ -302,4 +307,45 @@ fn the_haproxy_file_has_the_tested_settings_of_the_example() {
     for line in example.lines().filter(|line| !line.trim().starts_with('#')) {
         assert!(generated.lines().any(|it| it == line), "{line}");
     }
+}
+
+#[test]
+fn haproxy_has_time_for_two_round_trips_but_notices_a_planned_move_in_time() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    setup_ok(at, &format!("{THREE} --failover"));
+    let setting = Regex::new(r" inter (\d+)ms").unwrap();
+    for (options, interval) in [
+        ("", 310..500),
+        ("[failover]\ncommand = 'serve'", 310..500),
+        ("[election]\ntiming = 'wan'", 1_000..1_001),
+    ] {
+        append(at, "options.toml", options);
+        setup_ok(at, "shop");
+        let file = &files(at)["haproxy.cfg"];
+        let found = setting.captures(file).unwrap();
+        assert!(interval.contains(&found[1].parse::<u32>().unwrap()), "{options}: {}", &found[0]);
+    }
+}
+
+#[test]
+fn machines_with_different_leases_are_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    setup_ok(at, THREE);
+    append(at, "options.toml", "[machines.n3.election]\nlease = '77ms'");
+    check_refused(at, "shop", "different leases");
+}
+
+#[test]
+fn the_command_for_backups_is_asked_for_until_it_is_set() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = directory.path();
+    for arguments in [THREE, "shop"] {
+        assert!(setup_ok(at, arguments).contains("--backup-then"));
+    }
+    let printed = setup_ok(at, r#"shop --backup-then scp+"$1"+vault:"#);
+    assert!(printed.contains("n3/install.sh\n") && !printed.contains("--backup-then"), "{printed}");
+    assert_eq!(changed_by(at, "shop"), [""; 0]);
+    assert!(files(at)["n3/backup.env"].contains("vault:"));
 }

@@ -18,8 +18,8 @@ pub(super) struct Container {
 const CGROUPS: &str = "/sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified";
 
 impl Container {
-    /// Boots it in the namespace `network`, with `shared` as its read-only `/mnt`, and `mounts` at their own paths. Skips
-    /// the test and returns `None` if this machine cannot.
+    /// Boots it in the namespace `network`, with `shared` as its read-only `/mnt`, any `vault` in it as the writable `/vault`,
+    /// and `mounts` at their own paths. Skips the test and returns `None` if this machine cannot.
     pub(super) fn start(network: &Path, shared: &Path, mounts: &[PathBuf]) -> Option<Self> {
         let test = std::thread::current().name().unwrap_or_default().to_owned();
         if !Path::new("/usr/bin/systemd-nspawn").is_file() {
@@ -42,6 +42,9 @@ impl Container {
         command.arg(format!("--network-namespace-path={}", network.display()));
         command.arg("--tmpfs=/usr/local/bin");
         command.arg(format!("--bind-ro={}:/mnt", shared.display()));
+        if shared.join("vault").is_dir() {
+            command.arg(format!("--bind={}/vault:/vault", shared.display()));
+        }
         command.arg(format!("--bind-ro={}:/etc/systemd/system-preset/00.preset", preset.display()));
         for path in mounts.iter().chain([&binary().with_file_name("")]) {
             command.arg(format!("--bind-ro={}", path.display()));

@@ -8,6 +8,7 @@ cd "$(dirname "$0")"
 
 cluster='{{cluster}}'
 node='{{node}}'
+# Empty for a machine with a host name.
 address='{{address}}'
 # The unit that runs the node. Any other than quorated belongs to a service with an embedded node.
 unit='{{unit}}'
@@ -40,6 +41,7 @@ main() {
     start
     return
   fi
+  check_token
   note_outdated_run
   install_files
   if $restarts; then
@@ -55,7 +57,7 @@ check_machine() {
   [ "$(id -u)" = 0 ] || refuse "run this as root"
   [ -d /run/systemd/system ] || refuse "this machine doesn't run systemd"
   [ -x $bin/quoratectl ] || refuse "copy or link quoratectl to $bin first"
-  if command -v ip >/dev/null && ! ip route get "$address" 2>/dev/null | grep -q '^local'; then
+  if [ -n "$address" ] && command -v ip >/dev/null && ! ip route get "$address" 2>/dev/null | grep -q '^local'; then
     refuse "this is the folder of $node at $address, which is no address of this machine"
   fi
   if [ $unit = quorated ]; then
@@ -148,6 +150,14 @@ check_data_dir() {
 
 data_dir() {
   [ ! -e "$1" ] || sed -n "s/^data_dir = [\"']\(.*\)[\"']\$/\1/p" "$1"
+}
+
+check_token() {
+  if is_any_node_ready && ! within 3 --api "$apis" members; then
+    refuse "the running cluster doesn't accept the token of this folder.
+If the old tokens were revoked before the nodes had the new ones, append revoked.toml to cluster.toml, run
+'quoratectl setup' again, and follow its steps. To refuse all their holders at once, stop $unit, and run this again"
+  fi
 }
 
 note_outdated_run() {

@@ -37,6 +37,8 @@ fn only_the_user_of_the_unit_can_read_its_secrets() {
     machine.ok("systemctl is-enabled quorated; systemctl is-enabled quorate-backup.timer");
     // Python verifies strictly from 3.13 on.
     machine.ok("cd /etc/quorate; openssl verify -x509_strict -CAfile ca.pem node.pem");
+    machine.ok("openssl s_client -tls1_2 -groups X25519:P-256 -connect 10.77.2.1:8080 </dev/null");
+    machine.ok("systemctl show -p OOMPolicy quorated | grep continue");
 
     site.desk().ok("quoratectl init; quoratectl kv put order/1 paid");
     let as_application = "set -a; . /mnt/quorate-shop/application.env;";
@@ -219,7 +221,7 @@ fn haproxy_follows_the_primary_of_two_machines_with_a_witness() {
     site.setup("shop n4=gone.invalid --zone n4=d");
     n3.ok("echo 'hosts: files' >/etc/nsswitch.conf");
     n3.ok(
-        "mkdir /etc/haproxy; cp /mnt/quorate-shop/haproxy.cfg /mnt/quorate-shop/ca.pem /etc/haproxy
+        "useradd --user-group haproxy; mkdir /etc/haproxy; cp /mnt/quorate-shop/haproxy.cfg /mnt/quorate-shop/ca.pem /etc/haproxy
         systemd-run haproxy -db -f /etc/haproxy/haproxy.cfg",
     );
     for name in ["n1", "n2"] {
@@ -227,6 +229,26 @@ fn haproxy_follows_the_primary_of_two_machines_with_a_witness() {
             ". /etc/quorate/operator.env; quoratectl switchover {name} || true; curl -fsS 10.77.2.3 | grep {name}"
         ));
     }
+    // As the manual tells a service beside its node to.
+    n2.ok("curl -f --cacert /etc/quorate/ca.pem https://10.77.2.2:8080/primary");
+}
+
+#[test]
+fn a_revocation_that_comes_too_early_is_refused_and_can_be_undone() {
+    let Some(site) = one_machine() else { return };
+    let desk = site.desk();
+    desk.ok("quoratectl init");
+    site.setup("shop --new-tokens");
+    site.setup("shop --revoke-old-tokens");
+    let refusal = site.machine(1).fails(&format!("{INSTALL_N1} --restart"));
+    assert!(refusal.contains("append revoked.toml to cluster.toml"), "{refusal}");
+    site.machine(1).ok("systemctl start quorate-backup");
+
+    desk.ok("cd quorate-shop; cat revoked.toml >>cluster.toml");
+    site.apply("shop");
+    desk.until("quoratectl status | grep 'n1 still accepts old tokens'");
+    site.apply("shop --revoke-old-tokens");
+    desk.until("quoratectl status");
 }
 
 #[test]

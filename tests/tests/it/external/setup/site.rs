@@ -1,8 +1,9 @@
 //! [`Site`]: an operator's desk, and the machines of a cluster.
 
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
+use std::fs::{self, OpenOptions, Permissions};
 use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -36,6 +37,9 @@ impl Site {
     /// Boots `count` machines. Skips the test and returns `None` if this system can't.
     pub(super) fn new(count: usize, mounts: Vec<PathBuf>) -> Option<Self> {
         let directory = tempfile::tempdir().expect("a directory");
+        let vault = directory.path().join("vault");
+        fs::create_dir(&vault).expect("it is writable");
+        fs::set_permissions(vault, Permissions::from_mode(0o777)).expect("it is ours");
         let network = Machines::new(SUBNET)?;
         let mut site = Self { machines: BTreeMap::new(), mounts, directory, network };
         for n in 1..=count {

@@ -19,7 +19,13 @@ pub(super) struct Writer {
 }
 
 impl Writer {
+    /// Gives the application the current `application.env`.
+    pub(super) fn deploy(desk: &Desk) {
+        desk.ok("cp quorate-shop/application.env new.env; mv new.env deployed.env");
+    }
+
     pub(super) fn start(desk: Desk) -> Self {
+        Self::deploy(&desk);
         let outcomes = Arc::<Mutex<Vec<_>>>::default();
         let recorded = Arc::clone(&outcomes);
         let (stop, stopped) = mpsc::channel();
@@ -28,7 +34,7 @@ impl Writer {
             {
                 let number = recorded.lock().len();
                 let output = desk.run(&format!(
-                    "set -a; . quorate-shop/application.env
+                    "set -a; . ./deployed.env
                      quoratectl --ca quorate-shop/ca.pem kv put load/{number} written"
                 ));
                 let error = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -1,13 +1,13 @@
 //! A year of operations, with the commands that `quoratectl setup` prints, while an application writes.
 
 use std::collections::BTreeSet;
+use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{env, fs};
 
 use quorate_tests::skip;
 
-use super::site::{GET, SUBNET, Site, THREE};
+use super::site::{Desk, GET, SUBNET, Site, THREE};
 use super::writer::Writer;
 use crate::external::container::Container;
 
@@ -96,6 +96,14 @@ fn install_previous_release(site: &Site, programs: &Path) {
     site.desk().ok("quoratectl kv put order/1 paid");
 }
 
+/// The HTTP status of a request to machine `n`, with the token in `file`.
+fn status_with(desk: &Desk, file: &str, n: usize, path: &str) -> String {
+    desk.ok(&format!(
+        r#"token=$(grep -m 1 -oE '[0-9a-f]{{64}}' {file})
+        curl -s -o /dev/null -w '%{{http_code}}' --cacert $QUORATE_CA --oauth2-bearer $token https://{SUBNET}.{n}:8080/{path}"#
+    ))
+}
+
 /// Installs the user's own software on a new machine.
 type Prepare = Box<dyn Fn(&Container)>;
 
@@ -130,7 +138,11 @@ impl Year {
     }
 
     fn grow(&mut self) {
-        assert_eq!(self.site.apply(THREE).len(), 3);
+        let steps = self.site.setup(THREE);
+        assert_eq!(steps.len(), 3);
+        // With only the first machine's address, the application would fail while that restarts.
+        Writer::deploy(&self.site.desk());
+        steps.iter().for_each(|step| drop(self.site.follow(step)));
         self.site.until_well(3);
         self.writer.check_none_failed("one machine to three");
     }
@@ -148,6 +160,8 @@ impl Year {
     fn go_on(mut self) {
         self.change_an_option();
         self.renew();
+        self.copy_backups_away();
+        self.rotate_tokens();
         self.replace_the_primary();
         self.lose_all_disks();
     }
@@ -177,6 +191,44 @@ impl Year {
         self.writer.check_none_failed("renewing the certificates");
     }
 
+    fn copy_backups_away(&mut self) {
+        // systemd must pass all these characters on unchanged.
+        let command = r#"test+'\`%n$X'+=+"\\\`%n\$X"+&&+cp+"$1"+/vault"#;
+        assert_eq!(self.site.apply(&format!("shop --backup-then {command}")).len(), 3);
+        self.writer.check_none_failed("copying backups away");
+    }
+
+    fn rotate_tokens(&mut self) {
+        let desk = self.site.desk();
+        desk.ok("cp -r quorate-shop old; cp quorate-shop/n1/backup.env old");
+        let back_up = || self.site.machine(3).ok("systemctl start quorate-backup");
+        for arguments in ["shop --new-tokens", "shop --revoke-old-tokens"] {
+            let steps = self.site.setup(arguments);
+            assert_eq!(steps.len(), 3);
+            // The timer's files may be installed long before the node restarts.
+            assert!(self.site.install(3).contains("A restart is due"));
+            back_up();
+            for step in steps {
+                desk.ok("quoratectl members");
+                self.site.follow(&step);
+            }
+            Writer::deploy(&desk);
+        }
+        back_up();
+        let of_prometheus = "quorate-shop/metrics.token";
+        for n in 1..=3 {
+            assert_eq!(status_with(&desk, of_prometheus, n, "metrics"), "200");
+            assert_eq!(status_with(&desk, of_prometheus, n, "v1/kv/order/1"), "401");
+            for old in ["old/operator.env", "old/backup.env", "old/application.env"] {
+                assert_eq!(status_with(&desk, old, n, "v1/kv/order/1"), "401", "{old}");
+            }
+            if desk.directory().join("old/metrics.token").exists() {
+                assert_eq!(status_with(&desk, "old/metrics.token", n, "metrics"), "401");
+            }
+        }
+        self.writer.check_none_failed("rotating the tokens");
+    }
+
     fn replace_the_primary(&mut self) {
         self.switch_over(2);
         self.writer.check_none_failed("a switchover");
@@ -188,18 +240,19 @@ impl Year {
 
         (self.prepare)(self.site.boot(4));
         self.site.apply("shop n4=10.77.2.4 --remove n2");
+        Writer::deploy(&self.site.desk());
         self.site.until_well(3);
+        self.site.desk().until(r#"quoratectl -o json failover | grep -E '"home_node": ?"n[134]"'"#);
         self.switch_over(4);
         self.writer.check_none_failed("replacing a machine");
     }
 
     fn lose_all_disks(&mut self) {
         let acknowledged = self.writer.acknowledged();
+        let desk = self.site.desk();
+        desk.ok("rm vault/*");
         let newest = self.site.machine(4);
         newest.ok("systemctl is-active quorate-backup.timer; systemctl start quorate-backup");
-        let backup = newest.run("cat /var/lib/quorate-backups/*.backup").stdout;
-        let desk = self.site.desk();
-        fs::write(desk.directory().join("daily.backup"), backup).expect("it is writable");
         self.writer.check_none_failed("a backup");
 
         for n in [1, 3, 4] {
@@ -212,7 +265,7 @@ impl Year {
         for (_, machine) in self.site.machines() {
             machine.until(". /etc/quorate/operator.env; quoratectl status | grep 'init --from'");
         }
-        desk.ok("quoratectl init --from daily.backup");
+        desk.ok("quoratectl init --from vault/*.backup");
         desk.ok("quoratectl members | grep -c ' voter ' | grep 3");
         self.writer.failures_during("the loss of all disks");
 
