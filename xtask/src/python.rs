@@ -3,7 +3,7 @@
 use std::env::consts::{DLL_EXTENSION, DLL_PREFIX};
 use std::path::Path;
 use std::process::{Command, ExitCode};
-use std::{fs, io};
+use std::{fs, io, thread};
 
 use xtask::{root, say};
 
@@ -56,10 +56,14 @@ pub(crate) fn in_place() -> bool {
         say(&format!("cannot copy the package to {}: {error}", folder.display()));
         return false;
     }
-    all_pass([
-        tests(command("python3").env("PYTHONPATH", &folder)),
-        has_nextest() && succeeds(external::nextest("python").env("QUORATE_PYTHON_PATH", &folder)),
-    ])
+    let mut service = external::nextest("python");
+    service.env("QUORATE_PYTHON_PATH", &folder);
+    // Both mostly wait.
+    thread::scope(|scope| {
+        let service = scope.spawn(|| has_nextest() && succeeds(&mut service));
+        let package = tests(command("python3").env("PYTHONPATH", &folder));
+        all_pass([package, service.join().unwrap_or_default()])
+    })
 }
 
 fn assemble(folder: &Path) -> io::Result<()> {
