@@ -51,6 +51,10 @@ fn most_similar(
     part: &str,
     known: impl Iterator<Item = &'static str>,
 ) -> Option<&'static str> {
+    // Comparing takes time for each of its characters and each known name.
+    if name.len() > TYPO_BYTES_MAX {
+        return None;
+    }
     let letters = |text: &str| {
         let mut letters = text.as_bytes().to_vec();
         letters.sort_unstable();
@@ -61,6 +65,9 @@ fn most_similar(
     let (edits, nearest) = known.map(|known| (distance(known), known)).min()?;
     (edits <= (part.len() / 4).max(1)).then_some(nearest)
 }
+
+/// Several times the longest known name.
+const TYPO_BYTES_MAX: usize = 256;
 
 #[cfg(test)]
 mod tests {
