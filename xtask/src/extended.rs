@@ -18,7 +18,7 @@ pub(crate) const PARTS: &[Part] = &[
     Part {
         name: "upgrade",
         about: "Upgrades a cluster from the previous release under load",
-        run: || PREVIOUS.without_stores().test_upgrade("not test(a_state_above_1_gib)"),
+        run: || PREVIOUS.without_stores().test_upgrade("not test(/a_state_above_1_gib|a_year/)"),
     },
     Part {
         name: "programs",

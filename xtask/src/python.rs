@@ -1,14 +1,13 @@
 //! `cargo xtask python`: checks the Python package.
 
 use std::env::consts::{DLL_EXTENSION, DLL_PREFIX};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
-use std::{fs, io, thread};
+use std::{fs, io};
 
 use xtask::{root, say};
 
-use crate::cargo::{command, has_nextest, succeeds, target};
-use crate::parts::all_pass;
+use crate::cargo::{command, succeeds, target};
 use crate::skips::skip;
 use crate::{dist, external};
 
@@ -42,28 +41,24 @@ fn skip_without_python() -> bool {
     is_missing
 }
 
-/// Tests a copy of the package with the library of the workspace's build, also as a service under systemd.
+/// Tests a copy of the package with the library of the workspace's build.
 pub(crate) fn in_place() -> bool {
-    if skip_without_python() {
-        return true;
-    }
+    skip_without_python()
+        || built_copy().is_some_and(|folder| tests(command("python3").env("PYTHONPATH", folder)))
+}
+
+/// Builds that copy, and returns the directory from which Python imports it.
+pub(crate) fn built_copy() -> Option<PathBuf> {
     // With a test, the dependencies have the same features as in the other tests of this build.
     if !succeeds(&mut external::cargo(&["build", "--lib", "--test=it"])) {
-        return false;
+        return None;
     }
     let folder = target().join("python/path");
     if let Err(error) = assemble(&folder.join("quorate")) {
         say(&format!("cannot copy the package to {}: {error}", folder.display()));
-        return false;
+        return None;
     }
-    let mut service = external::nextest("python");
-    service.env("QUORATE_PYTHON_PATH", &folder);
-    // Both mostly wait.
-    thread::scope(|scope| {
-        let service = scope.spawn(|| has_nextest() && succeeds(&mut service));
-        let package = tests(command("python3").env("PYTHONPATH", &folder));
-        all_pass([package, service.join().unwrap_or_default()])
-    })
+    Some(folder)
 }
 
 fn assemble(folder: &Path) -> io::Result<()> {

@@ -54,8 +54,13 @@ const PARTS: &[Part] = &[
         run: || PREVIOUS.test_upgrade("all()"),
     },
     Part {
+        name: "machines",
+        about: "Runs the longer variants of `setup` under systemd, such as a year with the Python package",
+        run: machines,
+    },
+    Part {
         name: "release",
-        about: "Runs the end-to-end tests against the `quorated` of the release archive",
+        about: "Runs the end-to-end tests, and the dashboard at full size, against the `quorated` of the release archive",
         run: release,
     },
     Part {
@@ -174,6 +179,12 @@ fn shipped() -> bool {
     has_nextest()
         && build_as_shipped(root(), &["--package=quorate-node"], &output)
         && succeeds(external::nextest("shipped").env("QUORATED", output.join("debug/quorated")))
+}
+
+fn machines() -> bool {
+    let Some(package) = python::built_copy() else { return false };
+    let mut tests = external::nextest("machines");
+    has_nextest() && succeeds(tests.arg("--run-ignored=all").env("QUORATE_PYTHON_PATH", package))
 }
 
 fn release() -> bool {
