@@ -82,7 +82,8 @@ use self::server::middleware::Api;
 /// Returns the API routes, for mounting in your own [axum] server.
 ///
 /// Use `nest_service` to serve them under a path, with or without a trailing slash. The routes do their own checks of
-/// tokens, cross-origin requests and request sizes.
+/// tokens, cross-origin requests and request sizes. Serve with `into_make_service_with_connect_info::<SocketAddr>()`, so
+/// that the log can name each caller's address.
 ///
 /// # Errors
 ///

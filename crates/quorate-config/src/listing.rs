@@ -82,7 +82,7 @@ impl Config {
             match flags.iter_mut().find(|flag| flag.name == name) {
                 Some(flag) => flag.about = format!("{}\n{about}", flag.about),
                 None => {
-                    let is_repeated = key.shape == Shape::Lines;
+                    let is_repeated = key.shape == Shape::Lines || name == "enable";
                     flags.push(ConfigFlag { name, value: key.flag_value, is_repeated, about });
                 }
             }

@@ -55,6 +55,14 @@ impl TokenKind {
         let secrets = self.options(config).into_iter().filter_map(|(_, secret)| secret);
         secrets.map(|secret| ClientToken::new(secret.reveal()))
     }
+
+    /// The option of this kind that has the value `token`.
+    #[must_use]
+    pub fn option_of(self, config: &Config, token: &ClientToken) -> Option<&'static str> {
+        let is_token = |secret: &Secret| ClientToken::new(secret.reveal()) == *token;
+        let mut options = self.options(config).into_iter();
+        options.find_map(|(option, secret)| secret.is_some_and(is_token).then_some(option))
+    }
 }
 
 /// Whether a rotation is unfinished.

@@ -66,6 +66,18 @@ pub(crate) fn print_error(text: &str) {
     let _ = writeln!(io::stderr(), "quoratectl: {}", printable_lines(text));
 }
 
+/// Asks the user, for a command that has `--yes`. `unchanged` begins the error after any other answer than yes.
+pub(crate) fn confirm(question: &str, unchanged: &str) -> Result<(), CommandError> {
+    // Standard output may be JSON. After an error, the answer is empty.
+    let _ = write!(io::stderr(), "{question} [y/N] ");
+    let mut answer = String::new();
+    let _ = io::stdin().read_line(&mut answer);
+    if matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
+        return Ok(());
+    }
+    Err(CommandError::Refused(format!("{unchanged}: answer `y`, or use --yes")))
+}
+
 /// Whether nobody reads the output any more, so that a command that watches should end.
 pub(crate) fn is_output_closed() -> bool {
     WRITE_ERROR.get().is_some()

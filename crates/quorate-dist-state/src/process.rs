@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quorate_core::NodeId;
+use quorate_core::internal::process_name;
 use quorate_kv::Revision;
 use quorate_lock::internal::ProcessJobs;
 use tokio::runtime::Handle;
@@ -19,6 +20,8 @@ use crate::runner::jobs_for::prefixes::JobPrefixes;
 #[derive(Debug)]
 pub struct Process {
     runtime: Handle,
+    /// The ID of its node, or else its host and process ID.
+    name: Arc<str>,
     lifecycle: Lifecycle,
     profile: LinkProfile,
     jobs: ProcessJobs,
@@ -51,8 +54,10 @@ impl Process {
         hooks: Arc<dyn LifecycleHooks>,
         profile: LinkProfile,
     ) -> Arc<Self> {
+        let name = profile.node.as_ref().map(NodeId::to_string).or_else(process_name);
         Arc::new(Self {
             runtime: Handle::current(),
+            name: name.as_deref().unwrap_or("client").into(),
             lifecycle: Lifecycle::new(steps, hooks),
             jobs: ProcessJobs::default(),
             job_prefixes: JobPrefixes::default(),
@@ -65,6 +70,10 @@ impl Process {
 
     pub(crate) const fn runtime(&self) -> &Handle {
         &self.runtime
+    }
+
+    pub(crate) const fn name(&self) -> &Arc<str> {
+        &self.name
     }
 
     pub(crate) const fn lifecycle(&self) -> &Lifecycle {

@@ -61,12 +61,12 @@ pub struct State {
     pub(crate) external: Option<Arc<FailoverStore>>,
     /// The owner of locks that are acquired through this handle.
     pub(crate) owner: Option<Arc<str>>,
+    /// The name of the instance for which this handle acquires locks, if that isn't this process.
+    pub(crate) caller: Option<Arc<str>>,
     /// The number of the call for which this handle extends and releases a lock.
     pub(crate) call: u64,
     /// Whether writes of keys are retried in a session.
     pub(crate) retries: bool,
-    /// Whether the reads of a `LockService` may be stale.
-    pub(crate) finds_locally: bool,
 }
 
 impl fmt::Debug for State {
@@ -123,9 +123,9 @@ impl State {
             is_relay: false,
             external: None,
             owner: None,
+            caller: None,
             call: DEFAULT_CALL,
             retries: false,
-            finds_locally: false,
         }
     }
 

@@ -306,16 +306,14 @@ impl Record {
     ) {
         let order = self.order.take().filter(|order| order.to == *to);
         let from = self.last_primary().cloned();
-        let (kind, reason, is_automatic) = match order {
-            Some(order) => (order.kind, order.reason, order.is_automatic),
-            None if from.is_none() => {
-                (ChangeKind::Restart, "there was none before".to_owned(), true)
-            }
-            None if from.as_ref() == Some(to) => {
+        let (kind, reason, is_automatic) = match (order, &from) {
+            (Some(order), _) => (order.kind, order.reason, order.is_automatic),
+            (None, None) => (ChangeKind::Restart, "there was none before".to_owned(), true),
+            (None, Some(from)) if from == to => {
                 (ChangeKind::Restart, "it was primary before".to_owned(), true)
             }
-            None => {
-                (ChangeKind::Failover, "the primary gave up its lock or failed".to_owned(), true)
+            (None, Some(from)) => {
+                (ChangeKind::Failover, format!("{from} gave up its lock or failed"), true)
             }
         };
         if self.home.is_none() {

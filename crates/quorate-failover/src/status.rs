@@ -53,6 +53,9 @@ pub struct FailoverStatus {
     pub is_paused: bool,
     /// Whether the pause also suspends the recoveries of health checks.
     pub are_recoveries_paused: bool,
+    /// Whether the role stays away from its home because it has moved too often. Resuming failover ends that, even without a
+    /// pause.
+    pub is_failback_suspended: bool,
     /// Whether no node becomes primary until an operator acts.
     pub action_required: bool,
     /// The fencing token of `primary_node`. Without a primary, that of the node that is taking over or of the last
@@ -132,6 +135,8 @@ impl Agent {
             ready.into_iter().partition(|node| view.has_failed(node));
         let successors =
             secondary_nodes.iter().filter(|node| view.takes_over(node)).cloned().collect();
+        let is_failback_suspended =
+            primary_node.as_ref().is_some_and(|primary| is_failback_suspended(view, primary));
         FailoverStatus {
             state,
             primary_node,
@@ -143,6 +148,7 @@ impl Agent {
             mode,
             is_paused: record.paused,
             are_recoveries_paused: record.are_recoveries_paused(),
+            is_failback_suspended,
             action_required,
             epoch,
             reason,
@@ -216,12 +222,16 @@ fn with_primary_text(view: &View, primary: &NodeId) -> String {
     match &view.record.home {
         Some(home) if home != primary => {
             let reason = moves.next_back().map_or("the role has moved", |change| &change.reason);
-            let is_suspended = view.record.is_flapping(view.wall_ms);
-            let hint = if is_suspended { SUSPENDED } else { "" };
+            let hint = if is_failback_suspended(view, primary) { SUSPENDED } else { "" };
             format!("{primary} is primary in place of {home}: {reason}{hint}")
         }
         _ => format!("{primary} is primary"),
     }
+}
+
+fn is_failback_suspended(view: &View, primary: &NodeId) -> bool {
+    let is_away = view.record.home.as_ref().is_some_and(|home| home != primary);
+    is_away && view.record.is_flapping(view.wall_ms)
 }
 
 const SUSPENDED: &str = "; failback is suspended, because the role has moved three times within an hour: resume \
@@ -242,7 +252,7 @@ mod tests {
             view.record.begin(node, FencingToken(epoch), 0, 0);
         }
         let text = with_primary_text(&view, &n2);
-        assert_eq!(text, "n2 is primary in place of n1: the primary gave up its lock or failed");
+        assert_eq!(text, "n2 is primary in place of n1: n1 gave up its lock or failed");
     }
 
     #[test]

@@ -11,7 +11,7 @@ use tracing::Level;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NodeEvent {
-    /// Another node is primary, or the first one. After its start a node also reports the primary that there is.
+    /// Another node is primary, or the first one. After its start, a node also reports the present primary, without `from`.
     PrimaryChanged {
         /// The primary before.
         from: Option<NodeId>,

@@ -33,16 +33,19 @@ class JobCommands(BackendCase):
         runs, jobs = asyncio.Queue(), state.jobs
         offer = asyncio.create_task(state.job("mail", work, cron=RARELY, attempts=1).run())
         await becomes("idle")
-        await jobs.pause("mail")
+        with self.assertLogs("quorate", "INFO") as log:
+            await jobs.pause("mail")
+            await until(lambda: any("sending a command" in line for line in log.output))
         await becomes("paused")
         await jobs.resume("mail")
         await becomes("idle")
 
         await jobs.run_now("mail")
         due, outcome = await soon(runs.get())
-        outcome.set_exception(LookupError("no stamps"))
+        outcome.set_exception(LookupError("Größe: 接続 \udcff"))
         given_up = (await becomes("gave_up")).given_up_run
-        self.assertEqual((given_up.due, given_up.error), (due, "LookupError('no stamps')"))
+        error = r"LookupError('Größe: 接続 \udcff')"
+        self.assertEqual((given_up.due, given_up.error), (due, error))
         await jobs.retry("mail")
         retried, outcome = await soon(runs.get())
         self.assertEqual(retried, due)

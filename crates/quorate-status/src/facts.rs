@@ -54,6 +54,8 @@ pub struct Facts {
     pub limits: Vec<LimitUsage>,
     /// The jobs that need an operator, the worst one first.
     pub jobs: Vec<FailingJob>,
+    /// The names of the jobs that an operator has paused.
+    pub paused_jobs: Vec<String>,
     /// The step that activates a new version of the program's state machine.
     pub pending_upgrade: Option<String>,
 }
@@ -91,6 +93,7 @@ pub struct Failover {
     pub(crate) failed: Vec<NodeId>,
     pub(crate) is_paused: bool,
     pub(crate) are_recoveries_paused: bool,
+    pub(crate) is_failback_suspended: bool,
     /// Whether an operator must choose the next primary.
     pub(crate) needs_order: bool,
     /// Whether this node cannot tell if there is a primary, or no node may take over.
@@ -114,6 +117,7 @@ impl Failover {
             failed: status.failed_nodes.clone(),
             is_paused: status.is_paused,
             are_recoveries_paused: status.are_recoveries_paused,
+            is_failback_suspended: status.is_failback_suspended,
             needs_order: status.action_required,
             is_detecting: status.state == FailoverState::Detecting,
             reason: status.reason.clone(),

@@ -11,7 +11,7 @@ use crate::availability::{Availability, Need};
 use crate::detection::{Problems, detect};
 use crate::facts::Facts;
 use crate::problem::Problem;
-use crate::text::{join, sentence};
+use crate::text::{join, plain, sentence};
 use crate::view::{View, Votes};
 
 /// The state of the cluster as one node sees it, with the next steps. The sentences are for people, and may change
@@ -120,6 +120,9 @@ fn steps(view: &View<'_>, mut advice: BTreeMap<Problem, Advice>) -> Vec<String> 
             list.push(refusal.text.clone());
         }
     }
+    if facts.failover.as_ref().is_some_and(|it| it.is_failback_suspended && !it.is_paused) {
+        last.push("To allow the failback, resume failover: `quoratectl resume`".to_owned());
+    }
     // An operator repairs the cluster before making it larger.
     if is_well {
         last.extend(facts.pending_upgrade.clone());
@@ -150,8 +153,22 @@ fn explain(view: &View<'_>, availability: &Availability<'_>) -> Vec<String> {
             "{id} {lacks} of the multi-master writes of {me}, and gets them when it reconnects."
         ));
     }
+    because.extend(paused_jobs(&view.facts.paused_jobs));
     because
 }
+
+/// A pause is no problem, but it is easy to forget.
+fn paused_jobs(names: &[String]) -> Option<String> {
+    let named = join(names.iter().take(PAUSED_JOBS_NAMED_MAX).map(|name| plain(name)), "and");
+    Some(match names.len() {
+        0 => return None,
+        1 => format!("The job {named} is paused."),
+        2..=PAUSED_JOBS_NAMED_MAX => format!("The jobs {named} are paused."),
+        count => format!("{count} jobs are paused, among them {named}."),
+    })
+}
+
+const PAUSED_JOBS_NAMED_MAX: usize = 3;
 
 fn leadership(view: &View<'_>, availability: &Availability<'_>) -> String {
     let me = view.me;

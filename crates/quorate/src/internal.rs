@@ -15,7 +15,9 @@ pub use quorate_tokio::KeyringError as RingError;
 pub use quorate_tokio::internal::{DurationHistogram, ipv4_instead};
 
 pub use crate::runtime::diagnosis::disk_room::{BackupOutcome, disk_room, report_backup};
-pub use crate::runtime::diagnosis::service_work::failing_jobs;
+pub use crate::runtime::diagnosis::service_work::{
+    copy_of_state, failing_jobs, has_current_state, jobs_here,
+};
 pub use crate::runtime::diagnosis::unserved_api::set_api_served;
 pub use crate::runtime::diagnosis::{cluster_advice, stop_guards, verdict_within};
 pub use crate::runtime::driver::builder::{
@@ -36,6 +38,7 @@ pub use crate::runtime::handles::replication::rolled_back_writes;
 pub use crate::runtime::handles::shutdown::{
     claim_drain_grace, hold_port, stop_now, stop_without_drain,
 };
+pub use crate::runtime::link::StateCopy;
 pub use crate::runtime::link::connect::connect_within;
 pub use crate::runtime::{
     DiskLease, KeyStatus, Keyring, KeyringError, LoadProgress, Resubmitted, RolledBackBatch,

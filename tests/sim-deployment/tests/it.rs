@@ -48,7 +48,7 @@ const BUGS: &[(&str, u8, u64, &[&str])] = &[
     ("transaction-skips-read-check", 3, 0, &["transfers"]),
     ("mirror-splits-transaction", 3, 71, &["readers"]),
     ("watch-without-gap", 3, 4, &["readers", "small-buffer"]),
-    ("pause-keeps-requests", 4, 2, &["jobs", "commands"]),
+    ("request-undoes-pause", 4, 2, &["jobs", "commands"]),
     ("summary-judges-raft", 5, 25, &["broken-machine"]),
     ("can-stop-judges-raft", 5, 25, &["broken-machine"]),
     ("drain-fails-lock-waits", 6, 0, &["locks"]),

@@ -64,10 +64,32 @@ impl Browser {
             _directory: directory,
         };
         let target = browser.call("Target.createTarget", json!({"url": url}))?;
-        let attach = json!({"targetId": target["targetId"], "flatten": true});
-        let attached = browser.call("Target.attachToTarget", attach)?;
-        browser.session = attached["sessionId"].as_str().unwrap_or_default().to_owned();
+        browser.attach(&target["targetId"])?;
         Ok(browser)
+    }
+
+    fn attach(&mut self, target: &Value) -> io::Result<()> {
+        self.session.clear();
+        let attach = json!({"targetId": target, "flatten": true});
+        let attached = self.call("Target.attachToTarget", attach)?;
+        attached["sessionId"].as_str().unwrap_or_default().clone_into(&mut self.session);
+        Ok(())
+    }
+
+    /// Continues in the tab whose URL begins with `url`, once the page has opened it.
+    ///
+    /// # Errors
+    ///
+    /// `TimedOut`, and those of the pipe.
+    pub fn switch_to(&mut self, url: &str) -> io::Result<()> {
+        let tab = wait_until(PATIENCE, || {
+            let targets = self.call("Target.getTargets", json!({})).ok()?;
+            let is_wanted =
+                |tab: &&Value| tab["url"].as_str().is_some_and(|it| it.starts_with(url));
+            targets["targetInfos"].as_array()?.iter().find(is_wanted).cloned()
+        });
+        let tab = tab.ok_or_else(|| io::Error::new(io::ErrorKind::TimedOut, "no such tab"))?;
+        self.attach(&tab["targetId"])
     }
 
     /// The value of a JavaScript expression on the page. It waits for a promise.
@@ -76,7 +98,7 @@ impl Browser {
     ///
     /// Those of the pipe, and errors of the script.
     pub fn evaluate(&mut self, expression: &str) -> io::Result<Value> {
-        let script = json!({"expression": expression, "returnByValue": true, "awaitPromise": true});
+        let script = json!({"expression": expression, "returnByValue": true, "awaitPromise": true, "userGesture": true});
         let answer = self.call("Runtime.evaluate", script)?;
         match answer.get("exceptionDetails") {
             Some(error) => Err(io::Error::other(error.to_string())),
@@ -103,8 +125,12 @@ impl Browser {
         })
     }
 
-    /// Sends a command and returns its result. Events are ignored.
-    fn call(&mut self, method: &str, parameters: Value) -> io::Result<Value> {
+    /// Sends a command of the protocol and returns its result. Events are ignored.
+    ///
+    /// # Errors
+    ///
+    /// Those of the pipe, and errors that the browser reports.
+    pub fn call(&mut self, method: &str, parameters: Value) -> io::Result<Value> {
         self.last += 1;
         let mut command = json!({"id": self.last, "method": method, "params": parameters});
         if !self.session.is_empty() {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use quorate_core::Rng;
 use tokio::net::UdpSocket;
@@ -38,6 +39,8 @@ pub(super) struct Links {
 #[derive(Debug, Default)]
 struct State {
     faults: DatagramFaults,
+    /// How long the bytes of a stream travel in each direction.
+    stream_delay: Duration,
     /// The node of each bound address. Old addresses of moved nodes stay.
     bound: BTreeMap<SocketAddr, String>,
     /// The random generator of each direction.
@@ -66,8 +69,15 @@ impl Links {
         self.lock().traffic
     }
 
-    pub(super) fn streamed(&self, bytes: usize) {
-        self.lock().traffic.streamed += bytes as u64;
+    pub(super) fn set_stream_delay(&self, delay: Duration) {
+        self.lock().stream_delay = delay;
+    }
+
+    /// Counts the bytes of a stream, and returns how late they arrive.
+    pub(super) fn streamed(&self, bytes: usize) -> Duration {
+        let mut state = self.lock();
+        state.traffic.streamed += bytes as u64;
+        state.stream_delay
     }
 
     /// Reports each change of the partitions.

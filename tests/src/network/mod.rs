@@ -7,6 +7,7 @@ mod streams;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::runtime::{self, Runtime};
@@ -84,6 +85,17 @@ impl Network {
     /// Sets the faults of all datagrams from now on.
     pub fn set_faults(&self, faults: DatagramFaults) {
         self.links.set_faults(faults);
+    }
+
+    /// Puts all nodes this far apart, for UDP and TCP. It replaces the faults of datagrams.
+    pub fn set_round_trip(&self, round_trip: Duration) {
+        let delay = round_trip / 2;
+        self.set_faults(DatagramFaults {
+            delay_min: delay,
+            delay_max: delay,
+            ..Default::default()
+        });
+        self.links.set_stream_delay(delay);
     }
 
     /// Separates these groups from each other, in both directions, for UDP and TCP. Nodes without a

@@ -105,8 +105,7 @@ impl Faults for Partitions<'_> {
         let mut cuts = self.links.cuts();
         let healed = cuts.wait_for(|groups| !is_cut(groups, self.one, self.other));
         timeout(UNACKNOWLEDGED_MAX, healed).await?.map_err(io::Error::other)?;
-        self.links.streamed(bytes.len());
-        Ok(Duration::ZERO)
+        Ok(self.links.streamed(bytes.len()))
     }
 }
 

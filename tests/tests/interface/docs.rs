@@ -79,12 +79,13 @@ fn routes_have_rows() {
     let page = "docs/reference/http.md";
     let router = read("crates/quorate-api/src/routes/mod.rs");
     let mut routes = Vec::new();
-    for route in router.split(".route(").skip(1) {
-        let route = route.trim_start().strip_prefix('"').unwrap();
+    for route in router.split("\n        .").skip(1) {
+        let Some((kind, route)) = route.split_once('"') else { continue };
         let (path, handlers) = route.split_once('"').unwrap();
         let handlers = handlers.split("\n}").next().unwrap();
         // A probe answers GET, and other methods in the same way.
-        let handlers = handlers.split("\n        .").next().unwrap().replace("probe(", "get(");
+        let is_read = kind.starts_with("read(") || kind.starts_with("probe(");
+        let handlers = if is_read { "get(" } else { handlers };
         let methods = ["get", "post", "put", "delete"].into_iter();
         let methods = methods.filter(|method| handlers.contains(&format!("{method}(")));
         routes.extend(methods.map(|method| format!("{} {path}", method.to_uppercase())));

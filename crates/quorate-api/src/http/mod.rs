@@ -2,6 +2,7 @@
 //! encodings, the `meta` object, and errors as problem details.
 
 pub(crate) mod body;
+pub(crate) mod caller;
 pub(crate) mod encoding;
 pub(crate) mod forwarding;
 pub(crate) mod meta;

@@ -17,7 +17,7 @@ use super::problem::Problem;
 use super::responder::Responder;
 use crate::request_limits::{DEADLINE, DEADLINE_MAX};
 
-static DEADLINE_MS: HeaderName = HeaderName::from_static("quorate-deadline-ms");
+pub(crate) static DEADLINE_MS: HeaderName = HeaderName::from_static("quorate-deadline-ms");
 static SESSION: HeaderName = HeaderName::from_static("quorate-session");
 static SEQ: HeaderName = HeaderName::from_static("quorate-seq");
 static ACKED: HeaderName = HeaderName::from_static("quorate-acked");
@@ -43,6 +43,19 @@ pub(crate) fn path<T>(
     path: Result<Path<T>, PathRejection>,
 ) -> Result<T, Problem> {
     path.map(|Path(part)| part).map_err(|error| not_utf8(app, error.body_text()))
+}
+
+/// The name of a job or a lock. Browsers resolve `.` and `..` in a path, so `-` there stands for the parameter `name`.
+pub(crate) fn name(app: &dyn Responder, in_path: String, uri: &Uri) -> Result<String, Problem> {
+    #[derive(serde::Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Named {
+        name: Option<String>,
+    }
+    if in_path != "-" {
+        return Ok(in_path);
+    }
+    Ok(query::<Named>(app, uri)?.name.unwrap_or(in_path))
 }
 
 /// The query parameters.

@@ -328,6 +328,15 @@ impl Problem {
         Self::failed(app, (429, "overloaded", "overloaded"), detail.to_owned()).retry_after(1_000)
     }
 
+    pub(crate) fn detail(&self) -> &str {
+        &self.0.detail
+    }
+
+    /// Whether the request was for a feature that is off.
+    pub(crate) fn is_disabled(&self) -> bool {
+        self.0.code == "feature_disabled"
+    }
+
     pub(crate) fn to_json(&self) -> Vec<u8> {
         serde_json::to_vec(&self.0).unwrap_or_default()
     }
@@ -383,7 +392,7 @@ impl Problem {
                 (501, "needs_upgrade", "the leader runs an older release"),
                 detail,
             ),
-            Failure::LevelNotOffered { .. } | Failure::OlderRelease => {
+            Failure::LevelNotOffered { .. } | Failure::OlderRelease | Failure::Unsupported(_) => {
                 Self::failed(app, (501, "feature_disabled", "not implemented"), detail)
             }
             _ => Self::failed(app, (500, "internal", "internal error"), detail),

@@ -60,6 +60,11 @@ impl Events {
         self.newest.send_modify(|newest| *newest += 1);
     }
 
+    /// Calls `read` with the stored events, the oldest one first.
+    pub(crate) fn stored<T>(&self, read: impl FnOnce(&VecDeque<Value>) -> T) -> T {
+        read(&self.buffer.lock())
+    }
+
     /// Subscribes to the number of the newest event.
     pub(crate) fn newest(&self) -> watch::Receiver<u64> {
         self.newest.subscribe()
@@ -103,6 +108,7 @@ fn to_json(event: &NodeEvent) -> Option<Value> {
     let mut json = fields(event)?;
     let about = event.describe();
     json["type"] = about.name.into();
+    json["is_problem"] = (about.level <= Level::WARN).into();
     // The dashboard and `quoratectl events` show only events that have a text.
     json["text"] = (about.level <= Level::INFO).then_some(about.text).into();
     Some(json)

@@ -17,6 +17,7 @@ pub(crate) mod load_history;
 mod locks;
 mod metric_set;
 mod multi_master;
+pub(crate) mod recent_jobs;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -35,7 +36,6 @@ use prometheus_client::registry::Registry;
 use quorate::Node;
 use quorate::status::{Level, NodeEvent, OperationKindStats, OperationStats, Replica};
 use quorate_core::{BootClock, Clock as _};
-use quorate_dist_state::internal::jobs_as_known_here;
 use quorate_kv::{Answer, Request};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -50,6 +50,7 @@ use self::limits::LimitMetrics;
 use self::locks::LockMetrics;
 use self::metric_set::metric_set;
 use self::multi_master::MergedMetrics;
+use self::recent_jobs::RecentJobs;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Status {
@@ -167,6 +168,7 @@ pub(crate) struct Recorder {
     gossip: GossipMetrics,
     locks: LockMetrics,
     jobs: JobMetrics,
+    recent_jobs: RecentJobs,
     limits: LimitMetrics,
     certificates: CertificateMetrics,
     failover: FailoverMetrics,
@@ -178,6 +180,10 @@ pub(crate) struct Recorder {
 impl Recorder {
     pub(crate) const fn failover(&self) -> &FailoverMetrics {
         &self.failover
+    }
+
+    pub(crate) const fn recent_jobs(&self) -> &RecentJobs {
+        &self.recent_jobs
     }
 
     pub(crate) fn of(node: &Node) -> Arc<Self> {
@@ -302,6 +308,8 @@ impl Recorder {
 
     /// All metrics of `node`.
     pub(crate) async fn page(&self, node: &Node, format: Format) -> String {
+        // This comes first, because it brings the health summary up to date.
+        let jobs = self.recent_jobs.list(node).await;
         let summary = verdict_within(&node.cluster(), Duration::from_secs(1)).await;
         self.own.status_level.set(match summary.level {
             Level::Good => 0,
@@ -310,8 +318,6 @@ impl Recorder {
         });
         let replicas = replicas(node).await;
         let failover = node.failover().last_status().await;
-        // The jobs as this node knows them.
-        let jobs = jobs_as_known_here(&node.state()).list().await;
         // Locked before `observe` clears the families. Otherwise a concurrent request could write a
         // page without them.
         let registry = self.registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);

@@ -1,10 +1,11 @@
-//! The route table, which maps each path and method to its handler, and says who may call it.
+//! The route table, which maps each path and method to its handler, and says who may call it and what is logged.
 //!
-//! The handlers are grouped by subject: the shared `state`, the `cluster` and its members, `replication`, and
-//! `monitoring`.
+//! The handlers are grouped by subject: the shared `state`, the `cluster` and its members, `replication`, `monitoring`,
+//! and the `dashboard`.
 
 pub(crate) mod access;
 pub(crate) mod cluster;
+mod dashboard;
 mod key_paths;
 pub(crate) mod monitoring;
 mod openapi;
@@ -13,16 +14,16 @@ pub(crate) mod state;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::handler::Handler;
-use axum::routing::{MethodRouter, delete, get, post};
+use axum::routing::{delete, get, post};
 
 use self::access::Access::{Backup, Data, DataRead, Metrics, Operator, Public};
-use self::access::{AccessByPath, RouteTable};
+use self::access::Audit::{Action, BulkWrite, Export, Unlogged};
+use self::access::{RouteClasses, RouteTable};
 use self::cluster::{
     can_stop, config, creation, failover, info, keyring, leader_transfer, member_changes, members,
     node_status,
 };
-use self::monitoring::{dashboard, events, health, history, metrics, probes};
+use self::monitoring::{events, health, history, metrics, probes};
 use self::replication::{lag, rolled_back, write_status};
 use self::state::{backup, jobs, kv, locks, many_keys, multi_master, sessions, ttl, txn, watch};
 use crate::app::App;
@@ -30,107 +31,132 @@ use crate::http::problem::Problem;
 use crate::http::responder::Responder;
 
 /// The routes of the API.
-pub(crate) fn routes(app: App) -> (Router, AccessByPath) {
-    let RouteTable { router, access } = table();
+pub(crate) fn routes(app: App) -> (Router, RouteClasses) {
+    let RouteTable { router, classes } = table();
     let router = router.fallback(unknown_path).method_not_allowed_fallback(wrong_method::<App>);
-    (key_paths::with_slashes_in_keys(router.with_state(app)), access)
+    (key_paths::with_slashes_in_keys(router.with_state(app)), classes)
 }
 
 fn table() -> RouteTable<App> {
-    job_routes()
-        .route("/", Public, get(dashboard::page))
-        .route("/livez", Public, probe(probes::live))
-        .route("/readyz", Public, probe(probes::ready))
-        .route("/startupz", Public, probe(probes::started))
-        .route("/healthz", Public, probe(probes::live))
-        .route("/leader", Public, probe(probes::leader))
-        .route("/read-only", Public, probe(probes::read_only))
-        .route("/merged", Public, probe(probes::merged))
-        .route("/primary", Public, probe(probes::primary))
-        .route("/secondary", Public, probe(probes::secondary))
-        .route("/v1/failover", Operator, get(failover::status))
-        .route("/v1/failover/switchover", Operator, post(failover::switch_over))
-        .route("/v1/failover/failover", Operator, post(failover::fail_over))
-        .route("/v1/failover/failback", Operator, post(failover::fail_back))
-        .route("/v1/failover/pause", Operator, post(failover::pause))
-        .route("/v1/failover/resume", Operator, post(failover::resume))
-        .route("/v1/leader/transfer", Operator, post(leader_transfer::transfer))
-        .route("/metrics", Metrics, get(metrics::metrics))
-        .route("/openapi.json", Operator, get(openapi::document))
-        .route("/v1/cluster", Operator, get(info::info))
-        .route("/v1/cluster/id", Data, get(info::id))
-        .route("/v1/members", Operator, get(members::members).post(member_changes::add))
-        .route("/v1/members/{id}", Operator, delete(member_changes::remove))
-        .route("/v1/members/{id}/promote", Operator, post(member_changes::promote))
-        .route("/v1/members/{id}/replace", Operator, post(member_changes::replace))
-        .route("/v1/members/{id}/priority", Operator, post(member_changes::set_priority))
-        .route("/v1/members/{id}/kind", Operator, post(member_changes::set_kind))
-        .route("/v1/init", Operator, post(creation::init))
-        .route("/v1/restore", Operator, post(creation::restore))
-        .route("/v1/recover", Operator, post(creation::recover))
-        .route("/v1/backup", Operator, get(backup::download))
-        .route("/v1/backup/completed", Backup, post(backup::completed))
-        .route("/v1/backup/failed", Backup, post(backup::failed))
-        .route("/v1/can-stop/{node}", Operator, get(can_stop::can_stop))
-        .route("/v1/dashboard", Operator, get(dashboard::view))
-        .route("/v1/events", Operator, get(events::events))
-        .route("/v1/health", Operator, get(health::overall))
-        .route("/v1/health/{component}", Operator, get(health::component))
-        .route("/v1/history", Operator, get(history::history))
-        .route("/v1/status", Operator, get(node_status::status))
-        .route("/v1/config", Operator, get(config::config))
-        .route("/v1/keyring", Operator, get(keyring::show))
-        .route("/v1/keyring/install", Operator, post(keyring::install))
-        .route("/v1/keyring/use", Operator, post(keyring::use_key))
-        .route("/v1/keyring/remove", Operator, post(keyring::remove))
-        .route("/v1/keyring/plain", Operator, post(keyring::plain))
-        .route("/v1/count", Data, get(many_keys::count))
-        .route("/v1/get-many", DataRead, post(many_keys::get_many))
-        .route("/v1/kv", Data, get(many_keys::page).delete(many_keys::delete_prefix))
-        .route("/v1/kv/{key}", Data, get(kv::read).put(kv::put).delete(kv::remove))
-        .route("/v1/kv/{key}/cas", Data, post(kv::compare_and_swap))
-        .route("/v1/locks", Data, get(locks::list))
-        .route("/v1/locks/{name}", Data, get(locks::read))
-        .route("/v1/locks/{name}/acquire", Data, post(locks::acquire))
-        .route("/v1/locks/{name}/extend", Data, post(locks::extend))
-        .route("/v1/locks/{name}/release", Data, post(locks::release))
-        .route("/v1/merged", Operator, get(multi_master::status))
+    data_routes(cluster_routes(node_routes(job_routes())))
+}
+
+fn node_routes(table: RouteTable<App>) -> RouteTable<App> {
+    table
+        .read("/", Public, dashboard::page)
+        .probe("/livez", probes::live)
+        .probe("/readyz", probes::ready)
+        .probe("/startupz", probes::started)
+        .probe("/healthz", probes::live)
+        .probe("/leader", probes::leader)
+        .probe("/read-only", probes::read_only)
+        .probe("/merged", probes::merged)
+        .probe("/primary", probes::primary)
+        .probe("/secondary", probes::secondary)
+        .read("/metrics", Metrics, metrics::metrics)
+        .read("/openapi.json", Operator, openapi::document)
+        .read("/v1/dashboard", Operator, dashboard::view)
+        .read("/v1/events", Operator, events::events)
+        .read("/v1/health", Operator, health::overall)
+        .read("/v1/health/{component}", Operator, health::component)
+        .read("/v1/history", Operator, history::history)
+        .read("/v1/status", Operator, node_status::status)
+        .read("/v1/config", Operator, config::config)
+        .read("/v1/keyring", Operator, keyring::show)
+        .action("/v1/keyring/install", "install a gossip key", post(keyring::install))
+        .action("/v1/keyring/use", "use a gossip key", post(keyring::use_key))
+        .action("/v1/keyring/remove", "remove a gossip key", post(keyring::remove))
+        .action("/v1/keyring/plain", "set the rule for plain gossip", post(keyring::plain))
+}
+
+fn cluster_routes(table: RouteTable<App>) -> RouteTable<App> {
+    table
+        .read("/v1/failover", Operator, failover::status)
+        .action("/v1/failover/switchover", "switch over", post(failover::switch_over))
+        .action("/v1/failover/failover", "fail over", post(failover::fail_over))
+        .action("/v1/failover/failback", "fail back", post(failover::fail_back))
+        .action("/v1/failover/pause", "pause failover", post(failover::pause))
+        .action("/v1/failover/resume", "resume failover", post(failover::resume))
+        .action("/v1/leader/transfer", "transfer leadership", post(leader_transfer::transfer))
+        .read("/v1/cluster", Operator, info::info)
+        .read("/v1/cluster/id", Data, info::id)
+        .action("/v1/members", "add a member", get(members::members).post(member_changes::add))
+        .action("/v1/members/{id}", "remove a member", delete(member_changes::remove))
+        .action("/v1/members/{id}/promote", "promote a member", post(member_changes::promote))
+        .action("/v1/members/{id}/replace", "replace a member", post(member_changes::replace))
+        .action("/v1/members/{id}/priority", "set a priority", post(member_changes::set_priority))
+        .action("/v1/members/{id}/kind", "set a member's kind", post(member_changes::set_kind))
+        .action("/v1/init", "create a cluster", post(creation::init))
+        .action("/v1/restore", "restore a cluster", post(creation::restore))
+        .action("/v1/recover", "recover the cluster", post(creation::recover))
+        .route("/v1/backup", Operator, Export("download a backup"), get(backup::download))
+        .route("/v1/backup/completed", Backup, Action("report a backup"), post(backup::completed))
+        .route("/v1/backup/failed", Backup, Action("report a failed backup"), post(backup::failed))
+        .read("/v1/can-stop/{node}", Operator, can_stop::can_stop)
+        .read("/v1/merged", Operator, multi_master::status)
+        .read("/v1/replication", Operator, lag::status)
+        .read("/v1/replication/rejected", Operator, rolled_back::list)
+        .read("/v1/replication/rejected/{id}", Operator, rolled_back::read)
+        .action(
+            "/v1/replication/rejected/{id}/resubmit",
+            "resubmit rolled-back writes",
+            post(rolled_back::resubmit),
+        )
+        .action(
+            "/v1/replication/rejected/{id}/discard",
+            "discard rolled-back writes",
+            post(rolled_back::discard),
+        )
+}
+
+fn data_routes(table: RouteTable<App>) -> RouteTable<App> {
+    table
+        .read("/v1/count", Data, many_keys::count)
+        .route("/v1/get-many", DataRead, Unlogged, post(many_keys::get_many))
         .route(
-            "/v1/merged/register/{name}",
+            "/v1/kv",
             Data,
+            BulkWrite("delete a prefix"),
+            get(many_keys::page).delete(many_keys::delete_prefix),
+        )
+        .write("/v1/kv/{key}", "change a key", get(kv::read).put(kv::put).delete(kv::remove))
+        .write("/v1/kv/{key}/cas", "swap a key", post(kv::compare_and_swap))
+        .read("/v1/locks", Data, locks::list)
+        .read("/v1/locks/{name}", Data, locks::read)
+        .route("/v1/locks/{name}/acquire", Data, Unlogged, post(locks::acquire))
+        .route("/v1/locks/{name}/extend", Data, Unlogged, post(locks::extend))
+        .write("/v1/locks/{name}/release", "release a lock", post(locks::release))
+        .action("/v1/locks/{name}/break", "break a lock", post(locks::break_lock))
+        .write(
+            "/v1/merged/register/{name}",
+            "change a register",
             get(multi_master::register).post(multi_master::write_register),
         )
-        .route(
+        .write(
             "/v1/merged/counter/{name}",
-            Data,
+            "change a counter",
             get(multi_master::counter).post(multi_master::write_counter),
         )
-        .route("/v1/merged/set/{name}", Data, get(multi_master::set).post(multi_master::write_set))
-        .route("/v1/ttl/{key}", Data, get(ttl::read))
-        .route("/v1/txn", Data, post(txn::run))
-        .route("/v1/watch", Data, get(watch::stream))
-        .route("/v1/writes/{log_id}", Data, get(write_status::status))
-        .route("/v1/replication", Operator, get(lag::status))
-        .route("/v1/replication/rejected", Operator, get(rolled_back::list))
-        .route("/v1/replication/rejected/{id}", Operator, get(rolled_back::read))
-        .route("/v1/replication/rejected/{id}/resubmit", Operator, post(rolled_back::resubmit))
-        .route("/v1/replication/rejected/{id}/discard", Operator, post(rolled_back::discard))
-        .route("/v1/sessions", Data, post(sessions::open))
-        .route("/v1/sessions/{session}/keepalive", Data, post(sessions::keep_alive))
-        .route("/v1/sessions/{session}", Data, delete(sessions::close))
+        .write(
+            "/v1/merged/set/{name}",
+            "change a set",
+            get(multi_master::set).post(multi_master::write_set),
+        )
+        .read("/v1/ttl/{key}", Data, ttl::read)
+        .write("/v1/txn", "run a transaction", post(txn::run))
+        .read("/v1/watch", Data, watch::stream)
+        .read("/v1/writes/{log_id}", Data, write_status::status)
+        .route("/v1/sessions", Data, Unlogged, post(sessions::open))
+        .route("/v1/sessions/{session}/keepalive", Data, Unlogged, post(sessions::keep_alive))
+        .write("/v1/sessions/{session}", "close a session", delete(sessions::close))
 }
 
 /// The routes that a service without a node has too.
 pub(crate) fn job_routes<H: jobs::JobHost>() -> RouteTable<H> {
     RouteTable::new()
-        .route("/v1/jobs", Operator, get(jobs::list::<H>))
-        .route("/v1/jobs/{name}", Operator, get(jobs::show::<H>).delete(jobs::forget::<H>))
-        .route("/v1/jobs/{name}/{command}", Operator, post(jobs::command::<H>))
-}
-
-/// The route of a probe. Some load balancers send OPTIONS, and expect the same status as for GET.
-fn probe<H: Handler<T, App>, T: 'static>(handler: H) -> MethodRouter<App> {
-    get(handler.clone()).options(handler)
+        .read("/v1/jobs", Operator, jobs::list::<H>)
+        .action("/v1/jobs/{name}", "forget a job", get(jobs::show::<H>).delete(jobs::forget::<H>))
+        .action("/v1/jobs/{name}/{command}", "control a job", post(jobs::command::<H>))
 }
 
 async fn unknown_path(State(app): State<App>, request: Request) -> Problem {

@@ -8,6 +8,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::ConnectInfo;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use hyper::Request;
@@ -110,9 +111,9 @@ async fn serve_connection(
 ) {
     let activity = slot.activity();
     let served = async {
-        let Some(tls) = tls else { return serve_http(stream, api, activity, draining).await };
+        let Some(tls) = tls else { return serve_http(stream, from, api, activity, draining).await };
         match timeout(HANDSHAKE_MAX, tls.accept(stream)).await {
-            Ok(Ok(stream)) => serve_http(stream, api, activity, draining).await,
+            Ok(Ok(stream)) => serve_http(stream, from, api, activity, draining).await,
             Ok(Err(error)) => tracing::debug!(%from, %error, "an API connection without TLS"),
             Err(_) => {}
         }
@@ -128,6 +129,7 @@ async fn serve_connection(
 /// Answers the requests of one connection. Once `draining` changes, it completes only the open one, or the first.
 async fn serve_http<S>(
     stream: S,
+    from: SocketAddr,
     api: impl Answer,
     activity: &Arc<Activity>,
     mut draining: watch::Receiver<()>,
@@ -137,7 +139,8 @@ async fn serve_http<S>(
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(HEAD_MAX);
     let has_request = Notify::new();
-    let service = service_fn(|request| {
+    let service = service_fn(|mut request: Request<Incoming>| {
+        request.extensions_mut().insert(ConnectInfo(from));
         has_request.notify_one();
         activity.requested();
         let api = api.clone();

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 
 use crate::http::problem::Problem;
 use crate::http::responder::Responder;
-use crate::routes::access::{Access, AccessByPath};
+use crate::routes::access::Access;
 
 /// Returns an error response if the request's headers are not acceptable.
 pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Option<Response> {
@@ -41,7 +41,7 @@ pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Option<Response>
 /// machine. Probes are exempt, because load balancers send any name.
 pub(super) fn refuse_foreign_host<B>(
     app: &dyn Responder,
-    routes: &AccessByPath,
+    access: Access,
     request: &Request<B>,
 ) -> Option<Response> {
     let config = &app.config().api;
@@ -56,7 +56,7 @@ pub(super) fn refuse_foreign_host<B>(
         return None;
     }
     // The only other public route is the dashboard's page.
-    let is_probe = routes.of(request.uri()) == Access::Public && request.uri().path() != "/";
+    let is_probe = access == Access::Public && request.uri().path() != "/";
     (!is_probe).then(|| Problem::foreign_host(app).into_response())
 }
 

@@ -3,15 +3,11 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::get;
 use hyper::Request;
 use hyper::body::Incoming;
-use hyper::service::Service as _;
-use hyper_util::service::TowerToHyperService;
 use quorate::Config;
 use quorate::internal::request_bytes_max;
 use quorate::jobs::Jobs;
@@ -23,7 +19,7 @@ use tokio::time::timeout;
 use super::accept_loop::Answer;
 use super::connection_limit::connections_max;
 use super::error::ApiStartError;
-use super::middleware::authenticate;
+use super::gate::Gate;
 use super::{DRAIN_MAX, bind, header_checks, run, unmet_demands};
 use crate::http::body;
 use crate::http::meta::Meta;
@@ -32,7 +28,7 @@ use crate::http::responder::Responder;
 use crate::memory_budget::MemoryBudget;
 use crate::metrics::format::Format;
 use crate::metrics::job_page::JobPage;
-use crate::routes::access::{Access, AccessByPath, RouteTable};
+use crate::routes::access::{Access, RouteTable};
 use crate::routes::state::jobs::JobHost;
 use crate::routes::{job_routes, wrong_method};
 
@@ -101,8 +97,7 @@ impl JobServer {
 #[derive(Clone)]
 struct JobApi {
     app: Arc<JobApp>,
-    routes: TowerToHyperService<Router>,
-    access: Arc<AccessByPath>,
+    gate: Arc<Gate>,
 }
 
 struct JobApp {
@@ -118,25 +113,23 @@ impl JobApi {
         let memory = MemoryBudget::new(request_bytes_max(config));
         let app =
             Arc::new(JobApp { jobs: Jobs::new(store), config: config.clone(), metrics, memory });
-        let RouteTable { router, access } =
-            job_routes().route("/metrics", Access::Metrics, get(scrape));
+        let RouteTable { router, classes } = job_routes().read("/metrics", Access::Metrics, scrape);
         let routes = router
             .fallback(unknown_path)
             .method_not_allowed_fallback(wrong_method::<Arc<JobApp>>)
             .with_state(Arc::clone(&app));
-        Self { app, routes: TowerToHyperService::new(routes), access: Arc::new(access) }
+        Self { app, gate: Arc::new(Gate::new(routes, classes)) }
     }
 
     async fn check_and_route(&self, request: Request<Incoming>) -> Result<Response, Response> {
         let app = &self.app;
-        let request = authenticate(app, &self.access, request).await?;
+        let (request, pass) = self.gate.admit(app, request).await?;
         let (request, _reserved) = body::read(app, request).await?;
         if let Some(refused) = header_checks::refuse(app, &request) {
             return Err(refused);
         }
         unmet_demands::refuse(app, &request).map_err(Problem::into_response)?;
-        let Ok(response) = self.routes.call(request).await;
-        Ok(response)
+        Ok(self.gate.call(request, pass).await)
     }
 }
 

@@ -4,32 +4,27 @@
 use std::fmt::{self, Display};
 use std::sync::Arc;
 
-use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use hyper::service::Service as _;
-use hyper_util::service::TowerToHyperService;
 
+use super::gate::{Gate, Pass};
 use super::idle_tracking::TrackedBody;
-use super::{auth, backup_upload, header_checks, unmet_demands};
+use super::{backup_upload, header_checks, unmet_demands};
 use crate::app::App;
 use crate::http::body;
 use crate::http::meta::Meta;
 use crate::http::problem::Problem;
-use crate::http::responder::Responder;
 use crate::memory_budget::Reserved;
-use crate::routes::access::AccessByPath;
 use crate::routes::routes;
 
 /// The API of a started node.
 #[derive(Clone)]
 pub(crate) struct Api {
     app: App,
-    routes: TowerToHyperService<Router>,
-    access: Arc<AccessByPath>,
+    gate: Arc<Gate>,
 }
 
 impl fmt::Debug for Api {
@@ -40,8 +35,8 @@ impl fmt::Debug for Api {
 
 impl Api {
     pub(crate) fn new(app: App) -> Self {
-        let (router, access) = routes(app.clone());
-        Self { app, routes: TowerToHyperService::new(router), access: Arc::new(access) }
+        let (router, classes) = routes(app.clone());
+        Self { app, gate: Arc::new(Gate::new(router, classes)) }
     }
 
     /// Checks a request and runs its handler. Counts every response by its status, forbids caching, and adds the
@@ -56,9 +51,9 @@ impl Api {
         let app = &self.app;
         let target = request.uri().path_and_query().cloned();
         let scheme = scheme(app, request.headers());
-        let mut response = match check(app, &self.access, request).await {
-            Ok((request, reserved)) => {
-                let Ok(response) = self.routes.call(request).await;
+        let mut response = match check(app, &self.gate, request).await {
+            Ok((request, pass, reserved)) => {
+                let response = self.gate.call(request, pass).await;
                 // The response to a swap repeats the value of its request.
                 reserved.until_sent(response)
             }
@@ -96,14 +91,14 @@ fn admit_stream(app: &App, mut response: Response) -> Response {
 /// body, or the response that rejects it.
 async fn check<B>(
     app: &App,
-    access: &AccessByPath,
+    gate: &Gate,
     request: hyper::Request<B>,
-) -> Result<(Request, Reserved), Response>
+) -> Result<(Request, Pass, Reserved), Response>
 where
     B: HttpBody<Data = Bytes> + Unpin,
     B::Error: Display,
 {
-    let request = authenticate(app, access, request).await?;
+    let (request, pass) = gate.admit(app, request).await?;
     let (mut request, reserved) = if backup_upload::is_backup(&request) {
         let uploaded = backup_upload::read(app, request).await;
         let (request, permit) = uploaded.map_err(Problem::into_response)?;
@@ -117,29 +112,7 @@ where
         return Err(refused);
     }
     unmet_demands::refuse(app, &request).map_err(Problem::into_response)?;
-    Ok((request, reserved))
-}
-
-/// Passes on a request that has the token that it needs, or else a `Host` that needs none.
-pub(super) async fn authenticate<B>(
-    app: &dyn Responder,
-    access: &AccessByPath,
-    request: hyper::Request<B>,
-) -> Result<hyper::Request<B>, Response>
-where
-    B: HttpBody<Data = Bytes> + Unpin,
-    B::Error: Display,
-{
-    let refusal = auth::refuse(app, access, &request)
-        .or_else(|| header_checks::refuse_foreign_host(app, access, &request));
-    if let Some(refused) = refusal {
-        // With `Expect: 100-continue` the client waits for this response, and sends no body after it.
-        if !request.headers().contains_key(header::EXPECT) {
-            body::discard(app, request.into_body()).await;
-        }
-        return Err(refused);
-    }
-    Ok(request)
+    Ok((request, pass, reserved))
 }
 
 /// How the client reaches the API: directly, or through a proxy that adds TLS.

@@ -1,14 +1,16 @@
 //! The HTTP server, which listens on the address in the `api` options from before the node starts until it stops.
 //!
-//! `accept_loop` accepts connections, and `middleware` authenticates and checks each request before it reaches the
-//! routes. This file binds the port and drains the server at shutdown.
+//! `accept_loop` accepts connections, `middleware` checks each request, and `gate` authenticates and logs it on its way
+//! to the routes. This file binds the port and drains the server at shutdown.
 
 mod accept_loop;
+mod audit;
 mod auth;
 mod backup_upload;
 mod connection_limit;
 mod during_startup;
 pub(crate) mod error;
+mod gate;
 mod header_checks;
 mod idle_tracking;
 pub(crate) mod job_server;

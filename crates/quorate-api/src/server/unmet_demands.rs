@@ -14,8 +14,10 @@ pub(super) fn refuse(app: &dyn Responder, request: &Request) -> Result<(), Probl
     }
     refuse_conditions(app, request.headers())?;
     let path = request.uri().path();
-    // Only the routes of keys have parameters, and they check them.
-    let has_parameters = path.starts_with("/v1/kv/") || matches!(path, "/v1/kv" | "/v1/get-many");
+    // Only the routes of keys have parameters, and those with a name in the query. They check them.
+    let has_parameters = path.starts_with("/v1/kv/")
+        || path.starts_with("/v1/jobs/-/")
+        || matches!(path, "/v1/kv" | "/v1/get-many" | "/v1/jobs/-" | "/v1/locks/-/break");
     if let Some(query) = request.uri().query().filter(|query| !query.is_empty())
         && !has_parameters
     {

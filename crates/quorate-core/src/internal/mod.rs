@@ -26,7 +26,7 @@ pub use crate::storage::large_state::{
 };
 pub use crate::storage::snapshot_source::{LazyState, SnapshotSource};
 #[cfg(feature = "boot-clock")]
-pub use crate::system::host_name::host_name;
+pub use crate::system::host_name::{host_name, process_name};
 #[cfg(feature = "boot-clock")]
 pub use crate::system::paused_clock::{follow_paused_clock, is_clock_paused};
 

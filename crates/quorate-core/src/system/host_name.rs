@@ -1,4 +1,10 @@
-//! The name of this machine.
+//! The names of this machine and this process.
+
+/// What operators see for a process without a node, in locks, jobs and logs: its host and its process ID.
+#[must_use]
+pub fn process_name() -> Option<String> {
+    Some(format!("{}:{}", host_name()?, std::process::id()))
+}
 
 /// The host name, if the system tells it. A simulated machine has none, so that a seed runs the same everywhere.
 #[must_use]

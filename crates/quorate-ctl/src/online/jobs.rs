@@ -160,9 +160,14 @@ fn print_jobs(jobs: &[Value]) {
         if job["is_run_requested"] == true {
             print_line(&format!("{name}: a request to run is pending"));
         } else if job["given_up_run"].is_object() {
+            let must_resume = job["is_paused"] == true && job["schedule"] == "continuous";
+            let first = if must_resume { "after `quoratectl jobs resume`, " } else { "" };
             print_line(&format!(
-                "{name}: `quoratectl jobs retry` resumes the run that was given up"
+                "{name}: {first}`quoratectl jobs retry` resumes the run that was given up"
             ));
+        }
+        if job["is_cancel_requested"] == true {
+            print_line(&format!("{name}: a request to cancel its run is pending"));
         }
         if job["is_stuck"] == true {
             print_line(&format!("{name}: is stuck, because its function has not returned"));

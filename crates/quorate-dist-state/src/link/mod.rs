@@ -91,6 +91,8 @@ pub struct TakeLock {
     pub name: String,
     /// The owner; `None` for one that has no other calls.
     pub owner: Option<Arc<str>>,
+    /// The name of the calling instance. Without an `owner`, put it before a unique one, so that operators can trace it.
+    pub instance: Arc<str>,
     /// The TTL of the lock.
     pub ttl: Duration,
     /// How long the caller waits for the lock.
@@ -110,7 +112,9 @@ impl TakeLock {
         wait: Duration,
         call: u64,
     ) -> Self {
-        Self { name, owner: state.owner.clone(), ttl, wait, call, state: state.without_wrappers() }
+        let owner = state.owner.clone();
+        let instance = Arc::clone(state.caller.as_ref().unwrap_or_else(|| state.process().name()));
+        Self { name, owner, instance, ttl, wait, call, state: state.without_wrappers() }
     }
 }
 

@@ -108,8 +108,7 @@ async fn execute(state: &State, op: Op) -> Result<Reply, Unanswered> {
 }
 
 async fn find(state: &State, query: Query) -> Result<Found, Unanswered> {
-    let level = if state.finds_locally { ReadLevel::Local } else { ReadLevel::Linearizable };
     // These are quorate's own reads, so they take no scope.
-    let (found, _) = state.read_under(state.own_fence(), query, level).await?;
+    let (found, _) = state.read_under(state.own_fence(), query, ReadLevel::Linearizable).await?;
     Ok(found)
 }

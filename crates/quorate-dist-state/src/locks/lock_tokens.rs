@@ -95,3 +95,9 @@ pub async fn acquire_lock_up_to(
     let left = (taken.since + taken.ttl).since(BootClock.now());
     Ok(Some((taken.ticket, left)))
 }
+
+/// The same handle, but the default owners of its locks name `caller` instead of this process.
+#[must_use]
+pub fn on_behalf_of(state: State, caller: &str) -> State {
+    State { caller: Some(caller.into()), ..state }
+}

@@ -93,7 +93,8 @@ impl State {
     }
 
     /// The same handle with a named owner. Locks that are acquired through handles with the same name belong to one
-    /// owner, and a call that would deadlock with other owners is refused. Without a name, each call is its own owner.
+    /// owner, and a call that would deadlock with other owners is refused. Without a name, each call is its own owner,
+    /// which operators see as the ID of this node, or else as `HOST:PID`, followed by a random number.
     ///
     /// Locks are reentrant for an owner: it can acquire a lock that it already holds, and others get the lock once its
     /// last guard is gone. Give tasks that must exclude one another different names.

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use quorate_core::BoxFuture;
-use quorate_lock::internal::on_this_process;
 use quorate_lock::{Job, Jobs, Spread};
 
 use super::Runner;
@@ -29,11 +28,7 @@ impl State {
         let lifecycle = self.lifecycle();
         let is_healthy = Arc::new(move || lifecycle.is_healthy());
         let state = self.delaying_stop(false);
-        let new_job = move |job: &str| match state.process().node() {
-            Some(_) => state.job(job),
-            None => on_this_process(state.job(job)),
-        };
-        self.process().jobs().spread(name.as_ref(), is_healthy, new_job)
+        self.process().jobs().spread(name.as_ref(), is_healthy, move |job| state.job(job))
     }
 
     /// Lists and controls the jobs of the cluster.
@@ -56,9 +51,4 @@ impl State {
     pub fn lifecycle(&self) -> Lifecycle {
         self.process().lifecycle().clone()
     }
-}
-
-/// As [`jobs`](State::jobs), but it reads the local replica, so that metrics work without a leader.
-pub fn jobs_as_known_here(state: &State) -> Jobs<State> {
-    State { finds_locally: true, ..state.clone() }.jobs()
 }

@@ -212,6 +212,13 @@ pub enum Found {
         /// The total length of those keys and their values.
         bytes: u64,
     },
+    /// Held locks with their waiters, in order.
+    Queues {
+        /// The locks.
+        locks: Vec<QueuedLock>,
+        /// Whether more follow.
+        more: bool,
+    },
 }
 
 /// Where a ticket stands in the queue of its lock.
@@ -240,6 +247,21 @@ pub struct LockInfo {
     pub expires_in_ms: u64,
     /// How many tickets wait for the lock.
     pub waiters: u64,
+}
+
+/// A held lock, and who waits for it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueuedLock {
+    /// The lock and its holder.
+    pub held: LockInfo,
+    /// The owners of the first 100 waiters, the next holder first.
+    pub waiting: Vec<Bytes>,
+}
+
+impl From<LockInfo> for QueuedLock {
+    fn from(held: LockInfo) -> Self {
+        Self { held, waiting: Vec::new() }
+    }
 }
 
 #[cfg(test)]

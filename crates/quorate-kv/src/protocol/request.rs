@@ -119,6 +119,13 @@ pub enum Query {
         /// The prefix; empty for all.
         prefix: Bytes,
     },
+    /// As [`Locks`](Self::Locks), with the owners that wait for each.
+    Queues {
+        /// The prefix; empty for all.
+        prefix: Bytes,
+        /// Only locks after this one.
+        after: Option<Bytes>,
+    },
 }
 
 impl Query {
@@ -131,7 +138,7 @@ impl Query {
             | Self::Revision
             | Self::Ticket { .. }
             | Self::Locks { .. } => false,
-            Self::Scan(_) | Self::GetMany { .. } | Self::Count { .. } => true,
+            Self::Scan(_) | Self::GetMany { .. } | Self::Count { .. } | Self::Queues { .. } => true,
         }
     }
 }

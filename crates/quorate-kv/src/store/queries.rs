@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_core::{ClusterTime, mutant};
 
 use super::Store;
-use crate::protocol::answer::{Found, LockInfo};
+use crate::protocol::answer::{Found, LockInfo, QueuedLock};
 use crate::protocol::item::{Item, Listed, Page};
 use crate::protocol::key_scan::KeyScan;
 use crate::protocol::limits::{GET_MANY_MAX, Limits};
@@ -21,6 +21,9 @@ const LOCKS_MAX: usize = 1_000;
 /// The maximum size of the names and owners in one page, in bytes.
 const LOCK_BYTES_MAX: usize = 1 << 20;
 
+/// How many waiters of a lock are named.
+const WAITING_MAX: usize = 100;
+
 /// Checks the keys of `query` against the limits.
 pub fn check_query(query: &Query, limits: &Limits) -> Result<(), Rejection> {
     match query {
@@ -29,7 +32,8 @@ pub fn check_query(query: &Query, limits: &Limits) -> Result<(), Rejection> {
         Query::Ticket { name: key, .. } | Query::Count { prefix: key } => limits.check_key(key),
         Query::Range { prefix, after, .. }
         | Query::Scan(KeyScan { prefix, after, .. })
-        | Query::Locks { prefix, after } => {
+        | Query::Locks { prefix, after }
+        | Query::Queues { prefix, after } => {
             let after = after.as_ref().map_or(Ok(()), |after| limits.check_key(after));
             limits.check_key(prefix).and(after)
         }
@@ -54,7 +58,19 @@ impl Store {
             Query::Ticket { name, ticket } => {
                 Found::Ticket(self.lock_image().state_of(name, *ticket))
             }
-            Query::Locks { prefix, after } => self.page_of_locks(prefix, after.as_ref(), now),
+            Query::Locks { prefix, after } => {
+                let locks = self.held_locks(prefix, after.as_ref(), now).map(|lock| lock.held);
+                let (locks, more) = page_of_locks(locks, size_of_lock);
+                Found::Locks { locks, more }
+            }
+            Query::Queues { prefix, after } => {
+                let size = |lock: &QueuedLock| {
+                    size_of_lock(&lock.held) + lock.waiting.iter().map(Bytes::len).sum::<usize>()
+                };
+                let locks = self.held_locks(prefix, after.as_ref(), now);
+                let (locks, more) = page_of_locks(locks, size);
+                Found::Queues { locks, more }
+            }
             Query::Scan(scan) => self.with_ttls(self.page(scan), now),
             Query::GetMany { keys } => self.with_ttls(self.get_many(keys), now),
             Query::Count { prefix } => self.keys.count(prefix),
@@ -115,27 +131,21 @@ impl Store {
         Found::Listed { items: items.into_iter().map(listed).collect(), more }
     }
 
-    fn page_of_locks(&self, prefix: &Bytes, after: Option<&Bytes>, now: ClusterTime) -> Found {
-        let mut locks: Vec<LockInfo> = Vec::new();
-        let mut bytes = 0;
-        for (name, ticket, place) in
-            self.locks_from(after.map_or(prefix, |after| after.max(prefix)))
-        {
-            if !name.starts_with(prefix) {
-                break;
-            }
-            if Some(name) == after {
-                continue;
-            }
-            if let Some(lock) = locks.last_mut().filter(|lock| lock.name == name) {
-                lock.waiters += 1;
-                continue;
-            }
-            bytes += name.len() + place.owner.len();
-            if locks.len() == LOCKS_MAX || (bytes > LOCK_BYTES_MAX && !locks.is_empty()) {
-                return Found::Locks { locks, more: true };
-            }
-            locks.push(LockInfo {
+    /// The held locks whose names begin with `prefix`, in order, and after the lock `after` if it is given.
+    pub fn held_locks<'a>(
+        &'a self,
+        prefix: &'a Bytes,
+        after: Option<&'a Bytes>,
+        now: ClusterTime,
+    ) -> impl Iterator<Item = QueuedLock> + 'a {
+        let mut tickets = self
+            .locks_from(after.map_or(prefix, |after| after.max(prefix)))
+            .take_while(move |(name, ..)| name.starts_with(prefix))
+            .skip_while(move |(name, ..)| Some(*name) == after)
+            .peekable();
+        std::iter::from_fn(move || {
+            let (name, ticket, place) = tickets.next()?;
+            let mut lock = QueuedLock::from(LockInfo {
                 name: name.clone(),
                 owner: place.owner.clone(),
                 ticket,
@@ -143,7 +153,31 @@ impl Store {
                 expires_in_ms: place.until.0.saturating_sub(now.0).div_ceil(1_000).max(1),
                 waiters: 0,
             });
-        }
-        Found::Locks { locks, more: false }
+            while let Some((.., waiter)) = tickets.next_if(|(next, ..)| *next == name) {
+                lock.held.waiters += 1;
+                if lock.waiting.len() < WAITING_MAX {
+                    lock.waiting.push(waiter.owner.clone());
+                }
+            }
+            Some(lock)
+        })
     }
+}
+
+/// As many of `locks` as fit into a page, and whether more follow. The first one always fits.
+fn page_of_locks<T>(locks: impl Iterator<Item = T>, size: impl Fn(&T) -> usize) -> (Vec<T>, bool) {
+    let mut page = Vec::new();
+    let mut bytes = 0;
+    for lock in locks {
+        bytes += size(&lock);
+        if page.len() == LOCKS_MAX || (bytes > LOCK_BYTES_MAX && !page.is_empty()) {
+            return (page, true);
+        }
+        page.push(lock);
+    }
+    (page, false)
+}
+
+const fn size_of_lock(lock: &LockInfo) -> usize {
+    lock.name.len() + lock.owner.len()
 }

@@ -185,7 +185,7 @@ impl World {
         let open = status.run.as_ref().map(|run| run.due_ms);
         let is_shown_waiting = status.run.as_ref().is_some_and(|run| run.retry_ms.is_some())
             || status.is_paused && self.attempt.is_none();
-        self.commands.request_run(self.now * 100, waiting_run(status));
+        self.commands.request_run(self.now * 100, waiting_run(&status));
         let promises = &mut self.promises;
         promises.requests += 1;
         promises.may_run_in_pause = true;

@@ -3,7 +3,6 @@
 //! Release `5b78d025` knows `paused`, `run` and `cancel`, and drops the other fields when it writes. A request without
 //! them is fulfilled by the next attempt that isn't the first of a scheduled run, as in that release.
 
-use quorate_core::mutant;
 use serde::{Deserialize, Serialize};
 
 use super::record::OpenRun;
@@ -36,13 +35,11 @@ pub(super) struct LastAttempt {
 
 impl Commands {
     /// A request from before a pause must not start an attempt during it.
-    pub(super) fn pause(&mut self) {
+    pub(super) const fn pause(&mut self) {
         self.paused = true;
         self.pauses = self.pauses.wrapping_add(1);
-        if !mutant!("pause-keeps-requests") {
-            self.reopen = None;
-            self.withdraw_requests();
-        }
+        self.reopen = None;
+        self.withdraw_requests();
     }
 
     /// The number of the current pause; `None` if the job isn't paused.

@@ -416,7 +416,8 @@ impl<S: LockService + Clone + 'static> JobHolder<'_, S> {
         };
         let first = rules.take_over(inherited, token.0, clocks.read().wall);
         let writer = RecordWriter::open(store.erased(), &stored, first.clone()).await?;
-        tracing::info!(job = self.job(), %token, "this node runs the job");
+        let instance = self.offer.node.as_deref();
+        tracing::info!(job = self.job(), instance, %token, "this node runs the job");
         report(self.job(), &before, &first);
         Ok(Some(writer))
     }

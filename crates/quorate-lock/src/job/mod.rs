@@ -10,6 +10,7 @@ mod clocks;
 #[cfg(feature = "cron")]
 mod command_model;
 mod commands;
+pub(crate) mod copied_store;
 #[cfg(feature = "cron")]
 mod cron;
 pub(crate) mod forgetting;
@@ -36,7 +37,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::select;
-use quorate_core::internal::host_name;
+use quorate_core::internal::process_name;
 use quorate_core::{BoxFuture, LockService, StoreFuture, Unanswered};
 
 #[cfg(feature = "cron")]
@@ -104,7 +105,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
         Self {
             service,
             name: name.as_ref().to_owned(),
-            node: host_name(),
+            node: process_name(),
             ttl: check_interval(TTL),
             every: None,
             timeout: None,
@@ -118,8 +119,7 @@ impl<S: LockService + Clone + 'static> Job<S> {
         }
     }
 
-    /// Names this process in the job's status and history. The default is the ID of its node, or else the host name.
-    /// In a spread, the process ID follows the host name.
+    /// Names this process in the job's status and history. The default is the ID of its node, or else `HOST:PID`.
     pub fn on(mut self, node: &str) -> Self {
         self.node = Some(node.to_owned());
         self

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use quorate_core::internal::reserved_names;
-use quorate_core::{LockService, Unanswered, entropy};
+use quorate_core::{LockService, Unanswered, entropy, mutant};
 
 use super::commands::Commands;
 use super::forgetting::forget_abandoned;
@@ -57,6 +57,12 @@ pub enum JobError {
         "the latest run of the job {0:?} has not been given up: it continues by itself, or after `resume` if the job is paused"
     )]
     StillOpen(String),
+    /// The job is continuous, and its work is running.
+    #[error("the continuous job {0:?} is already running: `cancel` restarts it")]
+    AlreadyRunning(String),
+    /// The job is continuous and paused. A run would never end, and so undo the pause.
+    #[error("the continuous job {0:?} is paused: `resume` it first")]
+    Paused(String),
 }
 
 impl<S: LockService> Jobs<S> {
@@ -95,13 +101,13 @@ impl<S: LockService> Jobs<S> {
     /// shutdown. Pending requests of [`run_now`](Self::run_now) and [`retry`](Self::retry) are withdrawn.
     pub async fn pause(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
-        self.command(name, Commands::pause).await
+        self.command(name, "pause", Commands::pause).await
     }
 
     /// Resumes a paused job. The times at which it was due during the pause count as missed, as after an outage.
     pub async fn resume(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
-        self.command(name, |commands| commands.paused = false).await
+        self.command(name, "resume", |commands| commands.paused = false).await
     }
 
     /// Retries a waiting run at once, or else asks for one extra run, even while the job is paused. The extra run follows
@@ -110,26 +116,38 @@ impl<S: LockService> Jobs<S> {
     /// An extra run has its own steps and idempotency keys. To finish a run that was given up, use
     /// [`retry`](Self::retry). An extra run restarts the period of a periodic job, but doesn't move the due times of a
     /// cron job.
+    ///
+    /// # Errors
+    ///
+    /// As [`get`](Self::get). A continuous job has no extra runs, so it may also fail with [`JobError::Paused`] and
+    /// [`JobError::AlreadyRunning`].
     pub async fn run_now(&self, name: &str) -> Result<(), JobError> {
-        let waiting = waiting_run(self.get(name).await?);
+        let job = self.get(name).await?;
+        if job.is_continuous() && job.state == JobState::Running && !job.is_paused {
+            return Err(JobError::AlreadyRunning(name.to_owned()));
+        }
+        let waiting = waiting_run(&job);
         let id = entropy();
-        self.command(name, |commands| commands.request_run(id, waiting)).await
+        self.request_attempt(&job, "run", |commands| commands.request_run(id, waiting)).await
     }
 
-    /// Resumes the run that was given up, even while the job is paused. It keeps its due time, finished steps and
+    /// Resumes the run that was given up, even while a scheduled job is paused. It keeps its due time, finished steps and
     /// idempotency keys, and gets its [attempts](super::Job::attempts) again. This never starts a new run.
     ///
     /// # Errors
     ///
-    /// As [`get`](Self::get), [`JobError::StillOpen`] and [`JobError::NothingToRetry`].
+    /// As [`get`](Self::get), [`JobError::StillOpen`], [`JobError::NothingToRetry`] and [`JobError::Paused`].
     pub async fn retry(&self, name: &str) -> Result<(), JobError> {
         let job = self.get(name).await?;
         if job.run.is_some() {
             return Err(JobError::StillOpen(name.to_owned()));
         }
-        let run = job.given_up_run;
+        let run = job.given_up_run.as_ref();
         let run = run.ok_or_else(|| JobError::NothingToRetry(name.to_owned()))?;
-        self.command(name, |commands| commands.request_reopening(run.due_ms, run.attempt)).await
+        self.request_attempt(&job, "retry", |commands| {
+            commands.request_reopening(run.due_ms, run.attempt);
+        })
+        .await
     }
 
     /// Ends the current run, whether it is running or waiting for a retry. Its future is dropped. This never affects a
@@ -140,7 +158,7 @@ impl<S: LockService> Jobs<S> {
     /// As [`get`](Self::get), and [`JobError::NoRun`].
     pub async fn cancel(&self, name: &str) -> Result<(), JobError> {
         let run = self.get(name).await?.run.ok_or_else(|| JobError::NoRun(name.to_owned()))?;
-        self.command(name, |commands| commands.cancel = Some(run.due_ms)).await
+        self.command(name, "cancel", |commands| commands.cancel = Some(run.due_ms)).await
     }
 
     /// Removes a job that no program offers any more, with its history and its pending commands.
@@ -153,6 +171,7 @@ impl<S: LockService> Jobs<S> {
     /// keep the job's lock for 10 s.
     pub async fn forget(&self, name: &str) -> Result<(), JobError> {
         self.get(name).await?;
+        log_command(name, "forget");
         forget_abandoned(&self.service, &self.index, name).await
     }
 
@@ -168,11 +187,33 @@ impl<S: LockService> Jobs<S> {
         &self.index
     }
 
+    /// Stores a `request` that starts an attempt. Continuous work must not start during a pause.
+    async fn request_attempt(
+        &self,
+        job: &JobStatus,
+        command: &'static str,
+        request: impl Fn(&mut Commands) + Send + Sync,
+    ) -> Result<(), JobError> {
+        let needs_resume = job.is_continuous() && !mutant!("request-undoes-pause");
+        if needs_resume && job.is_paused {
+            return Err(JobError::Paused(job.name.clone()));
+        }
+        // A pause since `job` was read counts as the later command, and so withdraws the request.
+        let change = |commands: &mut Commands| {
+            if !(needs_resume && commands.paused) {
+                request(commands);
+            }
+        };
+        self.command(&job.name, command, change).await
+    }
+
     async fn command(
         &self,
         name: &str,
+        command: &'static str,
         change: impl Fn(&mut Commands) + Send,
     ) -> Result<(), JobError> {
+        log_command(name, command);
         Ok(edit(&self.service, &reserved_names::job_commands(name), change).await?)
     }
 
@@ -191,7 +232,6 @@ impl<S: LockService> Jobs<S> {
         }
     }
 
-    /// A record that cannot be read counts as empty, so that the job can still be listed and forgotten.
     async fn read(&self, name: &str) -> Result<JobStatus, Unanswered> {
         let lock = reserved_names::job_lock(name);
         let record = reserved_names::job_record(name);
@@ -202,11 +242,14 @@ impl<S: LockService> Jobs<S> {
             self.service.get(&record),
             self.service.get(&commands),
         )?;
-        let record = record.and_then(|(text, _)| Record::parse(&text).ok()).unwrap_or_default();
-        let commands =
-            commands.and_then(|(text, _)| serde_json::from_slice(&text).ok()).unwrap_or_default();
-        Ok(JobStatus::new(name, record, commands, holder))
+        let text = |stored: Option<(Vec<u8>, u64)>| stored.map(|(text, _)| text);
+        Ok(JobStatus::parse(name, text(record), text(commands), holder))
     }
+}
+
+/// A program's command reaches no HTTP API, so only its own log can tell who has sent it.
+fn log_command(job: &str, command: &'static str) {
+    tracing::info!(job, command, "sending a command to a job");
 }
 
 /// The same jobs, without the type of their service.
@@ -216,8 +259,8 @@ pub fn erased_jobs(jobs: Jobs<impl LockService + 'static>) -> Jobs<Arc<dyn LockS
 
 /// The due time of the run that waits for a retry or for the end of a pause. A run that is only changing hands, as in a
 /// rollout, is still under way.
-pub(super) fn waiting_run(job: JobStatus) -> Option<u64> {
-    let run = job.run?;
+pub(super) fn waiting_run(job: &JobStatus) -> Option<u64> {
+    let run = job.run.as_ref()?;
     let is_waiting = run.retry_ms.is_some() || job.state == JobState::Paused;
     is_waiting.then_some(run.due_ms)
 }

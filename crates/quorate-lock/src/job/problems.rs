@@ -7,7 +7,7 @@ use quorate_core::Instant;
 use quorate_core::internal::{FailingJob, JobProblem, NOT_OFFERED, STUCK};
 
 use super::record::{Outcome, PastRun};
-use super::status::{JobState, JobStatus};
+use super::status::{FAILING_FROM, JobState, JobStatus};
 
 /// Finds the jobs that need an operator, in successive listings.
 #[derive(Debug, Default)]
@@ -103,9 +103,6 @@ fn why_overdue(job: &JobStatus, not_offered_for: Duration, wall_ms: u64) -> Opti
             .then_some("its next run has been waiting for the current one for over an hour"),
     }
 }
-
-/// Fewer failures in a row are what retries are for. A crash of the holder is one, too.
-const FAILING_FROM: u32 = 3;
 
 const FAILURES_WITHIN: Duration = Duration::from_secs(3_600);
 

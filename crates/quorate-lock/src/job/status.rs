@@ -7,7 +7,7 @@ use super::clocks::wall_clock;
 use super::commands::Commands;
 use super::owner_name::node_of;
 use super::record::{OpenRun, PastRun, Record};
-use super::rules::has_just_failed;
+use super::rules::{CONTINUOUS, has_just_failed};
 
 /// The status of a job. Times are in milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -17,7 +17,7 @@ pub struct JobStatus {
     pub name: String,
     /// What it is doing.
     pub state: JobState,
-    /// The node or host that holds it, or the name that its process has given to [`Job::on`](super::Job::on).
+    /// The instance that holds it: its node, `HOST:PID`, or the name that it has given to [`Job::on`](super::Job::on).
     pub node: Option<String>,
     /// The cron expression and time zone, the period, or `continuous`.
     pub schedule: Option<String>,
@@ -41,6 +41,8 @@ pub struct JobStatus {
     pub is_paused: bool,
     /// Whether a request to run now or to retry is pending.
     pub is_run_requested: bool,
+    /// Whether the current run is cancelled, but no holder has ended it yet.
+    pub is_cancel_requested: bool,
     /// Whether the holder is still taking over, and so leaves commands pending.
     pub ignores_commands: bool,
     /// The last ten runs, the newest first. A continuous job lists only those that did not succeed.
@@ -81,7 +83,7 @@ pub struct CurrentRun {
     pub due_ms: u64,
     /// The number of its latest attempt, from 1.
     pub attempt: u32,
-    /// Why the last failed attempt failed.
+    /// Why the last failed attempt failed. A lost node is left out once the job runs again, unless that keeps happening.
     pub error: Option<String>,
     /// When the next attempt is due, after a failure.
     pub retry_ms: Option<u64>,
@@ -99,16 +101,36 @@ pub struct LastSuccess {
 
 impl CurrentRun {
     fn new(run: &OpenRun) -> Self {
+        let has_recovered = run.running && run.lost_nodes > 0 && run.failures < FAILING_FROM;
         Self {
             due_ms: run.due,
             attempt: run.attempt,
-            error: run.error.clone(),
+            error: run.error.clone().filter(|_| !has_recovered),
             retry_ms: run.retry_at,
         }
     }
 }
 
+/// Fewer failures in a row are what retries are for. A crash of the holder is one, too.
+pub(super) const FAILING_FROM: u32 = 3;
+
 impl JobStatus {
+    /// A record that cannot be read counts as empty, so that the job can still be listed and forgotten.
+    pub(super) fn parse(
+        name: &str,
+        record: Option<impl AsRef<[u8]>>,
+        commands: Option<impl AsRef<[u8]>>,
+        holder: Option<(String, FencingToken)>,
+    ) -> Self {
+        let record = record.and_then(|text| Record::parse(text.as_ref()).ok());
+        let commands = commands.and_then(|text| serde_json::from_slice(text.as_ref()).ok());
+        Self::new(name, record.unwrap_or_default(), commands.unwrap_or_default(), holder)
+    }
+
+    pub(super) fn is_continuous(&self) -> bool {
+        self.schedule.as_deref() == Some(CONTINUOUS)
+    }
+
     pub(super) fn new(
         name: &str,
         record: Record,
@@ -134,6 +156,9 @@ impl JobStatus {
             (Some(run), Some(period)) => Some(run.due.saturating_add(period)),
             _ => record.next,
         };
+        // A request may have arrived just as the work began by itself.
+        let needs_no_request =
+            state == JobState::Running && record.schedule.as_deref() == Some(CONTINUOUS);
         Self {
             name: name.to_owned(),
             upcoming_ms,
@@ -151,8 +176,9 @@ impl JobStatus {
                 .is_some_and(|run| run.failures > 0 && run.lost_nodes >= run.failures),
             is_stuck: state == JobState::Running && run.as_ref().is_some_and(|run| run.is_stuck),
             is_paused: commands.paused,
-            is_run_requested: commands.run.is_some()
+            is_run_requested: (commands.run.is_some() && !needs_no_request)
                 || given_up_run.as_ref().is_some_and(|run| commands.reopens(run)),
+            is_cancel_requested: run.as_ref().is_some_and(|run| commands.cancel == Some(run.due)),
             ignores_commands: holder.is_some_and(|(_, token)| record.holder != Some(token.0)),
             schedule: record.schedule,
             next_ms: record.next,

@@ -54,6 +54,7 @@ impl ReadView {
             Query::Range { .. }
             | Query::Ticket { .. }
             | Query::Locks { .. }
+            | Query::Queues { .. }
             | Query::Scan(_)
             | Query::GetMany { .. }
             | Query::Count { .. } => return None,

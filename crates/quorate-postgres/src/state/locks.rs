@@ -9,8 +9,7 @@ use bytes::Bytes;
 use quorate_core::{BootClock, Clock as _, Lease, Unanswered, millis};
 use quorate_dist_state::{TakeLock, TakenLock};
 use quorate_kv::{
-    Expected, Failure, Found, Item, LockError, LockInfo, LockOp, LockReply, NotDone, Op, Reply,
-    Revision,
+    Expected, Failure, Item, LockError, LockInfo, LockOp, LockReply, NotDone, Op, Reply, Revision,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -33,7 +32,7 @@ impl RowOwner {
     fn of(call: &TakeLock) -> Self {
         match (&call.owner, NonZeroU64::new(call.call)) {
             (Some(owner), Some(number)) => Self::Unique(format!("{owner}{CALL}{number:x}")),
-            (None, Some(number)) => Self::Unique(format!("{number:x}")),
+            (None, Some(number)) => Self::Unique(format!("{}/{number:x}", call.instance)),
             (Some(owner), None) => Self::Shared(owner.to_string()),
             (None, None) => Self::Shared("0".to_owned()),
         }
@@ -81,7 +80,13 @@ impl Shared {
         Ok(Ok(Reply::Lock(reply)))
     }
 
-    pub(super) async fn held_locks(&self, prefix: &str, after: &str) -> Result<Found, Fault> {
+    pub(super) async fn held_locks(
+        &self,
+        prefix: &Bytes,
+        after: Option<&Bytes>,
+    ) -> Result<(Vec<LockInfo>, bool), Fault> {
+        let prefix = &String::from_utf8_lossy(prefix);
+        let after = &after.map_or_default(|after| String::from_utf8_lossy(after));
         let (locks, more) = self.locks.list(prefix, after).await?;
         let info = |(name, held): (String, Held)| LockInfo {
             name: name.into(),
@@ -90,7 +95,7 @@ impl Shared {
             expires_in_ms: millis(held.left),
             waiters: 0,
         };
-        Ok(Found::Locks { locks: locks.into_iter().map(info).collect(), more })
+        Ok((locks.into_iter().map(info).collect(), more))
     }
 
     /// A record of a job or of failover. Its version stands for its revision.

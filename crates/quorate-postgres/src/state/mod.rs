@@ -231,7 +231,7 @@ impl Postgres {
 
     async fn run_query(&self, query: &Query, wait: Duration) -> Result<(Found, Revision), NotDone> {
         // The names of locks have other limits.
-        if !matches!(query, Query::Ticket { .. } | Query::Locks { .. }) {
+        if !matches!(query, Query::Ticket { .. } | Query::Locks { .. } | Query::Queues { .. }) {
             check_query(query, &limits()).map_err(|why| NotDone::Failed(Failure::Rejected(why)))?;
         }
         let deadline = deadline(wait);

@@ -39,7 +39,13 @@ impl Shared {
                 })
             }
             Query::Locks { prefix, after } => {
-                self.held_locks(&text(prefix), &after.as_ref().map_or_default(text)).await?
+                let (locks, more) = self.held_locks(prefix, after.as_ref()).await?;
+                Found::Locks { locks, more }
+            }
+            // The database keeps no queues.
+            Query::Queues { prefix, after } => {
+                let (locks, more) = self.held_locks(prefix, after.as_ref()).await?;
+                Found::Queues { locks: locks.into_iter().map(Into::into).collect(), more }
             }
         };
         // Locks and records have no revisions.

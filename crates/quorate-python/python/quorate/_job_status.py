@@ -44,7 +44,7 @@ class JobStatus:
     name: str
     #: "idle", "running", "retrying", "gave_up", "paused" or "not_offered".
     state: str
-    #: The node or host that holds it.
+    #: The instance that holds it: its node, or `HOST:PID`.
     node: str | None
     #: The cron expression and time zone, the period, or "continuous".
     schedule: str | None

@@ -144,7 +144,7 @@ class _Attempt:
         try:
             thread.start()
         except RuntimeError as error:
-            self.run._close(ascii(error))
+            self.run._close(_runs.describe(error))
 
     def end(self, *, at_once: bool) -> None:
         if self.run._loan.is_returned():

@@ -46,6 +46,7 @@ fn cluster(voters: &str) -> Facts {
         accepts_multi_master_writes: false,
         limits: Vec::new(),
         jobs: Vec::new(),
+        paused_jobs: Vec::new(),
         pending_upgrade: None,
     }
 }

@@ -7,6 +7,7 @@ use quorate_tests::{
     Cluster, ClusterOptions, Load, PATIENCE, etcd, kubernetes, now, postgres, skip, start_postgres,
     wait_until,
 };
+use serde_json::json;
 
 use super::backends::connected;
 use super::store_options::{failover, settled};
@@ -99,6 +100,9 @@ fn new_reads_name_the_node_that_needs_an_upgrade_and_listings_keep_working() {
     for path in ["/v1/kv?reverse=true", "/v1/count"] {
         assert_eq!(new.call_with_retry("GET", path, None).1["code"], "needs_upgrade", "{path}");
     }
+
+    new.call_with_retry("POST", "/v1/locks/deploy/acquire", Some(&json!({"ttl_ms": 600_000})));
+    assert_eq!(new.call_with_retry("GET", "/v1/locks", None).1["locks"][0]["name"], "deploy");
 
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     // One client reaches the old node itself, and the other one as the leader of the new node.

@@ -48,15 +48,16 @@ fn limits_and_commands() -> Scenes {
             scene.jobs().resume(scene.name).await.unwrap();
             assert_eq!(attempts.next_due().await % 1_000, 0);
         },
-        "a pause after a request that a continuous job did not need" => {
+        "requests that a continuous job cannot fulfil" => {
             let (begin, mut begun) = mpsc::channel(10);
             scene.offers.spawn(scene.job().try_run(move |_| {
                 let _ = begin.try_send(());
                 std::future::pending()
             }));
             begun.recv().await;
-            scene.run_now().await;
+            assert!(matches!(scene.jobs().run_now(scene.name).await, Err(JobError::AlreadyRunning(_))));
             scene.jobs().pause(scene.name).await.unwrap();
+            assert!(matches!(scene.jobs().run_now(scene.name).await, Err(JobError::Paused(_))));
             let job = scene.until(|job| job.state == JobState::Paused).await;
             assert!(!job.is_run_requested && begun.is_empty());
         },
@@ -99,6 +100,8 @@ fn shutdowns_and_failures() -> Scenes {
             assert_eq!(scene.offers.join_next().await.unwrap().unwrap(), Ok(()));
             let job = scene.until(|_| true).await;
             assert_eq!((job.failed_attempts, job.history[0].outcome), (0, Outcome::Interrupted));
+            scene.jobs().cancel(scene.name).await.unwrap();
+            assert!(!job.is_cancel_requested && scene.until(|_| true).await.is_cancel_requested);
             scene.jobs().pause(scene.name).await.unwrap();
             scene.jobs().forget(scene.name).await.unwrap();
             assert!(matches!(scene.jobs().pause(scene.name).await, Err(JobError::NotFound(_))));
@@ -126,6 +129,9 @@ fn shutdowns_and_failures() -> Scenes {
             scene.jobs().resume(scene.name).await.unwrap();
             let job = scene.until(|job| job.state == JobState::GaveUp).await;
             assert_eq!((job.failed_attempts, job.history.len(), begun.len()), (1, 1, 1));
+            scene.jobs().pause(scene.name).await.unwrap();
+            assert!(matches!(scene.jobs().retry(scene.name).await, Err(JobError::Paused(_))));
+            scene.jobs().resume(scene.name).await.unwrap();
             scene.run_now().await;
             assert_eq!(scene.until(|job| job.state == JobState::Running).await.failed_attempts, 0);
         },

@@ -75,7 +75,8 @@ pub(super) fn scenes() -> Scenes {
             scene.offers.shutdown().await;
             assert_eq!(scene.offer(scene.cron(EACH_SECOND), hang).next().await.attempt(), 2);
             let job = scene.until(|_| true).await;
-            assert!(job.failed_attempts == 1 && job.run.unwrap().error.unwrap().contains("died"));
+            assert!(job.failed_attempts == 1 && job.has_only_lost_nodes);
+            assert_eq!(job.run.unwrap().error, None, "it runs well again");
         },
     }
 }

@@ -1,5 +1,6 @@
 //! `/openapi.json` agrees with the routes, requests and responses of real nodes.
 
+mod audit;
 mod document;
 mod requests;
 mod responses;
@@ -29,7 +30,7 @@ fn paths_and_methods_are_those_of_the_router() {
     let cluster = single_node();
     // A router cannot list its paths, but it names the methods of a path when it refuses another.
     let source = include_str!("../../../../crates/quorate-api/src/routes/mod.rs");
-    let paths = source.split(".route(").skip(1).filter_map(|route| route.split('"').nth(1));
+    let paths = source.split('"').skip(1).step_by(2).filter(|text| text.starts_with('/'));
     let mut real = BTreeSet::new();
     for path in paths {
         let refused = call(&cluster, "PATCH", path, "", "");

@@ -99,6 +99,9 @@ fn locks_and_sessions(api: &Checked<'_>) {
     ));
     api.ok(&format!(r#"POST /v1/locks/l/extend {{"fencing_token":{token}}}"#));
     api.ok(&format!(r#"POST /v1/locks/l/release {{"fencing_token":{token}}}"#));
+    api.expect(409, &format!(r#"POST /v1/locks/l/break {{"fencing_token":{token}}}"#));
+    let token = &api.ok(acquire)["fencing_token"];
+    api.ok(&format!(r#"POST /v1/locks/-/break?name=l {{"fencing_token":{token}}}"#));
     let session = &api.ok(r#"POST /v1/sessions {"ttl_ms":600000}"#)["session"];
     api.ok(&format!(r#"PUT /v1/kv/d {{"value":"1","session":{session}}}"#));
     api.ok(&format!("POST /v1/sessions/{session}/keepalive"));

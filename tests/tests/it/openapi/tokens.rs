@@ -8,13 +8,13 @@ use super::call;
 use super::document::Operation;
 use crate::common::{ctl_at, ctl_command, ctl_ok, single_node};
 
-const OPERATOR: &str = "token-of-the-operator";
-const READER: &str = "token-of-the-readers";
-const APPLICATION: &str = "token-of-the-applications";
+pub(super) const OPERATOR: &str = "token-of-the-operator";
+pub(super) const READER: &str = "token-of-the-readers";
+pub(super) const APPLICATION: &str = "token-of-the-applications";
 const SCRAPER: &str = "token-of-prometheus";
 
 /// The old token of each kind has this prefix.
-const OLD: &str = "old-";
+pub(super) const OLD: &str = "old-";
 
 const DATA: [&str; 11] = [
     "/v1/kv",
@@ -30,7 +30,7 @@ const DATA: [&str; 11] = [
     "/v1/cluster/id",
 ];
 
-fn node_with_tokens() -> Cluster {
+pub(super) fn node_with_tokens() -> Cluster {
     let file = format!(
         "state.enabled = true\ncluster.client_token = '{APPLICATION}'\n\
          api.token = '{OPERATOR}'\napi.read_token = '{READER}'\napi.metrics_token = '{SCRAPER}'\n\
@@ -59,7 +59,8 @@ fn each_route_accepts_only_its_tokens() {
     for operation in Operation::all() {
         let Operation { method, path, .. } = &operation;
         let is_public = operation.spec["tags"][0] == "probes" || *path == "/";
-        let is_data = DATA.iter().any(|prefix| path.starts_with(prefix));
+        let is_data =
+            DATA.iter().any(|prefix| path.starts_with(prefix)) && !path.ends_with("/break");
         for (token, expected) in [
             ("", is_public),
             ("token-of-nobody-at-all", is_public),

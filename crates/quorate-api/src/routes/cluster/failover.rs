@@ -42,6 +42,12 @@ pub(crate) async fn status(State(app): State<App>) -> Result<Response, Problem> 
     }
 }
 
+/// As [`status`], but without a round trip, and so up to one interval old.
+pub(crate) async fn last_status(app: &App) -> Result<Response, Problem> {
+    let status = app.node.failover().last_status().await;
+    Ok(ok(app, status.map_err(|error| not_running(app, &error))?))
+}
+
 /// `POST /v1/failover/switchover`
 pub(crate) async fn switch_over(app: State<App>, body: Bytes) -> Result<Response, Problem> {
     move_role(&app, &body, FailoverKind::Switchover, "an operator has switched over").await

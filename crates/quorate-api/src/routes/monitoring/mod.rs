@@ -1,7 +1,6 @@
-//! Routes for orchestrators, monitoring systems and operators: probes, health checks, metrics, events and the
-//! dashboard. None of them changes anything.
+//! Routes for orchestrators, monitoring systems and operators: probes, health checks, metrics and events.
+//! None of them changes anything.
 
-pub(crate) mod dashboard;
 pub(crate) mod events;
 pub(crate) mod health;
 pub(crate) mod history;

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use quorate::errors::Unanswered;
+use quorate::internal::jobs_here;
 use quorate::jobs::{JobError, JobStatus, Jobs};
-use quorate::parts::LockService;
+use quorate::parts::{LockService, ReadLevel};
 use quorate_lock::internal::{FORGET_AFTER, erased_jobs};
 use serde::Serialize;
 
@@ -18,7 +19,7 @@ use crate::app::App;
 use crate::http::body::{self, NoFields};
 use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::{if_room, ok};
-use crate::http::params::{deadline, deadline_or, path};
+use crate::http::params::{self, deadline, deadline_or, path};
 use crate::http::problem::{Problem, RequestOutcome};
 use crate::http::responder::Responder;
 use crate::request_limits::DEADLINE;
@@ -27,6 +28,19 @@ use crate::request_limits::DEADLINE;
 pub(crate) trait JobHost: Responder + Clone + 'static {
     /// The jobs, for one request.
     fn jobs(&self, headers: &HeaderMap) -> Result<Jobs<Arc<dyn LockService>>, Problem>;
+
+    /// All jobs, as of now.
+    fn list(
+        &self,
+        headers: &HeaderMap,
+    ) -> impl Future<Output = Result<Vec<JobStatus>, Problem>> + Send {
+        list_one_by_one(self, headers)
+    }
+
+    /// Runs after a command, whatever its outcome.
+    fn after_command(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
 }
 
 impl JobHost for App {
@@ -37,6 +51,28 @@ impl JobHost for App {
         }
         Ok(erased_jobs(self.node.state().within(deadline(self, headers)?).jobs()))
     }
+
+    /// A data node needs only one round trip, however many jobs there are.
+    async fn list(&self, headers: &HeaderMap) -> Result<Vec<JobStatus>, Problem> {
+        if self.node.config().cluster.witness {
+            return list_one_by_one(self, headers).await;
+        }
+        refuse_forwarding(self, headers)?;
+        let jobs = jobs_here(&self.node, ReadLevel::Linearizable, deadline(self, headers)?).await;
+        jobs.map_err(|error| Problem::of_error(self, &error))
+    }
+
+    async fn after_command(&self) {
+        self.metrics.recent_jobs().forget().await;
+    }
+}
+
+async fn list_one_by_one(
+    app: &impl JobHost,
+    headers: &HeaderMap,
+) -> Result<Vec<JobStatus>, Problem> {
+    let jobs = app.jobs(headers)?;
+    within_deadline(app, deadline(app, headers)?, RequestOutcome::Failed, jobs.list()).await
 }
 
 type Name = Result<Path<String>, PathRejection>;
@@ -56,10 +92,7 @@ pub(crate) async fn list<H: JobHost>(
     State(app): State<H>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let jobs = app.jobs(&headers)?;
-    let jobs =
-        within_deadline(&app, deadline(&app, &headers)?, RequestOutcome::Failed, jobs.list())
-            .await?;
+    let jobs = app.list(&headers).await?;
     if_room(&app, ok(&app, JobsBody { jobs }))
 }
 
@@ -82,12 +115,15 @@ pub(crate) async fn show<H: JobHost>(
 pub(crate) async fn forget<H: JobHost>(
     State(app): State<H>,
     name: Name,
+    uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let name = path(&app, name)?;
+    let name = params::name(&app, path(&app, name)?, &uri)?;
     let jobs = app.jobs(&headers)?;
     let wait = deadline_or(&app, &headers, FORGET_AFTER + DEADLINE)?;
-    within_deadline(&app, wait, RequestOutcome::Unknown, jobs.forget(&name)).await?;
+    let result = within_deadline(&app, wait, RequestOutcome::Unknown, jobs.forget(&name)).await;
+    app.after_command().await;
+    result?;
     Ok(ok(&app, NameBody { name: &name }))
 }
 
@@ -95,10 +131,12 @@ pub(crate) async fn forget<H: JobHost>(
 pub(crate) async fn command<H: JobHost>(
     State(app): State<H>,
     names: Result<Path<(String, String)>, PathRejection>,
+    uri: Uri,
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
     let (name, command) = path(&app, names)?;
+    let name = params::name(&app, name, &uri)?;
     let jobs = app.jobs(&headers)?;
     let NoFields {} = body::json(&app, &body)?;
     let stored: quorate_core::BoxFuture<'_, _> = match command.as_str() {
@@ -109,7 +147,10 @@ pub(crate) async fn command<H: JobHost>(
         "cancel" => Box::pin(jobs.cancel(&name)),
         _ => return Err(Problem::no_such_path(&app, &format!("/v1/jobs/{name}/{command}"))),
     };
-    within_deadline(&app, deadline(&app, &headers)?, RequestOutcome::Unknown, stored).await?;
+    let wait = deadline(&app, &headers)?;
+    let result = within_deadline(&app, wait, RequestOutcome::Unknown, stored).await;
+    app.after_command().await;
+    result?;
     Ok((StatusCode::ACCEPTED, ok(&app, NameBody { name: &name })).into_response())
 }
 

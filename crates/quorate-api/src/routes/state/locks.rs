@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use axum::Extension;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, Uri};
@@ -11,19 +12,21 @@ use quorate::FencingToken;
 use quorate::parts::{Command, Found, Query, ReadLevel};
 use quorate::state::{Op, Reply};
 use quorate_core::millis;
-use quorate_dist_state::internal::acquire_lock_up_to;
-use quorate_kv::{LockInfo, LockOp, LockReply};
+use quorate_dist_state::internal::{acquire_lock_up_to, on_behalf_of};
+use quorate_kv::{LockInfo, LockOp, LockReply, QueuedLock, TicketState};
 use serde::{Deserialize, Serialize};
 
-use super::execute::{read_large, write, write_command, wrong_reply};
+use super::execute::{read_at, read_large, write, write_command, wrong_reply};
 use crate::app::App;
+use crate::http::caller::Caller;
 use crate::http::encoding::{item_size, text_of};
 use crate::http::forwarding::refuse_forwarding;
 use crate::http::meta::ok;
-use crate::http::problem::Problem;
+use crate::http::problem::{Problem, RequestOutcome};
 use crate::http::{body, params};
 use crate::memory_budget::Reserved;
 use crate::request_limits::DEADLINE_MAX;
+use crate::routes::access::AUDIT_LOG;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -68,7 +71,7 @@ struct ReleasedBody {
 }
 
 #[derive(Debug, Serialize)]
-struct LockBody {
+pub(crate) struct LockBody {
     name: String,
     owner: String,
     fencing_token: u64,
@@ -76,10 +79,12 @@ struct LockBody {
     lock_id: u64,
     expires_in_ms: u64,
     waiters: u64,
+    /// The owners of the first waiters, the next holder first.
+    waiting: Vec<String>,
 }
 
-impl From<&LockInfo> for LockBody {
-    fn from(lock: &LockInfo) -> Self {
+impl From<&QueuedLock> for LockBody {
+    fn from(QueuedLock { held: lock, waiting }: &QueuedLock) -> Self {
         Self {
             name: text_of(&lock.name).0.into_owned(),
             owner: text_of(&lock.owner).0.into_owned(),
@@ -87,6 +92,7 @@ impl From<&LockInfo> for LockBody {
             lock_id: lock.ticket.0,
             expires_in_ms: lock.expires_in_ms,
             waiters: lock.waiters,
+            waiting: waiting.iter().map(|owner| text_of(owner).0.into_owned()).collect(),
         }
     }
 }
@@ -107,6 +113,7 @@ struct ListParams {
 /// `POST /v1/locks/{name}/acquire`. The wait depends only on `timeout_ms`, not on `Quorate-Deadline-Ms`.
 pub(crate) async fn acquire(
     State(app): State<App>,
+    Extension(caller): Extension<Caller>,
     name: Result<Path<String>, PathRejection>,
     headers: HeaderMap,
     body: Bytes,
@@ -116,7 +123,10 @@ pub(crate) async fn acquire(
     refuse_forwarding(&app, &headers)?;
     let state = match owner {
         Some(owner) => app.node.state().owner(owner),
-        None => app.node.state(),
+        None => {
+            let client = caller.address.map_or_else(|| "a client".to_owned(), |it| it.to_string());
+            on_behalf_of(app.node.state(), &format!("{client} via {}", app.node.id()))
+        }
     };
     let ttl = Duration::from_millis(ttl_ms);
     let timeout = Duration::from_millis(timeout_ms);
@@ -172,6 +182,42 @@ pub(crate) async fn release(
     }
 }
 
+/// `POST /v1/locks/{name}/break`: an operator's release, which fails unless it has taken the lock from that holder.
+pub(crate) async fn break_lock(
+    State(app): State<App>,
+    name: Result<Path<String>, PathRejection>,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    let name = Bytes::from(params::name(&app, params::path(&app, name)?, &uri)?);
+    let ticket = fencing_token(&app, &body)?;
+    let conflict = |outcome, detail| {
+        Problem::new(&app, (409, "conflict", "the lock was not broken"), outcome, detail)
+    };
+    let (locks, ..) = held(&app, &headers, name.clone(), None).await?;
+    let holder = locks.into_iter().next().map(|lock| lock.held);
+    let Some(holder) = holder.filter(|lock| lock.name == name && lock.ticket == ticket) else {
+        return Err(conflict(RequestOutcome::Failed, CHANGED_HANDS));
+    };
+    let owner = text_of(&holder.owner).0;
+    tracing::info!(target: AUDIT_LOG, lock = ?text_of(&name).0, ?owner, fencing_token = ticket.0, "breaking a lock");
+    let op = Op::Lock(LockOp::Release { name: name.clone(), ticket });
+    write_command(&app, &headers, Command { tag: None, op }, None).await?;
+    let query = Query::Ticket { name, ticket };
+    let after = read_at(&app, &headers, query, ReadLevel::Linearizable).await;
+    if after.map_err(Problem::with_unknown_outcome)?.0 == Found::Ticket(TicketState::Holds) {
+        return Err(conflict(RequestOutcome::Unknown, STILL_HELD));
+    }
+    Ok(ok(&app, ReleasedBody { released: true }))
+}
+
+const CHANGED_HANDS: &str =
+    "the lock has been released or has changed hands meanwhile, so nothing was changed";
+
+const STILL_HELD: &str = "the owner had the lock both by its token and with a guard, and it is still held by the guard: \
+                          stop that process";
+
 fn fencing_token(app: &App, body: &Bytes) -> Result<FencingToken, Problem> {
     body::json(app, body).map(|TokenBody { fencing_token }| FencingToken(fencing_token))
 }
@@ -183,11 +229,30 @@ pub(crate) async fn list(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let ListParams { prefix, after } = params::query(&app, &uri)?;
-    let (locks, more, reserved) =
-        held(&app, &headers, prefix.into(), after.map(Bytes::from)).await?;
-    let locks = locks.iter().map(LockBody::from).collect();
-    Ok(reserved.until_sent(ok(&app, LocksBody { locks, more })))
+    let prefix = Bytes::from(prefix);
+    let mut after = after.map(Bytes::from);
+    loop {
+        let (mut locks, more, reserved) = held(&app, &headers, prefix.clone(), after).await?;
+        let last = locks.last().map(|lock| lock.held.name.clone());
+        if !is_internal(&prefix) {
+            locks.retain(|lock| !is_internal(&lock.held.name));
+        }
+        if !(more && locks.is_empty()) {
+            let locks = locks.iter().map(LockBody::from).collect();
+            return Ok(reserved.until_sent(ok(&app, LocksBody { locks, more })));
+        }
+        after = last.max(Some(Bytes::from_static(AFTER_INTERNAL)));
+    }
 }
+
+/// Whether quorate takes this lock for itself: for a job, a primary, or the turns of conflicting updates. Lists leave
+/// those out.
+pub(crate) fn is_internal(name: &[u8]) -> bool {
+    name.starts_with(b"\0quorate")
+}
+
+/// This comes after all internal names that are UTF-8.
+pub(crate) const AFTER_INTERNAL: &[u8] = b"\0quorate\xff";
 
 /// `GET /v1/locks/{name}`
 pub(crate) async fn read(
@@ -197,7 +262,7 @@ pub(crate) async fn read(
 ) -> Result<Response, Problem> {
     let name = params::path(&app, name)?;
     let (locks, _, _) = held(&app, &headers, name.clone().into(), None).await?;
-    match locks.first().filter(|lock| lock.name == name.as_bytes()) {
+    match locks.first().filter(|lock| lock.held.name == name.as_bytes()) {
         Some(lock) => Ok(ok(&app, LockBody::from(lock))),
         None => Err(Problem::not_found(&app, format!("the lock `{name}` is free"))),
     }
@@ -209,15 +274,30 @@ async fn held(
     headers: &HeaderMap,
     prefix: Bytes,
     after: Option<Bytes>,
-) -> Result<(Vec<LockInfo>, bool, Reserved), Problem> {
-    let query = Query::Locks { prefix, after };
-    match read_large(app, headers, query, ReadLevel::Linearizable, page_size).await? {
-        (Found::Locks { locks, more }, _, reserved) => Ok((locks, more, reserved)),
+) -> Result<(Vec<QueuedLock>, bool, Reserved), Problem> {
+    let read = |query| read_large(app, headers, query, ReadLevel::Linearizable, page_size);
+    let found = match read(Query::Queues { prefix: prefix.clone(), after: after.clone() }).await {
+        // During an upgrade, a leader of 0.1.3 can only count the waiters.
+        Err(problem) if problem.needs_upgrade() => read(Query::Locks { prefix, after }).await,
+        found => found,
+    };
+    match found? {
+        (Found::Queues { locks, more }, _, reserved) => Ok((locks, more, reserved)),
+        (Found::Locks { locks, more }, _, reserved) => {
+            Ok((locks.into_iter().map(QueuedLock::from).collect(), more, reserved))
+        }
         _ => Err(wrong_reply(app).without_effect()),
     }
 }
 
 fn page_size(found: &Found) -> usize {
-    let Found::Locks { locks, .. } = found else { return 0 };
-    locks.iter().map(|lock| item_size(&lock.name, &lock.owner)).sum()
+    let size = |lock: &LockInfo| item_size(&lock.name, &lock.owner);
+    let size_with_waiters = |QueuedLock { held, waiting }: &QueuedLock| {
+        size(held) + waiting.iter().map(|owner| item_size(&[], owner)).sum::<usize>()
+    };
+    match found {
+        Found::Locks { locks, .. } => locks.iter().map(size).sum(),
+        Found::Queues { locks, .. } => locks.iter().map(size_with_waiters).sum(),
+        _ => 0,
+    }
 }

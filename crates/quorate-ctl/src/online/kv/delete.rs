@@ -1,6 +1,5 @@
 //! `quoratectl kv delete`: deletes a key, or all keys with a prefix.
 
-use std::io::{self, Write as _};
 use std::time::Duration;
 
 use clap::Args;
@@ -10,7 +9,7 @@ use super::many_keys::ManyKeys;
 use crate::exit::CommandError;
 use crate::online::http_client::encode;
 use crate::online::{Api, rows};
-use crate::output::{print_error, print_line};
+use crate::output::{confirm, print_error, print_line};
 use crate::progress;
 
 /// Deletes a key, or all keys with a prefix
@@ -50,7 +49,8 @@ impl Delete {
         let count = keys.count(prefix.as_bytes())?.keys;
         if count > 0 {
             if !self.yes {
-                confirm(count, prefix)?;
+                let question = format!("Delete the {count} keys that begin with {prefix:?}?");
+                confirm(&question, "nothing was deleted")?;
             }
             delete_all(api, &keys, prefix, count)?;
         }
@@ -74,17 +74,6 @@ fn delete_key(api: &Api, key: &str) -> Result<(), CommandError> {
         ));
     }
     Ok(())
-}
-
-fn confirm(count: u64, prefix: &str) -> Result<(), CommandError> {
-    // Standard output may be JSON. After an error, the answer is empty.
-    let _ = write!(io::stderr(), "Delete the {count} keys that begin with {prefix:?}? [y/N] ");
-    let mut answer = String::new();
-    let _ = io::stdin().read_line(&mut answer);
-    if matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
-        return Ok(());
-    }
-    Err(CommandError::Refused("nothing was deleted: answer `y`, or use --yes".to_owned()))
 }
 
 /// Repeats the request for as long as the keys get fewer.

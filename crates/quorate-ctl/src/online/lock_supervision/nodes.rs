@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
+use quorate_core::internal::process_name;
 use quorate_core::{BootClock, Clock as _};
 use serde_json::{Value, json};
 
@@ -114,9 +115,8 @@ impl Nodes {
 
 /// A name for this process that is unique across machines, as `GET /v1/locks` shows it.
 fn owner() -> String {
-    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let random = RandomState::new().build_hasher().finish();
-    format!("quoratectl on {host}, process {}, {random:016x}", std::process::id())
+    format!("{}/{random:x}", process_name().unwrap_or_default())
 }
 
 /// The longest wait of one call.

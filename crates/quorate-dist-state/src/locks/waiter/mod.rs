@@ -64,11 +64,12 @@ struct Enqueued {
 }
 
 impl Waiter {
-    pub(super) fn new(TakeLock { name, owner, ttl, wait, call, state }: TakeLock) -> Self {
+    pub(super) fn new(
+        TakeLock { name, owner, instance, ttl, wait, call, state }: TakeLock,
+    ) -> Self {
         let began = BootClock.now();
-        let process = state.process().node().map_or("client", |node| node.as_str());
         let is_named = owner.is_some();
-        let anonymous = || format!("{process}/{:x}", entropy());
+        let anonymous = || format!("{instance}/{:x}", entropy());
         Self {
             state: state.unfenced().delaying_stop(true),
             name,

@@ -479,7 +479,7 @@ fn unused_time(record: &Record, now: u64) -> u64 {
 }
 
 /// The stored name of the continuous schedule, and the beginning of a periodic one.
-const CONTINUOUS: &str = "continuous";
+pub(super) const CONTINUOUS: &str = "continuous";
 const PERIODIC: &str = "every ";
 
 const NODE_DIED: &str = "the node died or lost the job's lock";

@@ -15,7 +15,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_core::internal::host_name;
 use quorate_core::{LockService, Unanswered};
 use tokio::sync::{OnceCell, watch};
 
@@ -55,7 +54,7 @@ impl<S: LockService + Clone + 'static> Spread<S> {
     /// The spread `name` over `service`. Create it once in each process, and clone it.
     pub fn new(service: S, name: impl AsRef<str>) -> Self {
         let process = ProcessJobs::default();
-        let new_job = move |job: &str| on_this_process(Job::new(service.clone(), job));
+        let new_job = move |job: &str| Job::new(service.clone(), job);
         process.spread(name.as_ref(), Arc::new(|| true), new_job)
     }
 
@@ -71,14 +70,6 @@ impl<S: LockService + Clone + 'static> Spread<S> {
 impl<S> fmt::Debug for Spread<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.share.fmt(f)
-    }
-}
-
-/// Names this process in the status of `job`, so that the instances on one host are counted separately.
-pub fn on_this_process<S: LockService + Clone + 'static>(job: Job<S>) -> Job<S> {
-    match host_name() {
-        Some(host) => job.on(&format!("{host}:{}", std::process::id())),
-        None => job,
     }
 }
 

@@ -136,6 +136,11 @@ def are_working(runs: Iterable[HeldRun]) -> bool:
     return any(not run._loan.is_returned() for run in runs)
 
 
+def describe(error: BaseException) -> str:
+    """The error as operators read it. Only what UTF-8 can't encode is escaped."""
+    return repr(error).encode(errors="backslashreplace").decode()
+
+
 def conclude(
     run: HeldRun, error: BaseException | None, finish: Callable[[str | None], None]
 ) -> None:
@@ -144,7 +149,7 @@ def conclude(
         return finish(None)
     problem = type(error).__name__
     try:
-        problem = ascii(error)
+        problem = describe(error)
         if run.is_ending:
             level, outcome = logging.WARNING, "was interrupted"
         else:

@@ -70,7 +70,8 @@ class Check:
         except (Exception, SystemExit) as error:
             if _runs.is_from_signal(error):
                 raise
-            finding = ("healthy" if _runs.is_clean_exit(error) else "unhealthy", ascii(error))
+            status = "healthy" if _runs.is_clean_exit(error) else "unhealthy"
+            finding = (status, _runs.describe(error))
         finally:
             loan.report(*finding)
 

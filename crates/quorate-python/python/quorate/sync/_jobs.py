@@ -216,7 +216,7 @@ class _Offer:
             try:
                 worker.start()
             except RuntimeError as error:
-                loan.finish(ascii(error))
+                loan.finish(_runs.describe(error))
                 self._running.discard(run)
 
     def _work(self, run: Run) -> None:

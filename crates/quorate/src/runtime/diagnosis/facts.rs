@@ -40,6 +40,7 @@ pub(super) fn collect(node: &Node, failover: Option<&FailoverStatus>) -> Facts {
         ),
         limits: node.limits(),
         jobs: inner.symptoms.failing_jobs(),
+        paused_jobs: inner.symptoms.paused_jobs(),
         pending_upgrade: pending_upgrade(node),
     }
 }

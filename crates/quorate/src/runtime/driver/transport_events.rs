@@ -151,8 +151,15 @@ impl Listener {
             symptoms.incident(Problem::TooManyClients, text, WARN_EVERY);
         }
         let now = BootClock.now();
-        let Some(cause) = wrong_setting(why) else { return };
-        symptoms.refusals().note(why, None, format!("{cause} (seen from {from})"), now);
+        let cause = match wrong_setting(why) {
+            Some(cause) => {
+                symptoms.refusals().note(why, None, format!("{cause} (seen from {from})"), now);
+                cause
+            }
+            // A client explains no problem of the cluster.
+            None if why == "client_wrong_token" => "refused the token of a client",
+            None => return,
+        };
         if self.warned_at.get(why).is_none_or(|at| now.since(*at) >= WARN_EVERY) {
             self.warned_at.insert(why, now);
             tracing::warn!(%from, why, "{cause}");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_config::{Config, ConfigError};
-use quorate_core::{FencingToken, LockService, Unanswered};
+use quorate_core::{FencingToken, LockService, NodeId, Unanswered, millis, since_1970};
 use quorate_dist_state::State;
 use quorate_dist_state::internal::with_locks_in;
 use quorate_failover::internal::{handover_of, record_key, replace_home, start_on};
@@ -137,19 +137,22 @@ const STORE_MAX: Duration = Duration::from_secs(5);
 
 /// Publishes each change of the primary as an event, and problems in the health summary, until the node stops.
 async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
+    let started_ms = millis(since_1970());
     let mut known = None;
-    while let Ok(mut status) = failover.last_status().await {
+    while let Ok(status) = failover.last_status().await {
         report_problem(&inner, failover.problem().await, is_outside);
         replace_removed_home(&inner, &failover, &status).await;
-        if let Some(last) = status.changes.pop()
-            && known.replace(last.epoch) != Some(last.epoch)
+        if let Some(last) = status.changes.last()
+            && known != Some(last.epoch)
         {
-            tracing::info!(primary = %last.to, reason = last.reason, "the primary has changed");
-            inner.published.tell(NodeEvent::PrimaryChanged {
-                from: last.from,
-                to: last.to,
-                reason: last.reason,
-            });
+            let is_history = known.is_none() && last.at_ms < started_ms;
+            if !is_history {
+                report_primary(&inner, last.from.clone(), &last.to, &last.reason);
+                known = Some(last.epoch);
+            } else if status.primary_node.as_ref() == Some(&last.to) && status.epoch == last.epoch {
+                report_primary(&inner, None, &last.to, "it already was when this node started");
+                known = Some(last.epoch);
+            }
         }
         tokio::select! {
             biased;
@@ -161,6 +164,13 @@ async fn report_moves(inner: Arc<Inner>, failover: Failover, is_outside: bool) {
     if let Some(cause) = failover.problem().await {
         report_problem(&inner, Some(cause), is_outside);
     }
+}
+
+fn report_primary(inner: &Inner, from: Option<NodeId>, to: &NodeId, reason: &str) {
+    let before = from.as_ref().map(NodeId::as_str);
+    tracing::info!(primary = %to, before, reason, "this node has learned of a primary");
+    let reason = reason.to_owned();
+    inner.published.tell(NodeEvent::PrimaryChanged { from, to: to.clone(), reason });
 }
 
 /// Otherwise the state would stay `FAILED_OVER`, and wait for a failback that can't happen.

@@ -39,7 +39,7 @@ impl Embedded {
         Backend::new(link.clone(), Some(link), inner.process.clone()).into_state()
     }
 
-    fn check_enabled(&self) -> Result<(), Error> {
+    pub(super) fn check_enabled(&self) -> Result<(), Error> {
         if self.inner.config.state.enabled { Ok(()) } else { Err(Failure::Disabled.into()) }
     }
 }

@@ -14,6 +14,7 @@ mod witness_polls;
 pub use self::backup::BackupError;
 pub use self::connect::connect;
 pub(crate) use self::embedded::Embedded;
+pub use self::read_in_loop::StateCopy;
 pub use self::state_machine::{ApplyError, StateMachineHandle};
 pub(crate) use self::watches::NodeWatch;
 pub(crate) use self::witness_polls::{poll_leader, serve_poll};

@@ -145,6 +145,7 @@ impl Console {
             1 => {
                 self.command(Action::RunNow, Name::Feed).await;
                 self.command(Action::Pause, Name::Feed).await;
+                self.command(Action::RunNow, Name::Feed).await;
             }
             2 | 3 => self.command(Action::Resume, Name::Feed).await,
             4 => self.command(Action::RunNow, Name::Feed).await,
@@ -194,13 +195,17 @@ impl Console {
 
     /// Returns whether the command has returned `Ok`.
     async fn try_command(&self, command: Action, name: Name) -> bool {
+        let ends_pause = match command {
+            Action::RunNow => !self.is_known_as_continuous(name).await,
+            _ => matches!(command, Action::Resume),
+        };
         let (alive, data) = {
             let mut world = self.world.lock();
             if name == Name::Feed {
                 let now = world.conditions.now();
                 world.job_status.begin_command(now);
             }
-            if matches!(command, Action::Resume | Action::RunNow) {
+            if ends_pause {
                 world.works.may_resume(self.cluster, name);
             }
             (world.works.alive(self.cluster, name), world.data.next_number())
@@ -228,6 +233,12 @@ impl Console {
             _ => {}
         }
         true
+    }
+
+    /// A job's kind is unknown until it has had a holder.
+    async fn is_known_as_continuous(&self, name: Name) -> bool {
+        name == Name::Feed
+            && self.state.jobs().get(name.as_str()).await.is_ok_and(|job| job.schedule.is_some())
     }
 
     /// Keeps transactions in flight, each of which pushes a command out of a node's small buffer of changes.

@@ -12,6 +12,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_core::internal::FailingJob;
 use quorate_core::{BootClock, Clock as _, Instant};
+use quorate_lock::JobStatus;
+use quorate_lock::internal::JobJudge;
 use quorate_machine::internal::{
     apply_needs_restart, expiry_lag, is_limit_reached, journal_bytes_max, limit_problem,
     limit_usages, memory_usage,
@@ -39,6 +41,8 @@ pub(crate) struct Symptoms {
     /// The newest incident of each kind, and until when the health summary shows it.
     incidents: Mutex<BTreeMap<Problem, (String, Instant)>>,
     failing_jobs: Mutex<Vec<FailingJob>>,
+    paused_jobs: Mutex<Vec<String>>,
+    job_judge: Mutex<JobJudge>,
     stalls: Mutex<Stalls>,
     limits: Mutex<Option<[LimitUsage; 3]>>,
     memory: Mutex<Option<LimitUsage>>,
@@ -65,6 +69,8 @@ impl Symptoms {
             lasting: Mutex::default(),
             incidents: Mutex::default(),
             failing_jobs: Mutex::default(),
+            paused_jobs: Mutex::default(),
+            job_judge: Mutex::default(),
             stalls: Mutex::new(Stalls::new(now)),
             limits: Mutex::default(),
             memory: Mutex::default(),
@@ -158,8 +164,16 @@ impl Symptoms {
         self.failing_jobs.lock().clone()
     }
 
-    pub(crate) fn set_failing_jobs(&self, jobs: Vec<FailingJob>) {
-        *self.failing_jobs.lock() = jobs;
+    pub(crate) fn paused_jobs(&self) -> Vec<String> {
+        self.paused_jobs.lock().clone()
+    }
+
+    /// Notes which of all `jobs` are failing or paused. The listing must be current.
+    pub(crate) fn judge_jobs(&self, jobs: &[JobStatus], now: Instant, wall_ms: u64) {
+        let failing = self.job_judge.lock().judge(jobs, now, wall_ms);
+        *self.failing_jobs.lock() = failing;
+        let paused = jobs.iter().filter(|job| job.is_paused).map(|job| job.name.clone());
+        *self.paused_jobs.lock() = paused.collect();
     }
 
     pub(crate) fn limits(&self) -> Vec<LimitUsage> {

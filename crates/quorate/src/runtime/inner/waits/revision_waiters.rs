@@ -1,5 +1,5 @@
-//! [`RevisionWaiters`]: calls that run in the node's loop once its state has reached a revision. They are backups, and
-//! reads of the program's state machine.
+//! [`RevisionWaiters`]: calls that run in the node's loop once its state has reached a revision. They are backups,
+//! listings, and reads of the program's state machine.
 
 use std::fmt;
 
