@@ -109,7 +109,7 @@ pub async fn stop_guards(
     ))
 }
 
-/// The dashboard waits 3 s for a health summary.
+/// A health summary must come promptly even if the leader is silent.
 const READ_MAX: Duration = Duration::from_secs(2);
 
 /// How long a healthy node may be silent, and how old the oldest write may be that it lacks.
