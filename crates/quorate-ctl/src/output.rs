@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::sync::OnceLock;
 
 use clap::{Args, ValueEnum};
+pub(crate) use quorate_core::internal::printable;
 use serde_json::Value;
 use textwrap::core::display_width;
 use textwrap::{Options, WordSplitter, fill};
@@ -123,28 +124,11 @@ pub(crate) fn print_table<const N: usize>(heads: [&str; N], rows: Vec<[String; N
     }
 }
 
-/// Like [`printable`], but keeps the line breaks and tabs of a text that has several lines.
+/// Like [`printable`], but keeps the line breaks and tabs of a text that has several lines. [`print_table`] and
+/// [`print_wrapped`] escape text themselves, but [`print_line`] doesn't.
 pub(crate) fn printable_lines(text: &str) -> String {
     let line = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
     text.split('\n').map(line).collect::<Vec<_>>().join("\n")
-}
-
-/// Escapes the characters with which users' text could forge a row, reorder it, or control the terminal.
-/// [`print_table`] and [`print_wrapped`] do this themselves, but [`print_line`] doesn't.
-pub(crate) fn printable(text: &str) -> String {
-    let mut printable = String::new();
-    for c in text.chars() {
-        if is_unprintable(c) {
-            printable.extend(c.escape_default());
-        } else {
-            printable.push(c);
-        }
-    }
-    printable
-}
-
-pub(crate) const fn is_unprintable(c: char) -> bool {
-    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 #[cfg(test)]

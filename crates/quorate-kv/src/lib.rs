@@ -120,7 +120,9 @@ mod protocol;
 mod reserved_keys;
 mod store;
 
-pub use protocol::answer::{Answer, Found, LockInfo, NotDone, QueuedLock, TicketState};
+pub use protocol::answer::{
+    Answer, Found, LockInfo, NotDone, QueuedLock, TicketState, WAITERS_NAMED_MAX,
+};
 pub use protocol::client_messages::{ClientCall, ClientRequest, NodeMessage, WAITS_MAX, WaitCall};
 pub use protocol::command::{Command, Condition, Expected, KeyWrite, Op, SessionId, Tag};
 pub use protocol::error_kind::ErrorKind;

@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use quorate_core::internal::printable;
+
 /// `text` with a full stop.
 pub(crate) fn sentence(text: &str) -> String {
     format!("{}.", text.trim_end_matches('.'))
@@ -28,15 +30,8 @@ pub(crate) fn ask(api: Option<&str>, command: &str, place: &str) -> String {
 
 /// A user's text as part of one line, in which backquotes mark commands.
 pub(crate) fn plain(text: &str) -> String {
-    let mut line = String::new();
-    for character in text.chars().take(TEXT_MAX) {
-        match character {
-            '`' => line.push('\''),
-            _ if character.is_control() => line.extend(character.escape_default()),
-            _ => line.push(character),
-        }
-    }
-    line
+    let start: String = text.chars().take(TEXT_MAX).collect();
+    printable(&start).replace('`', "'")
 }
 
 /// `text` as one argument of a shell command.

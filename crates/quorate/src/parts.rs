@@ -10,7 +10,9 @@ pub use quorate_dist_state::{
 };
 #[cfg(feature = "health")]
 pub use quorate_health::{Checker, check_checker};
-pub use quorate_kv::{Command, Found, KeyScan, Listed, Query, ReadLevel, WriteResponse};
+pub use quorate_kv::{
+    Command, Found, KeyScan, Listed, LockInfo, Query, QueuedLock, ReadLevel, WriteResponse,
+};
 pub use quorate_lock::{
     LockMaster, MemoryLocks, Registry, check_lock_service, check_lock_service_pair,
     check_master_source, check_peer_source,

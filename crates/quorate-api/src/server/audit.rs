@@ -13,6 +13,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
+use quorate_core::internal::printable;
 use quorate_core::{BootClock, Clock as _, Instant};
 use serde_json::Value;
 
@@ -186,17 +187,10 @@ fn forwarded_for(headers: &HeaderMap) -> Option<String> {
 
 /// A caller's text, cut short, and unable to forge a line.
 fn one_line(text: &str) -> String {
-    let mut line = String::new();
-    let mut characters = text.chars();
-    for character in characters.by_ref().take(TEXT_MAX) {
-        if character.is_control() {
-            line.extend(character.escape_default());
-        } else {
-            line.push(character);
-        }
+    match text.char_indices().nth(TEXT_MAX) {
+        Some((end, _)) => printable(&text[..end]) + "…",
+        None => printable(text),
     }
-    line.extend(characters.next().map(|_| '…'));
-    line
 }
 
 const TEXT_MAX: usize = 500;

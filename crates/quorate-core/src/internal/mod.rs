@@ -3,11 +3,13 @@
 
 mod backoff;
 mod error_chain;
+mod printable;
 pub mod reserved_names;
 mod supervisor;
 
 pub use self::backoff::Backoff;
 pub use self::error_chain::with_causes;
+pub use self::printable::{is_unprintable, printable};
 pub use self::supervisor::{Supervisor, TaskPanic, catch_panic};
 pub use crate::coordination::guard_status::GuardStatus;
 pub use crate::coordination::job_problem::{FailingJob, JobProblem, NOT_OFFERED, STUCK};

@@ -31,6 +31,16 @@ pub const JOB_PREFIX: &str = reserved!("job/");
 
 const FAILOVER: &str = reserved!("failover");
 
+/// Whether quorate takes this lock for itself: for a job, a primary, or the turns of conflicting updates, whose names
+/// lack the slash of [`PREFIX`]. Lists leave those out.
+#[must_use]
+pub fn is_internal_lock(name: &[u8]) -> bool {
+    name.starts_with(b"\0quorate")
+}
+
+/// This comes after the names of all internal locks that are UTF-8.
+pub const AFTER_INTERNAL_LOCKS: &[u8] = b"\0quorate\xff";
+
 /// The lock that the node running `job` holds.
 #[must_use]
 pub fn job_lock(job: &str) -> String {

@@ -258,6 +258,9 @@ pub struct QueuedLock {
     pub waiting: Vec<Bytes>,
 }
 
+/// How many of its waiters a [`QueuedLock`] names.
+pub const WAITERS_NAMED_MAX: usize = 100;
+
 impl From<LockInfo> for QueuedLock {
     fn from(held: LockInfo) -> Self {
         Self { held, waiting: Vec::new() }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use quorate_core::{ClusterTime, mutant};
 
 use super::Store;
-use crate::protocol::answer::{Found, LockInfo, QueuedLock};
+use crate::protocol::answer::{Found, LockInfo, QueuedLock, WAITERS_NAMED_MAX};
 use crate::protocol::item::{Item, Listed, Page};
 use crate::protocol::key_scan::KeyScan;
 use crate::protocol::limits::{GET_MANY_MAX, Limits};
@@ -20,9 +20,6 @@ const LOCKS_MAX: usize = 1_000;
 
 /// The maximum size of the names and owners in one page, in bytes.
 const LOCK_BYTES_MAX: usize = 1 << 20;
-
-/// How many waiters of a lock are named.
-const WAITING_MAX: usize = 100;
 
 /// Checks the keys of `query` against the limits.
 pub fn check_query(query: &Query, limits: &Limits) -> Result<(), Rejection> {
@@ -59,7 +56,7 @@ impl Store {
                 Found::Ticket(self.lock_image().state_of(name, *ticket))
             }
             Query::Locks { prefix, after } => {
-                let locks = self.held_locks(prefix, after.as_ref(), now).map(|lock| lock.held);
+                let locks = self.held_locks(prefix, after.as_ref(), 0, now).map(|lock| lock.held);
                 let (locks, more) = page_of_locks(locks, size_of_lock);
                 Found::Locks { locks, more }
             }
@@ -67,7 +64,7 @@ impl Store {
                 let size = |lock: &QueuedLock| {
                     size_of_lock(&lock.held) + lock.waiting.iter().map(Bytes::len).sum::<usize>()
                 };
-                let locks = self.held_locks(prefix, after.as_ref(), now);
+                let locks = self.held_locks(prefix, after.as_ref(), WAITERS_NAMED_MAX, now);
                 let (locks, more) = page_of_locks(locks, size);
                 Found::Queues { locks, more }
             }
@@ -131,11 +128,13 @@ impl Store {
         Found::Listed { items: items.into_iter().map(listed).collect(), more }
     }
 
-    /// The held locks whose names begin with `prefix`, in order, and after the lock `after` if it is given.
+    /// The held locks whose names begin with `prefix`, in order, and after the lock `after` if it is given. Each names
+    /// up to `named_max` of its waiters.
     pub fn held_locks<'a>(
         &'a self,
         prefix: &'a Bytes,
         after: Option<&'a Bytes>,
+        named_max: usize,
         now: ClusterTime,
     ) -> impl Iterator<Item = QueuedLock> + 'a {
         let mut tickets = self
@@ -155,7 +154,7 @@ impl Store {
             });
             while let Some((.., waiter)) = tickets.next_if(|(next, ..)| *next == name) {
                 lock.held.waiters += 1;
-                if lock.waiting.len() < WAITING_MAX {
+                if lock.waiting.len() < named_max {
                     lock.waiting.push(waiter.owner.clone());
                 }
             }

@@ -105,7 +105,7 @@ impl CurrentRun {
         Self {
             due_ms: run.due,
             attempt: run.attempt,
-            error: run.error.clone().filter(|_| !has_recovered),
+            error: if has_recovered { None } else { run.error.clone() },
             retry_ms: run.retry_at,
         }
     }

@@ -62,6 +62,8 @@ class JobStatus:
     history: tuple[PastRun, ...]
     #: Whether the running attempt should have ended, but its function has not returned.
     is_stuck: bool = False
+    #: Whether the current run has been cancelled, but has not ended yet.
+    is_cancel_requested: bool = False
 
 
 def status_of(fields: Mapping[str, Any]) -> JobStatus:

@@ -89,6 +89,17 @@ fn a_line_names_the_target_and_the_token_but_no_secret() {
 }
 
 #[test]
+fn a_line_names_the_client_of_a_proxy_and_cannot_be_reordered() {
+    let cluster = node_with_tokens();
+    let headers = format!("authorization: Bearer {OPERATOR}\r\nx-forwarded-for: 127.0.0.9\r\n");
+    call(&cluster, "DELETE", "/v1/kv/a%E2%80%AEb", &headers, "");
+    let log = audit_lines(&cluster).join("\n");
+    let expected =
+        r#"target="DELETE /v1/kv/a\\u{202e}b" from="127.0.0.1" forwarded_for="127.0.0.9""#;
+    assert!(log.contains(expected), "{log}");
+}
+
+#[test]
 fn a_flood_of_writes_and_wrong_tokens_is_cut_off_and_hides_nothing_else() {
     let cluster = node_with_tokens();
     for _ in 0..40 {

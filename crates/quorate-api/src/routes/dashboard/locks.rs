@@ -6,14 +6,15 @@ use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use quorate::internal::StateCopy;
-use quorate_kv::QueuedLock;
+use quorate_core::internal::reserved_names::{AFTER_INTERNAL_LOCKS, is_internal_lock};
+use quorate_kv::{QueuedLock, WAITERS_NAMED_MAX};
 use serde::Serialize;
 
 use super::listing::{Position, Selection};
 use super::own_state;
 use crate::app::App;
 use crate::http::problem::Problem;
-use crate::routes::state::locks::{AFTER_INTERNAL, LockBody, is_internal};
+use crate::routes::state::locks::LockBody;
 
 #[derive(Debug, Serialize)]
 struct LocksBody {
@@ -45,9 +46,9 @@ pub(super) async fn list(app: &App, selection: Selection) -> Result<Response, Pr
 /// Jumps over the internal locks, of which each job has one.
 fn locks_of_users(StateCopy { store, now }: &StateCopy) -> Vec<QueuedLock> {
     let all = Bytes::new();
-    let internal_end = Bytes::from_static(AFTER_INTERNAL);
+    let internal_end = Bytes::from_static(AFTER_INTERNAL_LOCKS);
     let is_before =
-        |lock: &QueuedLock| lock.held.name < internal_end && !is_internal(&lock.held.name);
-    let before = store.held_locks(&all, None, *now).take_while(is_before);
-    before.chain(store.held_locks(&all, Some(&internal_end), *now)).collect()
+        |lock: &QueuedLock| lock.held.name < internal_end && !is_internal_lock(&lock.held.name);
+    let before = store.held_locks(&all, None, WAITERS_NAMED_MAX, *now).take_while(is_before);
+    before.chain(store.held_locks(&all, Some(&internal_end), WAITERS_NAMED_MAX, *now)).collect()
 }

@@ -38,9 +38,7 @@ pub(crate) trait JobHost: Responder + Clone + 'static {
     }
 
     /// Runs after a command, whatever its outcome.
-    fn after_command(&self) -> impl Future<Output = ()> + Send {
-        async {}
-    }
+    fn after_command(&self) {}
 }
 
 impl JobHost for App {
@@ -62,8 +60,8 @@ impl JobHost for App {
         jobs.map_err(|error| Problem::of_error(self, &error))
     }
 
-    async fn after_command(&self) {
-        self.metrics.recent_jobs().forget().await;
+    fn after_command(&self) {
+        self.metrics.recent_jobs().forget();
     }
 }
 
@@ -122,7 +120,7 @@ pub(crate) async fn forget<H: JobHost>(
     let jobs = app.jobs(&headers)?;
     let wait = deadline_or(&app, &headers, FORGET_AFTER + DEADLINE)?;
     let result = within_deadline(&app, wait, RequestOutcome::Unknown, jobs.forget(&name)).await;
-    app.after_command().await;
+    app.after_command();
     result?;
     Ok(ok(&app, NameBody { name: &name }))
 }
@@ -149,7 +147,7 @@ pub(crate) async fn command<H: JobHost>(
     };
     let wait = deadline(&app, &headers)?;
     let result = within_deadline(&app, wait, RequestOutcome::Unknown, stored).await;
-    app.after_command().await;
+    app.after_command();
     result?;
     Ok((StatusCode::ACCEPTED, ok(&app, NameBody { name: &name })).into_response())
 }

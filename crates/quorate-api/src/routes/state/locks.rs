@@ -11,6 +11,7 @@ use bytes::Bytes;
 use quorate::FencingToken;
 use quorate::parts::{Command, Found, Query, ReadLevel};
 use quorate::state::{Op, Reply};
+use quorate_core::internal::reserved_names::{AFTER_INTERNAL_LOCKS, is_internal_lock};
 use quorate_core::millis;
 use quorate_dist_state::internal::{acquire_lock_up_to, on_behalf_of};
 use quorate_kv::{LockInfo, LockOp, LockReply, QueuedLock, TicketState};
@@ -234,25 +235,16 @@ pub(crate) async fn list(
     loop {
         let (mut locks, more, reserved) = held(&app, &headers, prefix.clone(), after).await?;
         let last = locks.last().map(|lock| lock.held.name.clone());
-        if !is_internal(&prefix) {
-            locks.retain(|lock| !is_internal(&lock.held.name));
+        if !is_internal_lock(&prefix) {
+            locks.retain(|lock| !is_internal_lock(&lock.held.name));
         }
         if !(more && locks.is_empty()) {
             let locks = locks.iter().map(LockBody::from).collect();
             return Ok(reserved.until_sent(ok(&app, LocksBody { locks, more })));
         }
-        after = last.max(Some(Bytes::from_static(AFTER_INTERNAL)));
+        after = last.max(Some(Bytes::from_static(AFTER_INTERNAL_LOCKS)));
     }
 }
-
-/// Whether quorate takes this lock for itself: for a job, a primary, or the turns of conflicting updates. Lists leave
-/// those out.
-pub(crate) fn is_internal(name: &[u8]) -> bool {
-    name.starts_with(b"\0quorate")
-}
-
-/// This comes after all internal names that are UTF-8.
-pub(crate) const AFTER_INTERNAL: &[u8] = b"\0quorate\xff";
 
 /// `GET /v1/locks/{name}`
 pub(crate) async fn read(

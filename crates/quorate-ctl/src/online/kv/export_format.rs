@@ -6,11 +6,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_core::internal::is_unprintable;
 use quorate_core::{millis, since_1970};
 use quorate_kv::{KEY_TTL_MS_MAX, Limits, is_reserved};
 use serde::{Deserialize, Serialize};
-
-use crate::output::is_unprintable;
 
 /// A key with its value and its deadline.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -146,6 +146,9 @@ async fn a_web_server_serves_the_page_below_a_path() {
     page.lists_first(&["deploy"]);
     assert!(!page.offers("Release the lock deploy"), "without a token, the node would refuse it");
 
+    let markup = "try { document.body.innerHTML = '<b>'; } catch (error) { error.name }";
+    assert_eq!(page.value(markup), "TypeError", "the browser must refuse to parse text as markup");
+
     // A hidden tab sends no requests, and a visible one starts again at once.
     let hide = |is_hidden| {
         format!(
