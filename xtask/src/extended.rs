@@ -8,7 +8,9 @@ use crate::releases::PREVIOUS;
 use crate::skips::Allowed;
 use crate::{external, python, released_programs, searches};
 
-pub(crate) const PARTS: &[Part] = &[
+const TASK: &str = "extended";
+
+const PARTS: &[Part] = &[
     Part {
         name: "external",
         about: "Tests with PostgreSQL, etcd, Kubernetes and other servers, DNS SRV, a browser, and the demo",
@@ -30,12 +32,13 @@ pub(crate) const PARTS: &[Part] = &[
         about: "Runs the slow tests of the packages that have no searches",
         run: searches::other_slow_tests,
     },
-    Part {
-        name: "simulate",
-        about: "Simulates 1,000 clusters, 50 runs of the product, the services and the regression plans",
-        run: searches::simulations,
-    },
 ];
+
+const SIMULATIONS: &[Part] = &[Part {
+    name: "simulate",
+    about: "Simulates 1,000 clusters, 50 runs of the product, the services and the regression plans",
+    run: searches::simulations,
+}];
 
 pub(crate) fn run(options: &[String]) -> ExitCode {
     match crate::split_options(options)[..] {
@@ -46,7 +49,8 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
             ExitCode::from(u8::from(!all_pass(has_built)))
         }
         ["--only", "searches" | "rest"] => searches::run(&[]),
-        _ => parts::run("extended", PARTS, options, Allowed::All),
+        [] => parts::run_with_background(TASK, PARTS, SIMULATIONS, options, Allowed::All),
+        _ => parts::run(TASK, &[PARTS, SIMULATIONS].concat(), options, Allowed::All),
     }
 }
 

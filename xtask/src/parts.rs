@@ -1,9 +1,13 @@
 //! Tasks that consist of named parts, and their summary.
 
-use std::process::ExitCode;
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Child, ExitCode};
+use std::{env, io};
 
 use xtask::{USAGE, now, say};
 
+use crate::cargo::{SKIPPED, command, target};
 use crate::skips::{self, Allowed};
 
 /// A check with a name, which `--only` selects.
@@ -62,7 +66,47 @@ pub(crate) fn run(
     code
 }
 
-pub(crate) fn summary_heading(task: &str) -> String {
+/// Runs all `parts`, and the `simulations` beside them at a low priority, because the former often wait. `options` must
+/// select no part.
+pub(crate) fn run_with_background(
+    task: &str,
+    parts: &[Part],
+    simulations: &[Part],
+    options: &[String],
+    allowed: Allowed<'_>,
+) -> ExitCode {
+    let log = target().join("simulations.log");
+    say(&format!("The simulations run in the background, and write to {}.", log.display()));
+    let started = start(task, simulations, &log, options);
+    let code = run(task, parts, &[], allowed);
+
+    say(&format!("Waiting for the simulations; see {}.", log.display()));
+    let status = started.and_then(|mut simulations| simulations.wait());
+    let output = fs::read_to_string(&log).unwrap_or_default();
+    match status {
+        Ok(status) if status.success() => {
+            say(output.rsplit(&summary_heading(task)).next().unwrap_or_default());
+            return code;
+        }
+        // The log doesn't outlast a run of CI.
+        Ok(status) => say(&format!("{output}\nthe simulations FAILED ({status})")),
+        Err(error) => say(&format!("cannot run the simulations with `nice`: {error}")),
+    }
+    ExitCode::FAILURE
+}
+
+fn start(task: &str, parts: &[Part], log: &Path, options: &[String]) -> io::Result<Child> {
+    let names: Vec<&str> = parts.iter().map(|part| part.name).collect();
+    let output = File::create(log)?;
+    let mut nice = command("nice");
+    nice.args(["-n", "19"]).arg(env::current_exe()?);
+    nice.args([task, "--only", &names.join(",")]).args(options);
+    // With a shared list, their summary would show the skips of the other parts.
+    nice.env(SKIPPED, log.with_extension("skipped"));
+    nice.stdout(output.try_clone()?).stderr(output).spawn()
+}
+
+fn summary_heading(task: &str) -> String {
     format!("\ncargo xtask {task}")
 }
 

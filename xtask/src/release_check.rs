@@ -1,16 +1,12 @@
 //! `cargo xtask release-check`: the checks that a release needs in addition to CI. Each does a fixed amount of work.
 
-use std::fs::{self, File};
-use std::path::Path;
-use std::process::{Child, ExitCode, Stdio};
+use std::env;
+use std::process::{ExitCode, Stdio};
 use std::time::Duration;
-use std::{env, io};
 
 use xtask::{root, say};
 
-use crate::cargo::{
-    SKIPPED, cargo, command, has_nextest, is_installed, status_within, succeeds, target,
-};
+use crate::cargo::{cargo, command, has_nextest, is_installed, status_within, succeeds, target};
 use crate::parts::{self, Part, all_pass};
 use crate::releases::PREVIOUS;
 use crate::searches::{self, Tools};
@@ -121,31 +117,7 @@ pub(crate) fn run(options: &[String]) -> ExitCode {
     if !selection.is_empty() {
         return parts::run(TASK, &[PARTS, SIMULATIONS].concat(), &selection, allowed);
     }
-    let log = target().join("simulations.log");
-    say(&format!("The simulations run in the background, and write to {}.", log.display()));
-    let simulations = start_simulations(&log, options);
-    let code = parts::run(TASK, PARTS, &[], allowed);
-
-    say(&format!("Waiting for the simulations; see {}.", log.display()));
-    let status = simulations.and_then(|mut simulations| simulations.wait());
-    let output = fs::read_to_string(&log).unwrap_or_default();
-    say(output.rsplit(&parts::summary_heading(TASK)).next().unwrap_or_default());
-    match status {
-        Ok(status) if status.success() => return code,
-        Ok(status) => say(&format!("the simulations FAILED ({status})")),
-        Err(error) => say(&format!("cannot run the simulations with `nice`: {error}")),
-    }
-    ExitCode::FAILURE
-}
-
-fn start_simulations(log: &Path, options: &[String]) -> io::Result<Child> {
-    let names: Vec<&str> = SIMULATIONS.iter().map(|part| part.name).collect();
-    let output = File::create(log)?;
-    let mut nice = command("nice");
-    nice.arg(env::current_exe()?).args([TASK, "--only", &names.join(",")]).args(options);
-    // With a shared list, their summary would show the skips of the other parts.
-    nice.env(SKIPPED, log.with_extension("skipped"));
-    nice.stdout(output.try_clone()?).stderr(output).spawn()
+    parts::run_with_background(TASK, PARTS, SIMULATIONS, options, allowed)
 }
 
 fn workflow() -> bool {
