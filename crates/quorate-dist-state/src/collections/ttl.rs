@@ -83,7 +83,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
         self.state.transact(|tx| self.restart_ttl(tx, key, ttl, began)).await
     }
 
-    /// Reads the deadline after the key, so that the commit fails if the key has become permanent since.
+    /// The deadline must be that of the item that was read, or a later one. The commit then fails if the key has become
+    /// permanent since.
     async fn restart_ttl(
         &self,
         tx: Tx,
@@ -92,15 +93,22 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
         began: Instant,
     ) -> Result<(), Error> {
         let read_error = |error: Error| error.at(key);
-        let created = tx.create_revision(self, key).await?;
         let elapsed = BootClock.now().since(began);
-        match self.state.ttl(key).await.map_err(read_error)? {
+        let (read, expiring) =
+            tokio::join!(biased; tx.item(self, key), self.state.ttl_with_revision(key));
+        let read = read?;
+        let left = match expiring.map_err(read_error)? {
+            Some((left, revision)) if revision == read.mod_revision => Some(left),
+            // That read may have come before the other one.
+            _ => self.state.ttl(key).await.map_err(read_error)?,
+        };
+        match left {
             // Another write has restarted the TTL during this call.
             Some(left) if (ttl.saturating_sub(elapsed)..=ttl).contains(&left) => Ok(()),
             Some(_) => tx.set_ttl(key, Some(ttl)),
             // The key is permanent, unless it has just expired.
             None => match self.state.get(key).await.map_err(read_error)? {
-                Some(item) if item.create_revision == created => Ok(()),
+                Some(item) if item.create_revision == read.create_revision => Ok(()),
                 _ => Err(Error::from(ErrorKind::NotFound).at(key)),
             },
         }

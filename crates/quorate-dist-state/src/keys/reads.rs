@@ -48,10 +48,19 @@ impl State {
 
     /// The time until `key` expires; `None` if it has no TTL or doesn't exist. The read is linearizable.
     pub async fn ttl(&self, key: impl IntoBytes + Send) -> Result<Option<Duration>, Error> {
-        match self.read(ttl_query(&key.into_bytes()), ReadLevel::Linearizable).await? {
-            Found::Item(item) => {
-                item.map(|item| ttl_in(&item).ok_or_else(wrong_answer)).transpose()
+        Ok(self.ttl_with_revision(&key.into_bytes()).await?.map(|(left, _)| left))
+    }
+
+    /// As [`ttl`](Self::ttl), with the revision that has last changed the key.
+    pub(crate) async fn ttl_with_revision(
+        &self,
+        key: &[u8],
+    ) -> Result<Option<(Duration, Revision)>, Error> {
+        match self.read(ttl_query(key), ReadLevel::Linearizable).await? {
+            Found::Item(Some(item)) => {
+                Ok(Some((ttl_in(&item).ok_or_else(wrong_answer)?, item.mod_revision)))
             }
+            Found::Item(None) => Ok(None),
             _ => Err(wrong_answer()),
         }
     }

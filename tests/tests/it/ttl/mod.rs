@@ -4,6 +4,7 @@
 pub(crate) mod calls;
 mod http;
 mod rate_limit;
+mod touch;
 
 use quorate_tests::Client;
 use serde_json::json;

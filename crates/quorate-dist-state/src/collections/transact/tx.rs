@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_kv::{ErrorKind, Revision};
+use quorate_kv::{ErrorKind, Item};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -231,15 +231,15 @@ impl Tx {
         self.set_ttl(&key, None)
     }
 
-    /// Reads `key`, which must exist, and returns the revision that created it.
-    pub(in crate::collections) async fn create_revision<T>(
+    /// Reads `key`, which must exist.
+    pub(in crate::collections) async fn item<T>(
         &self,
         collection: &Collection<T>,
         key: &Bytes,
-    ) -> Result<Revision, Error> {
+    ) -> Result<Item, Error> {
         self.load(collection, key, Access::Read).await?;
-        let revision = self.attempt.workspace()?.create_revision(key);
-        revision.ok_or_else(|| Error::from(ErrorKind::NotFound).at(key))
+        let item = self.attempt.workspace()?.read_item(key).cloned();
+        item.ok_or_else(|| Error::from(ErrorKind::NotFound).at(key))
     }
 
     /// Sets a loaded key to the bytes that it has, with a new `ttl`.

@@ -98,9 +98,9 @@ impl Workspace {
         revision_of(self.reads[key].as_ref())
     }
 
-    /// The revision that created a key which was read; `None` if it doesn't exist.
-    pub(super) fn create_revision(&self, key: &Bytes) -> Option<Revision> {
-        self.reads[key].as_ref().map(|item| item.create_revision)
+    /// The item of a key that was read; `None` if it doesn't exist.
+    pub(super) fn read_item(&self, key: &Bytes) -> Option<&Item> {
+        self.reads[key].as_ref()
     }
 
     pub(super) fn add_read(&mut self, key: Bytes, item: Option<Item>) {

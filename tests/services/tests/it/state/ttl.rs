@@ -169,6 +169,32 @@ fn a_touched_key_survives_its_old_deadline_and_a_watch_sees_it_expire_on_time() 
 }
 
 #[test]
+fn a_touch_takes_as_long_as_a_read_and_a_write() {
+    async fn check(state: State) -> anyhow::Result<()> {
+        let logins = state.collection::<u32>("login/").with_ttl(Duration::from_secs(60));
+        logins.set("7", &0).await?;
+        logins.touch("7").await?;
+        let [mut touches, mut reads, mut writes] = [0; 3];
+        for _ in 0..20 {
+            touches += time_of(logins.touch("7")).await?;
+            reads += time_of(logins.get("7")).await?;
+            writes += time_of(logins.set("7", &0)).await?;
+        }
+        assert!(touches < writes + reads * 3 / 2, "{touches}, {reads} and {writes} ms");
+        Ok(())
+    }
+    async fn time_of<T>(
+        call: impl Future<Output = Result<T, quorate::Error>>,
+    ) -> anyhow::Result<u64> {
+        sleep(Duration::from_millis(300)).await;
+        let began = now();
+        call.await?;
+        Ok(now() - began)
+    }
+    over_both_links!(&[], check);
+}
+
+#[test]
 fn concurrent_touches_share_their_commits_and_undo_no_update() {
     async fn check(state: State) -> anyhow::Result<()> {
         let logins = state.collection::<u32>("login/").with_ttl(Duration::from_secs(60));
