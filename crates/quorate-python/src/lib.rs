@@ -43,6 +43,8 @@ mod _native {
     #[pymodule_export]
     use super::keys::mirror::Mirror;
     #[pymodule_export]
+    use super::keys::read_back::{first_difference, json_depth};
+    #[pymodule_export]
     use super::keys::registration::Registration;
     #[pymodule_export]
     use super::keys::rows::sub_prefix;

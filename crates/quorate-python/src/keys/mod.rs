@@ -2,6 +2,7 @@
 
 pub(crate) mod attempts;
 pub(crate) mod mirror;
+pub(crate) mod read_back;
 pub(crate) mod registration;
 pub(crate) mod rows;
 pub(crate) mod transaction;

@@ -34,13 +34,17 @@ pub(crate) struct TxAttempt {
 
 #[pymethods]
 impl TxAttempt {
-    fn load(&self, keys: Vec<PyBackedBytes>) -> Result<Call, Raise> {
+    /// Returns `None` if there is nothing to wait for.
+    fn load(&self, keys: Vec<PyBackedBytes>) -> Result<Option<Call>, Raise> {
         let keys = copy_all(keys);
         let tx = self.tx()?;
-        Ok(Call::new(async move {
+        if tx.knows(&keys).map_err(|_| interrupted())? {
+            return Ok(None);
+        }
+        Ok(Some(Call::new(async move {
             tx.load(&keys).await.map_err(|_| interrupted())?;
             Ok(Value::NONE)
-        }))
+        })))
     }
 
     fn ttl(&self, key: &[u8]) -> Result<Call, Raise> {

@@ -20,6 +20,12 @@ impl BytesTx {
         Self(tx.into_attempt())
     }
 
+    /// Whether all `keys` count as loaded, because the attempt has read or written them.
+    pub fn knows(&self, keys: &[Bytes]) -> Result<bool, Error> {
+        let workspace = self.0.workspace()?;
+        Ok(keys.iter().all(|key| workspace.knows(key)))
+    }
+
     /// Reads those of `keys` that the attempt doesn't know yet.
     pub async fn load(&self, keys: &[Bytes]) -> Result<(), Error> {
         for key in keys {

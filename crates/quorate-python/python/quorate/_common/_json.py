@@ -57,12 +57,6 @@ def is_same(stored: bytes | None, value: object) -> bool:
     return _encode_unchecked(decode(stored)) == _encode_unchecked(expected)
 
 
-def check_depth(text: str) -> None:
-    """Raises `ValueError` if this JSON is nested more deeply than `encode` allows."""
-    if text.count("[") + text.count("{") > DEPTH_MAX:
-        _check(json.loads(text), DEPTH_MAX)
-
-
 def _check(value: object, levels_left: int) -> None:
     if not isinstance(value, _CONTAINERS):
         return

@@ -41,11 +41,13 @@ class Attempt:
 
     async def load(self, keys: list[bytes]) -> None:
         with self._using() as native:
-            await _bridge.run(native.load(keys))
+            if call := native.load(keys):
+                await _bridge.run(call)
 
     def load_blocking(self, keys: list[bytes]) -> None:
         with self._using() as native:
-            wait(native.load(keys))
+            if call := native.load(keys):
+                wait(call)
 
     async def ttl(self, key: bytes) -> float | None:
         with self._using() as native:

@@ -3,6 +3,7 @@
 import collections.abc
 import dataclasses
 import enum
+import functools
 import json
 import re
 import types
@@ -32,6 +33,8 @@ _SEQUENCES: dict[object, type] = {
     collections.abc.Sequence: list,
 }
 
+_PLAIN = frozenset({str, int, float, bool, types.NoneType})
+
 
 class Mismatch(ValueError):
     """The data doesn't have the declared type. The message doesn't quote it."""
@@ -39,6 +42,14 @@ class Mismatch(ValueError):
 
 def is_pydantic(model: type) -> bool:
     return hasattr(model, "__pydantic_validator__")
+
+
+@functools.lru_cache(maxsize=1024)
+def dataclass_fields(kind: type) -> tuple[str, ...] | None:
+    """None for other classes."""
+    if not dataclasses.is_dataclass(kind):
+        return None
+    return tuple(field.name for field in dataclasses.fields(kind))
 
 
 def describe_pydantic_error(error: Any) -> str:
@@ -53,15 +64,18 @@ def describe_pydantic_error(error: Any) -> str:
 
 
 def to_plain(value: Any) -> object:
+    kind: type = type(value)
+    if kind in _PLAIN:
+        return value
     if isinstance(value, enum.Enum):
         return to_plain(value.value)
-    if value is None or isinstance(value, str | int | float):
+    if isinstance(value, (str, int, float)):
         return value
-    if is_pydantic(type(value)):
+    if is_pydantic(kind):
         serializer = value.__pydantic_serializer__
         return serializer.to_python(value, mode="json", by_alias=True, round_trip=True)
-    if dataclasses.is_dataclass(value):
-        return {it.name: to_plain(getattr(value, it.name)) for it in dataclasses.fields(value)}
+    if (names := dataclass_fields(kind)) is not None:
+        return {name: to_plain(getattr(value, name)) for name in names}
     if isinstance(value, collections.abc.Mapping):
         return {str(to_plain(key)): to_plain(part) for key, part in value.items()}
     if isinstance(value, list | tuple):
@@ -92,7 +106,7 @@ class _Readers:
         if isinstance(hint, typing.NewType):
             return self.of(hint.__supertype__)
         if origin in (typing.Union, types.UnionType):
-            return _first_of([self.of(it) for it in arguments])
+            return self._union_of(arguments)
         if origin is typing.Literal:
             return _one_of(arguments)
         if origin is tuple and arguments and arguments[-1] is not ...:
@@ -104,11 +118,18 @@ class _Readers:
             return self._dict_of(*arguments or (str, Any))
         return self._class_of(hint)
 
+    def _union_of(self, hints: tuple[Any, ...]) -> Reader:
+        readers = [self.of(it) for it in hints if it is not types.NoneType]
+        read = readers[0] if len(readers) == 1 else _first_of(readers)
+        if types.NoneType not in hints:
+            return read
+        return lambda data: None if data is None else read(data)
+
     def _class_of(self, hint: Any) -> Reader:
         if hint is float:
             return lambda data: float(data) if type(data) is int else _expect(float, data)
         if hint in (str, int, bool, types.NoneType):
-            return lambda data: _expect(hint, data)
+            return functools.partial(_expect, hint)
         if hint in _FROM_TEXT:
             return lambda data: _convert(hint, _FROM_TEXT[hint], _expect(str, data))
         if isinstance(hint, type) and issubclass(hint, enum.Enum):
@@ -134,16 +155,15 @@ class _Readers:
             hints = typing.get_type_hints(model)
             self._fields[model].update({it.name: self.of(hints[it.name]) for it in fields})
         readers = self._fields[model]
+        required = {it.name for it in fields if _is_required(it)}
+        not_in_init = [it.name for it in fields if not it.init]
 
         def read(data: Any) -> object:
-            _expect(dict, data)
-            if missing := [it.name for it in fields if _is_required(it) and it.name not in data]:
-                raise Mismatch(f"the field {missing[0]} is missing")
-            values = {it: _field(it, readers[it.name], data) for it in fields if it.name in data}
-            value = model(**{field.name: it for field, it in values.items() if field.init})
-            for field, it in values.items():
-                if not field.init:
-                    object.__setattr__(value, field.name, it)
+            values = _read_fields(readers, required, _expect(dict, data))
+            assigned = [(name, values.pop(name)) for name in not_in_init if name in values]
+            value = model(**values)
+            for name, part in assigned:
+                object.__setattr__(value, name, part)
             return value
 
         return read
@@ -153,11 +173,19 @@ def _is_required(field: dataclasses.Field[Any]) -> bool:
     return field.init and field.default is field.default_factory is dataclasses.MISSING
 
 
-def _field(field: dataclasses.Field[Any], read: Reader, data: dict[str, Any]) -> object:
-    try:
-        return read(data[field.name])
-    except Mismatch as error:
-        raise Mismatch(f"{field.name}: {error}") from None
+def _read_fields(
+    readers: dict[str, Reader], required: set[str], data: dict[str, Any]
+) -> dict[str, object]:
+    values = {}
+    for name, read in readers.items():
+        if name in data:
+            try:
+                values[name] = read(data[name])
+            except Mismatch as error:
+                raise Mismatch(f"{name}: {error}") from None
+        elif name in required:
+            raise Mismatch(f"the field {name} is missing")
+    return values
 
 
 def _expect(kind: type, data: Any) -> Any:

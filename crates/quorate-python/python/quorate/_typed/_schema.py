@@ -45,10 +45,11 @@ class Schema(Generic[T]):
             raise TypeError(f"the value must be {self._model.__name__}, not {type(value).__name__}")
         try:
             text = self._codec.encode(value)
-            _json.check_depth(text)
+            if _native.json_depth(text) > _json.DEPTH_MAX:
+                raise ValueError(_json.TOO_DEEP)
+            path = first_difference(value, self._codec.decode(text))
         except RecursionError:
             raise ValueError(_json.TOO_DEEP) from None
-        path = first_difference(value, self._codec.decode(text))
         if path is not None:
             raise ValueError(
                 f"{'.'.join([self._model.__name__, *path])} would be read back with another value. "
