@@ -5,6 +5,7 @@ import json
 import math
 import sys
 import threading
+import time
 
 import quorate
 from support import DEADLINE, Case, address, fetch, soon, until
@@ -71,7 +72,41 @@ class Keys(Case):
             self.assertEqual((change.key, change.value), (b"k", None))
             for _ in range(80):
                 await node.set("k", bytes(500_000))
-            self.assertIsInstance(await soon(anext(changes)), quorate.Gap)
+            read_ahead = []
+            while not isinstance(change := await soon(anext(changes)), quorate.Gap):
+                read_ahead.append(change)
+            self.assertLessEqual(len(read_ahead), 3)
+
+    async def test_a_watch_yields_many_changes_in_one_turn_but_lets_the_loop_turn(self):
+        for link in await self.links():
+            async with link.watch("w/") as changes:
+                for _ in range(2):
+                    await asyncio.gather(*(link.set(f"w/{it}", "") for it in range(1000)))
+                turns = 0
+
+                def turn():
+                    nonlocal turns, ticker
+                    turns += 1
+                    time.sleep(0.002)
+                    ticker = asyncio.get_running_loop().call_soon(turn)
+
+                ticker = asyncio.get_running_loop().call_soon(turn)
+                for _ in range(1000):
+                    await anext(changes)
+                self.assertLess(turns, 500)
+                turns = 0
+                for _ in range(20):
+                    await anext(changes)
+                    time.sleep(0.01)  # noqa: ASYNC251 - the reader is slow
+                ticker.cancel()
+                self.assertGreaterEqual(turns, 19)
+
+    async def test_leaving_the_block_ends_each_waiting_read_of_a_watch(self):
+        node = await self.node()
+        async with node.watch() as changes:
+            reads = [asyncio.ensure_future(anext(changes, "ended")) for _ in range(3)]
+            await node.get("k")
+        self.assertEqual(await soon(asyncio.gather(*reads)), ["ended"] * 3)
 
     async def test_threads_with_their_own_loops_share_a_node(self):
         node = await self.node()

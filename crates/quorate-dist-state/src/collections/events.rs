@@ -53,7 +53,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Collection<T> {
     }
 
     fn events(&self, follower: Follower<T>) -> Events<T> {
-        let events = stream::unfold(follower, |mut follower| async move {
+        let events = stream::unfold(follower.reading_ahead(), |mut follower| async move {
             let events = match follower.next().await? {
                 Ok(update) => events_of(update),
                 Err(error) => vec![Err(error)],

@@ -37,6 +37,7 @@ pub(super) struct Follower<T> {
     pages: Pages,
     /// How long to wait before the next listing.
     pause: Duration,
+    reads_ahead: bool,
 }
 
 impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Follower<T> {
@@ -45,7 +46,19 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Follower<T> {
     }
 
     pub(super) fn with_decoder(collection: Collection<T>, decoder: Decoder<T>) -> Self {
-        Self { collection, decoder, feed: None, pages: Pages::default(), pause: Duration::ZERO }
+        Self {
+            collection,
+            decoder,
+            feed: None,
+            pages: Pages::default(),
+            pause: Duration::ZERO,
+            reads_ahead: false,
+        }
+    }
+
+    /// The same follower, for a reader that may be busy. It no longer confirms that it is current.
+    pub(super) fn reading_ahead(self) -> Self {
+        Self { reads_ahead: true, ..self }
     }
 
     /// `None` when the node in this process has stopped.
@@ -107,6 +120,9 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Follower<T> {
             next = lister.next().await.map_err(list_error)?;
         }
         (self.feed, self.pages) = lister.finish();
+        if self.reads_ahead {
+            self.feed = self.feed.take().map(|feed| feed.reading_ahead(state));
+        }
         Ok(values)
     }
 

@@ -7,6 +7,7 @@ use quorate_kv::{KeyChange, Revision, Watched};
 
 use crate::error::Error;
 use crate::link::changes::{Changes, Progress};
+use crate::state::State;
 
 pub(crate) struct Feed {
     changes: Changes,
@@ -28,6 +29,11 @@ pub(crate) enum FeedItem {
 impl Feed {
     pub(crate) const fn new(changes: Changes) -> Self {
         Self { changes, open: Vec::new() }
+    }
+
+    /// The same feed, for a reader that may be busy. It is never [`Quiet`](FeedItem::Quiet).
+    pub(crate) fn reading_ahead(self, state: &State) -> Self {
+        Self { changes: state.read_ahead(self.changes), ..self }
     }
 
     /// The revision up to which all changes have been received.

@@ -125,6 +125,7 @@ impl Reader {
             }
         };
         let changes = self.state.changes_beyond_drain(self.prefix.clone(), seen);
+        let changes = self.state.read_ahead(changes);
         let watch = self.watch.insert(Watch { store, changes, polled_until: None });
         Ok((watch.position(), gap))
     }

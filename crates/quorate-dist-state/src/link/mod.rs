@@ -3,6 +3,7 @@
 pub(crate) mod change_numbers;
 pub(crate) mod changes;
 pub(crate) mod own_link;
+pub(crate) mod read_ahead;
 pub(crate) mod watch_buffer;
 pub(crate) mod wrapper;
 

@@ -305,12 +305,12 @@ pub fn change_size(change: &KeyChange) -> usize {
 }
 
 /// The memory that `change` takes in a buffer. A simulation can shrink the buffer to eight changes.
-fn weight(change: &KeyChange) -> usize {
+pub(super) fn weight(change: &KeyChange) -> usize {
     change_size(change) + limit("small-buffer", CHANGE_BYTES, BYTES_MAX / 9 + 1)
 }
 
 /// The memory of a change beyond its key and value.
-const CHANGE_BYTES: usize = 128;
+pub(super) const CHANGE_BYTES: usize = 128;
 
 /// The size of the changes that a node keeps for its readers.
 const BYTES_MAX: usize = 16 << 20;

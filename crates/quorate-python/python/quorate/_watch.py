@@ -1,6 +1,7 @@
 """Watches the keys below a prefix."""
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar
@@ -10,6 +11,9 @@ from ._errors import Failed
 from ._rows import RowChange
 
 T = TypeVar("T")
+
+#: How long a reader with a backlog may keep its event loop from turning.
+_TIME_SLICE = 0.005
 
 
 @dataclass(frozen=True)
@@ -38,7 +42,7 @@ class Feed(Generic[T]):
         self._convert = convert
         self._opening: Callable[[], Awaitable[_native.Call]] | None = opening
         self._watch: _native.Watch | None = None
-        self._reading: tuple[_native.Call, asyncio.Future[_bridge.Outcome]] | None = None
+        self._slice_end = 0.0
 
     async def __aenter__(self) -> Self:
         opening, self._opening = self._opening, None
@@ -48,31 +52,29 @@ class Feed(Generic[T]):
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        self._watch = None
-        if self._reading:
-            call, future = self._reading
-            _bridge.settle(future, ("ok", None))
-            call.cancel()
+        watch, self._watch = self._watch, None
+        if watch:
+            watch.close()
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> T:
-        while True:
-            if self._watch is None:
-                raise Failed("this watch is not open: read it inside `async with`")
-            if self._reading is None:
-                call = self._watch.next()
-                self._reading = (call, _bridge.begin(call))
-            # A cancelled reader leaves the pending read for the next one.
-            reading = self._reading
-            outcome = await asyncio.shield(reading[1])
-            if reading is self._reading:
-                break
-        self._reading = None
-        if fields := _bridge.unwrap(outcome):
-            return self._convert(fields)
+        if self._watch is None:
+            raise Failed("this watch is not open: read it inside `async with`")
+        if time.monotonic() > self._slice_end:
+            await self._pause(asyncio.sleep(0))
+        while (watch := self._watch) and (fields := watch.take()) is not None:
+            if fields:
+                return self._convert(fields)
+            await self._pause(_bridge.run(watch.ready()))
         raise StopAsyncIteration
+
+    async def _pause(self, until: Awaitable[None]) -> None:
+        try:
+            await until
+        finally:
+            self._slice_end = time.monotonic() + _TIME_SLICE
 
 
 class Watch(Feed[Change | Gap]):

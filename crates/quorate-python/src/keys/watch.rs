@@ -1,19 +1,22 @@
 //! [`Watch`]: the changes of the keys below a prefix.
 
-use std::sync::{Arc, Mutex};
+use std::pin::Pin;
+use std::sync::Arc;
 
-use futures_util::stream::{BoxStream, StreamExt as _};
+use futures_util::FutureExt as _;
+use futures_util::stream::{self, BoxStream, Peekable, StreamExt as _};
 use pyo3::prelude::*;
 use quorate::state::Watched;
-use tokio::time::timeout;
+use tokio::sync::{Mutex, Notify};
 
 use crate::bridge::call::Call;
-use crate::bridge::fork_safety::{Owned, lock};
+use crate::bridge::fork_safety::Owned;
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
 use crate::process::Process;
-use crate::state::seconds;
 
+/// Rust reads ahead, so Python takes all waiting changes without another turn of its loop. A change stays here until
+/// [`take`](Self::take), so a wait that is cancelled or interrupted loses nothing.
 #[pyclass(frozen)]
 pub(crate) struct Watch(Owned<Arc<Reader>>);
 
@@ -21,63 +24,54 @@ pub(crate) struct Watch(Owned<Arc<Reader>>);
 type Changes = BoxStream<'static, CallResult>;
 
 struct Reader {
-    connection: Arc<Connection>,
-    changes: tokio::sync::Mutex<Changes>,
-    /// What `wait` has read. It stays here until `take`, so that an interrupted wait loses nothing.
-    ready: Mutex<Option<CallResult>>,
+    changes: Mutex<Peekable<Changes>>,
+    closed: Notify,
 }
 
 impl Watch {
+    /// Begins to read ahead.
     pub(crate) fn new(connection: Arc<Connection>, changes: Changes) -> Self {
-        Self(Owned::new(Arc::new(Reader {
-            connection,
-            changes: changes.into(),
-            ready: Mutex::new(None),
-        })))
+        let open = Arc::clone(&connection);
+        let end = stream::repeat(connection).then(async |it| it.end_of_watch().await);
+        let changes = changes.take_until(async move { open.drained().await }).chain(end);
+        let mut changes = changes.boxed().peekable();
+        let _ = Pin::new(&mut changes).peek().now_or_never();
+        Self(Owned::new(Arc::new(Reader { changes: changes.into(), closed: Notify::new() })))
     }
 }
 
 #[pymethods]
 impl Watch {
-    /// The fields of the next change, or `None` at the end.
-    fn next(&self) -> Result<Call, Raise> {
+    /// Returns when `take` has a result, or the watch is closed.
+    fn ready(&self) -> Result<Call, Raise> {
         let reader = self.0.get()?.clone();
-        Ok(Call::new(
-            async move { next(&reader.connection, &mut *reader.changes.lock().await).await },
-        ))
-    }
-
-    /// Blocks until `take` has a result, for at most `wait`.
-    fn wait(&self, py: Python<'_>, wait: f64) -> Result<(), Raise> {
-        let reader = self.0.get()?;
-        let read = async {
-            let mut changes = reader.changes.lock().await;
-            if lock(&reader.ready).is_none() {
-                let result = next(&reader.connection, &mut changes).await;
-                *lock(&reader.ready) = Some(result);
+        Ok(Call::new(async move {
+            let has_next = async {
+                Pin::new(&mut *reader.changes.lock().await).peek().await;
+            };
+            tokio::select! {
+                biased;
+                // The next reader must return too.
+                () = reader.closed.notified() => reader.closed.notify_one(),
+                () = has_next => {}
             }
-        };
-        let runtime = &Process::current().runtime;
-        // Reading changes is cancel safe.
-        let _ = py.detach(|| runtime.block_on(async { timeout(seconds(wait), read).await }));
-        Ok(())
+            Ok(Value::NONE)
+        }))
     }
 
-    /// The same result as `next`, or `false` if there is none yet.
+    /// The fields of the next change, `false` if there is none yet, or `None` at the end.
     fn take(&self) -> CallResult {
-        lock(&self.0.get()?.ready).take().unwrap_or(Ok(Value::Bool(false)))
+        let changes = self.0.get()?.changes.try_lock();
+        let _inside = Process::current().runtime.enter();
+        let next = changes.ok().and_then(|mut changes| changes.next().now_or_never());
+        next.flatten().unwrap_or(Ok(Value::Bool(false)))
     }
-}
 
-async fn next(connection: &Connection, changes: &mut Changes) -> CallResult {
-    let next = tokio::select! {
-        biased;
-        () = connection.drained() => None,
-        next = changes.next() => next,
-    };
-    match next {
-        Some(next) => next,
-        None => connection.end_of_watch().await,
+    /// Ends the calls of `ready`.
+    fn close(&self) {
+        if let Ok(reader) = self.0.get() {
+            reader.closed.notify_one();
+        }
     }
 }
 

@@ -24,6 +24,7 @@ pub(crate) async fn check(state: State) -> Result<()> {
 async fn collections_keep_their_rules_in_memory() -> Result<()> {
     let state = quorate::connect("memory://").await?;
     check(state.clone()).await?;
+    resuming::other_keys_cause_no_gap_for_a_busy_reader(&state).await?;
     resuming::a_quiet_stream_keeps_a_position_within_the_buffer(&state).await
 }
 
@@ -32,6 +33,7 @@ async fn collections_keep_their_rules_on_a_node() -> Result<()> {
     let cluster = Nodes::start(&[]).await?;
     let state = cluster.nodes[0].state().within(PATIENCE);
     check(state.clone()).await?;
+    resuming::other_keys_cause_no_gap_for_a_busy_reader(&state).await?;
     resuming::a_quiet_stream_keeps_a_position_within_the_buffer(&state).await
 }
 
@@ -41,6 +43,7 @@ async fn collections_keep_their_rules_on_a_client() -> Result<()> {
     let url = format!("quorate://{}/rows", cluster.nodes[0].address());
     let state = quorate::connect(&url).await?.within(PATIENCE);
     check(state.clone()).await?;
+    resuming::other_keys_cause_no_gap_for_a_busy_reader(&state).await?;
     resuming::a_quiet_stream_keeps_a_position_within_the_buffer(&state).await
 }
 

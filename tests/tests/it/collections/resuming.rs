@@ -1,8 +1,8 @@
 //! Streams of changes that resume at a position.
 
 use anyhow::{Context as _, Result};
-use quorate::State;
-use quorate::state::{Cursor, Position, RowChange, RowChanges};
+use quorate::state::{Cursor, Position, RowChange, RowChanges, Watched};
+use quorate::{Event, State};
 use quorate_tests::PATIENCE;
 use tokio::time::timeout;
 
@@ -82,6 +82,37 @@ pub(super) async fn a_quiet_stream_keeps_a_position_within_the_buffer(state: &St
     rows.set("missed", &1).await?;
     assert_eq!(next_change(&mut rows.changes(oldest)).await?, RowChange::Gap);
     assert_eq!(next_change(&mut rows.changes(newest)).await?, set("missed"));
+    Ok(())
+}
+
+/// Each kind of stream has a change waiting while more than the node's 16 MiB of others pass.
+pub(super) async fn other_keys_cause_no_gap_for_a_busy_reader(state: &State) -> Result<()> {
+    let rows = state.collection::<u32>("mine/");
+    let mut changes = rows.changes(None);
+    next(&mut changes).await?;
+    let mut events = rows.watch();
+    events.next().await.context("it has ended")??;
+    let mut raw = state.changes("mine/", state.seen());
+    rows.set("first", &1).await?;
+    raw.next().await.context("it has ended")??;
+
+    // This stream keeps the writes from outrunning the tasks of the others.
+    let mut pace = state.changes("busy", state.seen());
+    rows.set("second", &1).await?;
+    for _ in 0..24 {
+        state.set("busy", vec![0; 1 << 20]).await?;
+        pace.next().await.context("it has ended")??;
+    }
+    rows.set("third", &1).await?;
+
+    for key in ["first", "second", "third"] {
+        assert_eq!(next_change(&mut changes).await?, set(key));
+        assert_eq!(events.next().await.transpose()?, Some(Event::Set(key.to_owned(), 1)));
+    }
+    for key in ["mine/second", "mine/third"] {
+        let next = raw.next().await.transpose()?;
+        assert!(matches!(&next, Some(Watched::Changed(change)) if change.key == key), "{next:?}");
+    }
     Ok(())
 }
 

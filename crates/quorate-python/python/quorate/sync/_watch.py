@@ -11,9 +11,6 @@ from .._watch import Change, Gap, used_watch
 
 T = TypeVar("T")
 
-#: How often a waiting watch lets Python handle signals, and notices that it was closed.
-_POLL = 0.05
-
 
 class Feed(Generic[T]):
     """Reads a native watch inside `with`."""
@@ -34,7 +31,9 @@ class Feed(Generic[T]):
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._watch = None
+        watch, self._watch = self._watch, None
+        if watch:
+            watch.close()
 
     def __iter__(self) -> Self:
         return self
@@ -43,12 +42,10 @@ class Feed(Generic[T]):
         refuse_event_loop()
         if self._watch is None:
             raise Failed("this watch is not open: read it inside `with`")
-        while watch := self._watch:
-            watch.wait(_POLL)
-            if (fields := watch.take()) is None:
-                break
+        while (watch := self._watch) and (fields := watch.take()) is not None:
             if fields:
                 return self._convert(fields)
+            watch.ready().wait()
         raise StopIteration
 
 
