@@ -132,14 +132,14 @@ fn print_value(value: &str) {
 
 /// Prints the keys that begin with `prefix`, page by page.
 fn list(api: &Api, prefix: &str) -> Result<(), CommandError> {
+    let api = api.persistent()?;
     let mut query = format!("prefix={}", encode(prefix));
     loop {
         let page = api.get(&format!("/v1/kv?{query}"))?;
         let items = rows(&page["items"]);
         if !api.output.print_json(&page) {
-            for item in items {
-                print_line(&format!("{}\t{}", printable(&key(item)), printable(&value(item))));
-            }
+            let line = |item| format!("{}\t{}\n", printable(&key(item)), printable(&value(item)));
+            print_bytes(items.iter().map(line).collect::<String>().as_bytes());
         }
         match items.last() {
             Some(last) if page["more"] == true => query = query_after(prefix, last),
