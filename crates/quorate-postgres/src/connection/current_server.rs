@@ -21,11 +21,17 @@ pub(super) struct CurrentServer(Mutex<Option<ServerId>>);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct ServerId(SystemTime);
 
+impl ServerId {
+    pub(super) async fn of(session: &Session) -> Result<Self, Fault> {
+        let query = session.client().query_typed_one("SELECT pg_postmaster_start_time()", &[]);
+        Ok(Self(respond(query).await?.get(0)))
+    }
+}
+
 impl CurrentServer {
     /// Makes the server of a new `session` the current one.
     pub(super) async fn follow(&self, session: &Session) -> Result<ServerId, Fault> {
-        let query = session.client().query_typed_one("SELECT pg_postmaster_start_time()", &[]);
-        let server = ServerId(respond(query).await?.get(0));
+        let server = ServerId::of(session).await?;
         *self.0.lock() = Some(server);
         Ok(server)
     }

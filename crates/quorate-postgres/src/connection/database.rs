@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_core::{BoxFuture, Unanswered};
 use quorate_dist_state::BoxError;
-use tokio::sync::OnceCell;
+use tokio::sync::{Notify, OnceCell};
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
@@ -26,10 +26,39 @@ pub(crate) struct Database {
     /// The schema with the tables, once the first connection has created or migrated them.
     schema: Arc<OnceCell<String>>,
     server: Arc<CurrentServer>,
+    /// Notified when the server has no room for a connection.
+    crowded: Arc<Notify>,
 }
 
-/// Opens a connection, with these command-line options for the server in addition to the user's.
-type Connect = dyn Fn(&'static str) -> BoxFuture<'static, Result<Session, Fault>> + Send + Sync;
+type Connect = dyn Fn(Startup) -> BoxFuture<'static, Result<Session, Fault>> + Send + Sync;
+
+/// How a connection differs from the user's settings.
+#[derive(Default)]
+pub(super) struct Startup {
+    /// Further command-line options for the server.
+    options: &'static str,
+    application_name: Option<String>,
+}
+
+impl Startup {
+    pub(super) const fn with_options(options: &'static str) -> Self {
+        Self { options, application_name: None }
+    }
+
+    fn apply(self, mut config: Config) -> Config {
+        if !self.options.is_empty() {
+            config.options(format!(
+                "{} {}",
+                config.get_options().unwrap_or_default(),
+                self.options
+            ));
+        }
+        if let Some(name) = self.application_name {
+            config.application_name(name);
+        }
+        config
+    }
+}
 
 /// Opens connections for as long as the [`Database`] is in use.
 pub(super) type Connector = Weak<Connect>;
@@ -50,8 +79,8 @@ impl Database {
         T::TlsConnect: Send,
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
-        Self::connecting_with(move |options| {
-            Session::open(with_options(config.clone(), options), tls.clone())
+        Self::connecting_with(move |startup| {
+            Session::open(startup.apply(config.clone()), tls.clone())
         })
     }
 
@@ -59,7 +88,7 @@ impl Database {
     pub(crate) fn from_url(url: &str) -> Result<Self, Unanswered> {
         settings(url)?;
         let url: Arc<str> = url.into();
-        Ok(Self::connecting_with(move |options| open_url(Arc::clone(&url), None, options)))
+        Ok(Self::connecting_with(move |startup| open_url(Arc::clone(&url), None, startup)))
     }
 
     /// Like [`from_url`](Self::from_url), but calls `password` for each connection.
@@ -72,22 +101,23 @@ impl Database {
     {
         let url: Arc<str> = url.into();
         let password = Arc::new(password);
-        Self::connecting_with(move |options| {
+        Self::connecting_with(move |startup| {
             let url = Arc::clone(&url);
             let password = Arc::clone(&password);
-            async move { open_url(url, Some(fetch_password(password).await?), options).await }
+            async move { open_url(url, Some(fetch_password(password).await?), startup).await }
         })
     }
 
-    fn connecting_with<F>(connect: impl Fn(&'static str) -> F + Send + Sync + 'static) -> Self
+    fn connecting_with<F>(connect: impl Fn(Startup) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<Session, Fault>> + Send + 'static,
     {
         Self {
             tasks: Tasks::on_current_runtime(),
-            connect: Arc::new(move |options| Box::pin(connect(options))),
+            connect: Arc::new(move |startup| Box::pin(connect(startup))),
             schema: Arc::default(),
             server: Arc::default(),
+            crowded: Arc::default(),
         }
     }
 
@@ -103,16 +133,29 @@ impl Database {
     /// Opens a connection. A fault has no effect on the state.
     pub(super) async fn open(&self) -> Result<Opened, Fault> {
         let opening = async {
-            let session = (self.connect)("").await?;
+            let session = (self.connect)(Startup::default()).await?;
             let server = self.server.follow(&session).await?;
             let schema = self.schema.get_or_try_init(|| self.prepare(&session)).await?;
             Ok(Opened { session, server, schema: Encoded::text(schema) })
         };
         opening.await.map_err(|fault: Fault| {
+            if fault.is_crowded() {
+                self.crowded.notify_waiters();
+            }
             // Settings that have worked before may work again, for example once a rotated password has arrived.
             let is_final = fault.kind == Kind::Refused && !self.schema.initialized();
             Fault { kind: if is_final { Kind::Refused } else { Kind::Unavailable }, ..fault }
         })
+    }
+
+    /// Returns when the server has had no room for a connection.
+    pub(super) async fn crowded(&self) {
+        self.crowded.notified().await;
+    }
+
+    /// Opens a connection that doesn't use the tables.
+    pub(super) async fn open_named(&self, application_name: String) -> Result<Session, Fault> {
+        (self.connect)(Startup { application_name: Some(application_name), options: "" }).await
     }
 
     /// Opens a connection for transactions of several statements, and returns it with the schema of the tables.
@@ -120,7 +163,7 @@ impl Database {
         &self,
         may_create_tables: bool,
     ) -> Result<(Session, String), Fault> {
-        let session = (self.connect)("").await?;
+        let session = (self.connect)(Startup::default()).await?;
         if !may_create_tables && !schema::exists(&session).await? {
             let why = "this database has no tables of quorate: check its name, the user and the search path";
             return Err(refused(why.to_owned()));
@@ -137,13 +180,6 @@ impl Database {
         }
         Ok(schema)
     }
-}
-
-fn with_options(mut config: Config, options: &str) -> Config {
-    if !options.is_empty() {
-        config.options(format!("{} {options}", config.get_options().unwrap_or_default()));
-    }
-    config
 }
 
 impl fmt::Debug for Database {
@@ -172,11 +208,11 @@ where
 async fn open_url(
     url: Arc<str>,
     password: Option<String>,
-    options: &str,
+    startup: Startup,
 ) -> Result<Session, Fault> {
     let reading = tokio::task::spawn_blocking(move || settings(&url));
     let (config, tls) = reading.await.map_err(|_| Fault::stopped())??;
-    let mut config = with_options(config, options);
+    let mut config = startup.apply(config);
     if let Some(password) = password {
         config.password(password);
     }

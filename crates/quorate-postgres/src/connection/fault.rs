@@ -76,6 +76,11 @@ impl Fault {
         fault
     }
 
+    /// Whether the server, the database or the role has reached its limit of connections.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.code == Some(SqlState::TOO_MANY_CONNECTIONS)
+    }
+
     /// `server` is empty, or names the server: ` at db:5432`.
     pub(super) fn of(server: &str, error: &Error) -> Self {
         let mut text = match error.as_db_error() {

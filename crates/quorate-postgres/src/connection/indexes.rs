@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::database::Connector;
+use super::database::{Connector, Startup};
 use super::fault::Fault;
 use super::schema::{respond, respond_within};
 use super::session::Session;
@@ -19,10 +19,10 @@ pub(super) async fn are_complete(session: &Session) -> Result<bool, Fault> {
 pub(super) async fn complete(connector: Connector) {
     let mut pause = PAUSE_MIN;
     while let Some(connect) = connector.upgrade() {
-        let mut session = connect(NO_TIMEOUTS).await;
+        let mut session = connect(Startup::with_options(NO_TIMEOUTS)).await;
         for options in FALLBACKS {
             if session.is_err() {
-                session = connect(options).await;
+                session = connect(Startup::with_options(options)).await;
             }
         }
         drop(connect);

@@ -1,4 +1,4 @@
-//! Connections to the database. Nothing relies on session state, so a pooler in transaction mode may be in between.
+//! Connections to the database. No statement relies on session state, so a pooler in transaction mode may be in between.
 //!
 //! A task owns each connection. Callers only hand it statements, so one that gives up cannot affect the others.
 
@@ -9,6 +9,7 @@ mod database;
 mod exchange;
 mod fault;
 mod indexes;
+mod listener;
 mod multiple_hosts;
 mod password_file;
 mod reconnect;
@@ -37,6 +38,7 @@ pub(crate) use self::batch_queue::BatchQueue;
 pub(crate) use self::connection_string::malformed;
 pub(crate) use self::database::Database;
 pub(crate) use self::fault::{Fault, Kind};
+pub(crate) use self::listener::Listener;
 pub use self::schema::SETUP;
 pub(crate) use self::schema::respond_within;
 pub(crate) use self::session::Session;

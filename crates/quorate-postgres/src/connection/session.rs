@@ -4,11 +4,11 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::tls::MakeTlsConnect;
-use tokio_postgres::{AsyncMessage, Client, Config, Connection, Socket};
+use tokio_postgres::{AsyncMessage, Client, Config, Connection, Notification, Socket};
 
 use super::fault::{Fault, Kind};
 use super::multiple_hosts::{at_each_address, name, servers};
@@ -18,6 +18,7 @@ pub(crate) struct Session {
     client: Client,
     /// The `options` with which it was opened.
     options: String,
+    notifications: mpsc::Receiver<Notification>,
     /// Tells the task that drives the connection when the session is dropped.
     _in_use: oneshot::Sender<()>,
 }
@@ -63,9 +64,10 @@ impl Session {
         let (client, connection) =
             connected.map_err(|error| Fault::of_connecting(&name, &error))?;
         let (in_use, dropped) = oneshot::channel();
-        tokio::spawn(drive(connection, dropped));
+        let (notify, notifications) = mpsc::channel(NOTIFICATIONS_MAX);
+        tokio::spawn(drive(connection, notify, dropped));
         let options = server.get_options().unwrap_or_default().to_owned();
-        Ok(Self { client, options, _in_use: in_use })
+        Ok(Self { client, options, notifications, _in_use: in_use })
     }
 
     pub(crate) const fn client(&self) -> &Client {
@@ -74,6 +76,11 @@ impl Session {
 
     pub(super) fn options(&self) -> &str {
         &self.options
+    }
+
+    /// `None` once the connection has ended.
+    pub(super) async fn next_notification(&mut self) -> Option<Notification> {
+        self.notifications.recv().await
     }
 }
 
@@ -91,20 +98,32 @@ fn with_defaults(mut config: Config) -> Config {
 /// Exchanges messages until the connection ends, or its session is dropped.
 async fn drive<T: AsyncRead + AsyncWrite + Unpin>(
     mut connection: Connection<Socket, T>,
+    notify: mpsc::Sender<Notification>,
     dropped: oneshot::Receiver<()>,
 ) {
     tokio::select! {
         biased;
-        () = exchange(&mut connection) => {}
+        () = exchange(&mut connection, notify) => {}
         // Without its client, a working connection says goodbye and ends.
         _ = dropped => drop(timeout(GOODBYE_WITHIN, connection).await),
     }
 }
 
 /// The statement in flight reports why the connection has ended.
-async fn exchange<T: AsyncRead + AsyncWrite + Unpin>(connection: &mut Connection<Socket, T>) {
+async fn exchange<T: AsyncRead + AsyncWrite + Unpin>(
+    connection: &mut Connection<Socket, T>,
+    notify: mpsc::Sender<Notification>,
+) {
     while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
-        let AsyncMessage::Notice(notice) = message else { continue };
+        let notice = match message {
+            AsyncMessage::Notice(notice) => notice,
+            AsyncMessage::Notification(notification) => {
+                // If the queue is full, a poll makes up for it.
+                let _ = notify.try_send(notification);
+                continue;
+            }
+            _ => continue,
+        };
         // If somebody cancels a commit's wait for its standby, the server only warns. Dropping the connection before the
         // response makes the outcome unknown, which it is.
         if notice.routine() == Some("SyncRepWaitForLSN") {
@@ -120,6 +139,7 @@ const NO_HOST: &str = "name the host of the database: `host=db`";
 const ONLY_SERVER_WITHIN: Duration = Duration::from_secs(10);
 const SERVER_WITHIN: Duration = Duration::from_secs(2);
 
+const NOTIFICATIONS_MAX: usize = 1_024;
 const GOODBYE_WITHIN: Duration = Duration::from_millis(100);
 
 /// The default of two hours is longer than NAT gateways remember a connection.

@@ -14,7 +14,7 @@ use crate::connection::{Fault, param};
 
 pub(super) enum Request {
     Wait(Wait),
-    /// This process has changed a lock or record, so its waiters need not wait for the next tick.
+    /// This process has changed a lock or record, or another has given a job a command, so waiters need not wait for the next tick.
     Changed,
 }
 

@@ -29,16 +29,17 @@ use self::read_batching::{BatchReader, start_reader};
 use self::renewal::{Renewal, Renewer};
 pub(crate) use self::write_batching::TurnRequest;
 use self::write_batching::{BatchWriter, Write, start_writer};
-use crate::connection::{Connection, Database, Fault, Kind, Lane, Tasks, malformed};
+use crate::connection::{Connection, Database, Fault, Kind, Lane, Listener, Tasks, malformed};
 use crate::scan_pace::ScanPace;
 use crate::sql_values::{bigint, escape, unescape};
 
 /// Locks, and the records of jobs and failover, in a PostgreSQL database. Clones share their connections: one for
-/// heartbeats, one for cleanup, one for all other calls, and two more for the heartbeats of a primary.
+/// heartbeats, one for cleanup, one for notifications, one for all other calls, and two more for the heartbeats of a primary.
 #[derive(Debug, Clone)]
 pub struct PostgresLocks {
     table: Arc<Table>,
     poller: mpsc::Sender<Request>,
+    listener: Listener,
 }
 
 #[derive(Debug)]
@@ -161,12 +162,16 @@ impl PostgresLocks {
         });
         let (poller, requests) = mpsc::channel(REQUESTS_MAX);
         tasks.spawn("polling for changes", change_polling::run(Arc::clone(&table), requests));
-        Self { table, poller }
+        Self { table, poller, listener: Listener::start(database) }
     }
 
     async fn ready(self) -> Result<Self, Unanswered> {
         self.table.lane.ready().await?;
         Ok(self)
+    }
+
+    pub(crate) const fn listener(&self) -> &Listener {
+        &self.listener
     }
 
     pub(crate) fn background(&self) -> &Lane {
@@ -277,6 +282,7 @@ impl PostgresLocks {
     }
 
     pub(crate) async fn wait(&self, prefix: &str, seen: u64, wait: Duration) -> Result<u64, Fault> {
+        self.listen_for_commands();
         let prefix = escape(prefix);
         let names = prefix.clone()..prefix_end(&prefix);
         let changed = async {
@@ -290,6 +296,16 @@ impl PostgresLocks {
             return changed.await;
         }
         timeout(wait, changed).await.unwrap_or(Ok(seen))
+    }
+
+    fn listen_for_commands(&self) {
+        let poller = self.poller.downgrade();
+        self.listener.subscribe("quorate_commands", move |_| {
+            if let Some(poller) = poller.upgrade() {
+                // A full queue means that a tick is due anyway.
+                let _ = poller.try_send(Request::Changed);
+            }
+        });
     }
 
     fn wake_waiters(&self) {

@@ -113,6 +113,11 @@ CREATE OR REPLACE FUNCTION quorate_turn_lasts(until timestamptz) RETURNS boolean
     SELECT until BETWEEN clock_timestamp() AND clock_timestamp() + interval '1 min'
 $$;
 
+-- `what` has become free: the `lock`, or its `turn`.
+CREATE OR REPLACE FUNCTION quorate_notify_waiters(what text, lock_name text) RETURNS void LANGUAGE sql AS $$
+    SELECT quorate_notify('quorate_locks', what || ' ' || encode(sha256(convert_to(lock_name, 'UTF8')), 'hex'))
+$$;
+
 -- Commits the releases, acquisitions and record swaps of a process together. Each array has an element for each of them.
 -- `numbers` has the token to release, the token of a silent holder, or the version of a record.
 --
@@ -129,6 +134,7 @@ CREATE OR REPLACE PROCEDURE quorate_write_locks(
 DECLARE
     n int;
     held record;
+    since timestamptz;
 BEGIN
     CALL quorate_begin();
     written := array_fill(NULL::boolean, ARRAY[cardinality(names)]);
@@ -143,8 +149,16 @@ BEGIN
     LOOP
         IF kinds[n] = 'release' THEN
             written[n] := quorate_try_release(names[n], numbers[n], owners[n]);
+            IF written[n] AND EXISTS (
+                SELECT FROM quorate_turns WHERE key = quorate_turn_key(names[n]) AND quorate_turn_lasts(until)
+            ) THEN
+                PERFORM quorate_notify_waiters('lock', names[n]);
+            END IF;
         ELSIF kinds[n] = 'swap' THEN
             written[n] := quorate_try_swap(names[n], numbers[n], new_values[n]);
+            IF written[n] AND right(names[n], 10) = E'\\0commands' THEN
+                PERFORM quorate_notify('quorate_commands', '');
+            END IF;
         ELSE
             turns[n] := (
                 SELECT writer = hashtextextended(owners[n], 0) FROM quorate_turns
@@ -161,10 +175,13 @@ BEGIN
     END LOOP;
     FOR n IN SELECT place FROM generate_subscripts(names, 1) AS place ORDER BY names[place] COLLATE "C", place LOOP
         IF turn_ms[n] > 0 AND holders[n] IS DISTINCT FROM owners[n] THEN
-            -- The caller that has waited longest goes next.
+            -- The caller that has waited longest goes next. The others must not lock its row, which would hold it up.
+            since := now() - waited_ms[n] * interval '1 ms';
+            CONTINUE WHEN turns[n] IS false AND EXISTS (
+                SELECT FROM quorate_turns WHERE key = quorate_turn_key(names[n]) AND waiting_since <= since
+            );
             INSERT INTO quorate_turns AS turn VALUES (
-                quorate_turn_key(names[n]), hashtextextended(owners[n], 0),
-                now() - waited_ms[n] * interval '1 ms', clock_timestamp() + turn_ms[n] * interval '1 ms'
+                quorate_turn_key(names[n]), hashtextextended(owners[n], 0), since, clock_timestamp() + turn_ms[n] * interval '1 ms'
             )
             ON CONFLICT (key) DO UPDATE
                 SET writer = EXCLUDED.writer, waiting_since = EXCLUDED.waiting_since, until = EXCLUDED.until
@@ -174,6 +191,9 @@ BEGIN
         ELSIF turns[n] OR kinds[n] = 'release' AND numbers[n] IS NULL THEN
             -- The caller has the lock, or has stopped waiting.
             DELETE FROM quorate_turns WHERE key = quorate_turn_key(names[n]) AND writer = hashtextextended(owners[n], 0);
+            IF FOUND THEN
+                PERFORM quorate_notify_waiters('turn', names[n]);
+            END IF;
         END IF;
     END LOOP;
     CALL quorate_end();

@@ -47,6 +47,15 @@ BEGIN
     END IF;
 END $$;
 
+-- Ends the sleep of polls after the commit. If some listener doesn't read, the server's queue fills up, and then it would
+-- fail the write.
+CREATE OR REPLACE FUNCTION quorate_notify(channel text, payload text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF pg_notification_queue_usage() < 0.1 THEN
+        PERFORM pg_notify(channel, payload);
+    END IF;
+END $$;
+
 -- All our writes are procedures that begin with this.
 CREATE OR REPLACE PROCEDURE quorate_begin() LANGUAGE plpgsql AS $$
 BEGIN

@@ -184,7 +184,9 @@ impl Shared {
         let mut may_hold = false;
         loop {
             let sent = Instant::now();
-            let attempt = self.try_lock(call, owner, polling.turn(left()));
+            let news = queue.news_from_now();
+            let turn = polling.turn(left(), self.lock_queues.is_listening());
+            let attempt = self.try_lock(call, owner, turn);
             let attempt = timeout(left().max(RESPONSE_WITHIN), attempt)
                 .await
                 .unwrap_or_else(|_| Err(Fault::late(Kind::Unknown)));
@@ -201,6 +203,7 @@ impl Shared {
             {
                 return Err(error);
             }
+            self.lock_queues.listen();
             let pause = match attempt {
                 Ok(Err(refused)) => polling.refused(sent.elapsed(), refused.has_turn),
                 _ => RETRY,
@@ -211,6 +214,7 @@ impl Shared {
                     return Err(if may_hold { error } else { LockError::Failed(Failure::Stopping) });
                 }
                 _ = timeout(pause.min(left()), queue.released.notified()) => {}
+                () = polling.woken(news) => {}
             }
         }
     }

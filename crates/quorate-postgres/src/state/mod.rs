@@ -31,7 +31,7 @@ use quorate_kv::{
 };
 use tokio::time::{Instant, sleep, timeout_at};
 
-use self::get_batching::{Getter, start_getter};
+use self::get_batching::Getter;
 use self::key_expiry::Expirer;
 use self::lock_queue::LockQueues;
 use self::rows::Commit;
@@ -59,7 +59,6 @@ struct Shared {
     watches: Watches,
     /// The newest commit that the last read has seen.
     last_read: Mutex<Commit>,
-
     seen: AtomicU64,
 }
 
@@ -69,18 +68,18 @@ impl Postgres {
         let reads = Connection::to(&database);
         let writes = Connection::to(&database);
         let expirer = Arc::new(Expirer::start(tasks, &writes));
+        let locks = PostgresLocks::new(&database);
         let shared = Arc::new(Shared {
             tasks: tasks.clone(),
-            locks: PostgresLocks::new(&database),
-            lock_queues: LockQueues::default(),
-            getter: start_getter(tasks, &reads),
+            lock_queues: LockQueues::new(locks.listener().clone()),
+            getter: Getter::start(tasks, &reads),
             ranges: reads.lane(RANGES_MAX),
             counts: Connection::to(&database).lane(1),
             writer: Writer::start(tasks, &writes, Arc::clone(&expirer)),
             expirer,
-            watches: Watches::start(tasks, &reads),
+            watches: Watches::start(tasks, &reads, locks.listener().clone()),
+            locks,
             last_read: Mutex::default(),
-
             seen: AtomicU64::default(),
         });
         // Connects, and reports a missing privilege now rather than in the first request.

@@ -12,7 +12,7 @@ use quorate_kv::{Found, KeyScan, Query, Revision, Store};
 use super::Shared;
 use super::key_expiry::Deadlines;
 use super::rows::{Commit, Loaded, bytes, deadline, item, limits, session, unsigned};
-use crate::connection::{Fault, Param, param};
+use crate::connection::{Fault, Lane, Param, param};
 use crate::sql_values::bigint;
 
 impl Shared {
@@ -56,30 +56,12 @@ impl Shared {
         params: &[Param<'_>],
     ) -> Result<(Found, Revision), Fault> {
         let (Loaded { head, rows, .. }, deadlines) =
-            self.expirer.load_live(|| self.load_rows(function, params)).await?;
+            self.expirer.load_live(|| load_rows(&self.ranges, function, params)).await?;
         let revision = self.read_at(head);
         let now = ClusterTime::ZERO;
         let deadlines = deadlines.iter().map(|(key, deadline)| (key, now + deadline.left()));
         let store = with_deadlines(Store::from_rows(limits(), revision, rows), deadlines);
         Ok((store.query(query, now), revision))
-    }
-
-    async fn load_rows(
-        &self,
-        function: &'static str,
-        params: &[Param<'_>],
-    ) -> Result<(Loaded, Deadlines), Fault> {
-        let mut loaded = Loaded::default();
-        let mut deadlines = Deadlines::new();
-        for row in self.ranges.read(function, params).await? {
-            if row.get::<_, &str>("kind") == "key" {
-                loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), session(&row)));
-                deadlines.extend(deadline(&row));
-            } else {
-                loaded.head = Commit::of(&row);
-            }
-        }
-        Ok((loaded, deadlines))
     }
 
     /// The database may take `wait` for it.
@@ -111,6 +93,25 @@ impl Shared {
         }
         Ok((counted, overdue))
     }
+}
+
+/// Calls a `function` that returns the newest commit and keys.
+pub(super) async fn load_rows(
+    lane: &Lane,
+    function: &'static str,
+    params: &[Param<'_>],
+) -> Result<(Loaded, Deadlines), Fault> {
+    let mut loaded = Loaded::default();
+    let mut deadlines = Deadlines::new();
+    for row in lane.read(function, params).await? {
+        if row.get::<_, &str>("kind") == "key" {
+            loaded.rows.keys.insert(bytes(&row, "key"), (item(&row), session(&row)));
+            deadlines.extend(deadline(&row));
+        } else {
+            loaded.head = Commit::of(&row);
+        }
+    }
+    Ok((loaded, deadlines))
 }
 
 /// The parameters `low` and `high` of the SQL functions.

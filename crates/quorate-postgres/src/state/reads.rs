@@ -63,13 +63,12 @@ impl Shared {
     }
 
     async fn get(&self, key: &Bytes) -> Result<(Found, Revision), Fault> {
-        let (got, _) = self.expirer.load_live(|| self.getter.read(Some(key.clone()))).await?;
+        let (got, _) = self.expirer.load_live(|| self.getter.read(Some(key))).await?;
         Ok((Found::Item(got.item), self.read_at(got.head)))
     }
 
     async fn ttl(&self, key: &Bytes) -> Result<(Found, Revision), Fault> {
-        let (got, deadlines) =
-            self.expirer.load_live(|| self.getter.read(Some(key.clone()))).await?;
+        let (got, deadlines) = self.expirer.load_live(|| self.getter.read(Some(key))).await?;
         let expiring = got.item.zip(deadlines.get(key));
         let item = expiring.map(|(item, deadline)| ttl_item(&item, deadline.left()));
         Ok((Found::Item(item), self.read_at(got.head)))

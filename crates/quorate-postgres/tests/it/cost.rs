@@ -33,8 +33,27 @@ async fn concurrent_gets_share_statements() {
         });
     }
     gets.join_all().await;
-    let statements = proxy.calls("quorate_load_keys");
-    assert!(statements < 40, "{statements}");
+    let statements = proxy.calls("quorate_get_keys");
+    assert!(statements < 5, "{statements}");
+}
+
+#[tokio::test]
+async fn concurrent_gets_of_large_values_take_a_statement_for_each_8_mib() {
+    let Some(database) = Database::start() else { return };
+    let direct = database.state().await;
+    let value = |key: u8| key.is_multiple_of(2).then(|| vec![key; 1_000_000]);
+    for key in (0..40).step_by(2) {
+        direct.set(key.to_string(), value(key).unwrap()).await.unwrap();
+    }
+    let proxy = database.proxy().await;
+    let state = connect(&proxy.postgres_url()).await.unwrap().within(PATIENCE);
+    let before = proxy.calls("quorate_get_keys");
+    let gets = (0..40).map(async |key: u8| {
+        let item = state.get(key.to_string()).await.unwrap();
+        assert!(item.map(|item| item.value.to_vec()) == value(key), "{key}");
+    });
+    join_all(gets).await;
+    assert!(proxy.calls("quorate_get_keys") - before >= 3);
 }
 
 #[tokio::test]
@@ -157,6 +176,7 @@ async fn a_page_a_count_and_get_many_each_take_one_statement_and_read_only_their
     let before = entries_read(&database, "quorate_keys").await;
     let proxy = database.proxy().await;
     let state = connect(&proxy.postgres_url()).await.unwrap().within(PATIENCE);
+    let while_connecting = proxy.calls("quorate_get_keys");
     let all = state.collection::<u32>("");
     for scan in [all.scan(), all.sub("5").scan().reverse()] {
         assert_eq!(scan.page(50).await.unwrap().rows.len(), 50);
@@ -164,7 +184,7 @@ async fn a_page_a_count_and_get_many_each_take_one_statement_and_read_only_their
     assert_eq!(all.sub("5").count().await.unwrap(), 1_000);
     assert_eq!(all.get_many(["5/5", "5/6"]).await.unwrap(), [Some(1), None]);
     let calls = ["page", "count", "get"].map(|name| proxy.calls(&format!("quorate_{name}_keys")));
-    assert_eq!(calls, [2, 1, 1]);
+    assert_eq!(calls, [2, 1, while_connecting + 1]);
     let read = entries_read(&database, "quorate_keys").await - before;
     assert!((1_100..1_200).contains(&read), "{read}");
 }

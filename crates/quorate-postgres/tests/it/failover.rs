@@ -209,7 +209,7 @@ async fn a_read_that_has_waited_for_a_restore_sees_the_restored_rows() {
         let restore = format!("BEGIN; {empty}; INSERT INTO quorate_keys TABLE backup");
         restorer.batch_execute(&restore).await.unwrap();
         let commit = async {
-            let readers = "pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%quorate_load_keys(%'";
+            let readers = "pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%quorate_get_keys(%'";
             until("the read waits", async || database.count(readers).await > 0).await;
             restorer.batch_execute("COMMIT").await.unwrap();
         };

@@ -14,6 +14,7 @@ mod indexes;
 mod key_ttl;
 mod locks;
 mod migration;
+mod notifications;
 mod privileges;
 mod released;
 mod schemas;

@@ -75,6 +75,13 @@ impl Inboxes {
         Some((next, inbox.scan_due() != due_before))
     }
 
+    /// Moves each scan that is due later to `time`.
+    pub(super) fn scan_by(&mut self, time: Instant) {
+        for due in self.all.values_mut().filter_map(|inbox| inbox.due.as_mut()) {
+            *due = time.min(*due);
+        }
+    }
+
     pub(super) fn next_due(&self) -> Option<Instant> {
         self.all.values().filter_map(Inbox::scan_due).min()
     }

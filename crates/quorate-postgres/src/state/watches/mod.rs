@@ -15,7 +15,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use self::inboxes::{Inbox, InboxId, Inboxes, Next};
 use super::Postgres;
-use crate::connection::{Connection, Lane, Tasks};
+use crate::connection::{Connection, Lane, Listener, Tasks};
+use crate::locks::SOON;
 
 /// How often a quiet watch reports its position: a tenth of the time for which the database retains changes.
 const POSITION_EVERY: Duration = Duration::from_secs(30);
@@ -25,6 +26,9 @@ pub(super) struct Watches {
     inboxes: Arc<Mutex<Inboxes>>,
     /// Tells the task that a scan may be due earlier than it thought.
     alarm: mpsc::Sender<()>,
+    /// Tells it that some process has changed a key.
+    committed: Arc<Notify>,
+    listener: Listener,
 }
 
 pub(super) struct Watch {
@@ -35,11 +39,19 @@ pub(super) struct Watch {
 }
 
 impl Watches {
-    pub(super) fn start(tasks: &Tasks, connection: &Connection) -> Self {
+    pub(super) fn start(tasks: &Tasks, connection: &Connection, listener: Listener) -> Self {
         let inboxes = Arc::default();
+        let committed = Arc::default();
         let (alarm, alarms) = mpsc::channel(1);
-        tasks.spawn("feeding the watches", run(connection.lane(1), Arc::clone(&inboxes), alarms));
-        Self { inboxes, alarm }
+        let feeding = run(connection.lane(1), Arc::clone(&inboxes), alarms, Arc::clone(&committed));
+        tasks.spawn("feeding the watches", feeding);
+        Self { inboxes, alarm, committed, listener }
+    }
+
+    fn add(&self, inbox: Inbox) -> InboxId {
+        let committed = Arc::clone(&self.committed);
+        self.listener.subscribe("quorate_commits", move |_| committed.notify_one());
+        self.inboxes.lock().add(inbox)
     }
 
     fn wake(&self) {
@@ -53,7 +65,7 @@ impl Watch {
         let filled = Arc::new(Notify::new());
         let last_read = *link.0.last_read.lock();
         let inbox = Inbox::new(prefix, seen, last_read, Arc::clone(&filled));
-        let id = link.0.watches.inboxes.lock().add(inbox);
+        let id = link.0.watches.add(inbox);
         Self { link, id, filled, seen }
     }
 
@@ -112,7 +124,14 @@ impl Drop for Watch {
     }
 }
 
-async fn run(lane: Lane, inboxes: Arc<Mutex<Inboxes>>, mut alarms: mpsc::Receiver<()>) {
+async fn run(
+    lane: Lane,
+    inboxes: Arc<Mutex<Inboxes>>,
+    mut alarms: mpsc::Receiver<()>,
+    committed: Arc<Notify>,
+) {
+    // The earliest time to which a commit may move the next scan; `None` once one has.
+    let mut earliest = Some(Instant::now());
     loop {
         let due = inboxes.lock().next_due();
         let now = Instant::now();
@@ -121,13 +140,21 @@ async fn run(lane: Lane, inboxes: Arc<Mutex<Inboxes>>, mut alarms: mpsc::Receive
                 biased;
                 alarm = alarms.recv() => if alarm.is_none() { return },
                 () = sleep_until(due.unwrap_or(now)), if due.is_some() => {}
+                () = committed.notified(), if earliest.is_some() => {
+                    inboxes.lock().scan_by(earliest.take().unwrap_or(now));
+                }
             }
             continue;
         }
         let Some((scan, ids)) = inboxes.lock().plan() else { continue };
-        match scan.run(&lane).await {
-            Ok(scanned) => inboxes.lock().deliver(&ids, &scanned, Instant::now()),
-            Err(fault) => inboxes.lock().fail(&ids, &fault, Instant::now()),
+        let scanned = scan.run(&lane).await;
+        match &scanned {
+            Ok(scanned) => inboxes.lock().deliver(&ids, scanned, Instant::now()),
+            Err(fault) => inboxes.lock().fail(&ids, fault, Instant::now()),
         }
+        // The gets keep half of their connection's time, and commits of other keys cause few scans.
+        let has_found_changes = scanned.is_ok_and(|scanned| !scanned.changes.is_empty());
+        let pause = if has_found_changes { now.elapsed() } else { now.elapsed().max(SOON) };
+        earliest = Some(Instant::now() + pause);
     }
 }
