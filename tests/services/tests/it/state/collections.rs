@@ -203,13 +203,20 @@ fn a_reader_that_falls_behind_gets_the_contents_again() {
         let numbers = state.collection::<u32>("n/");
         let mut events = numbers.watch();
         assert_eq!(events.next().await.expect("the node runs")?, Event::Reset(map(&[])));
-        numbers.set("a", &1).await?;
+        // This fills the queue of the watch.
+        state.set("n/a", format!("1{}", " ".repeat((1 << 20) - 1))).await?;
+        sleep(SECOND).await;
+        numbers.set("a", &2).await?;
         // A node keeps 16 MiB of changes, and a follower may not have applied the last one yet.
         for _ in 0..18 {
             state.set("other", vec![0; 1 << 20]).await?;
         }
-        let again = timeout(SECOND, events.next()).await?.expect("the node runs")?;
-        assert_eq!(again, Event::Reset(map(&[("a", 1)])));
+        let mut again = timeout(SECOND, events.next()).await?.expect("the node runs")?;
+        // A remote watch knows already that the first transaction is complete.
+        if again == Event::Set("a".to_owned(), 1) {
+            again = timeout(SECOND, events.next()).await?.expect("the node runs")?;
+        }
+        assert_eq!(again, Event::Reset(map(&[("a", 2)])));
         Ok(())
     }
     over_both_links!(&[], check);

@@ -98,6 +98,8 @@ pub(super) async fn create_second_cluster(operator: &mut Operator) -> Checked {
 /// A pod that returns from a long partition has had no leader for long enough, but can reach one now.
 pub(super) async fn recover_after_partition(operator: &mut Operator) -> Checked {
     operator.await_calm().await;
+    // The faults may have left a single voter, without which nobody would lead.
+    operator.settle(REPLICAS).await?;
     let pod = operator.shuffled_replicas()[0];
     operator.partition(&[pod]);
     operator.wait(seconds(35), seconds(40)).await;
