@@ -2,39 +2,33 @@
 
 use std::process::ExitCode;
 
-use xtask::say;
+use xtask::{root, say};
 
 use crate::cargo::{cargo_command, succeeds, target};
-use crate::dist;
+use crate::{dist, python};
 
 const HELP: &str = "\
 Compares the performance of quorate with other systems.
 
 Usage: cargo xtask bench <BENCH> [OPTIONS]
 
-  state, locks, election, replication
-                                 real processes, compared with etcd, Redis and PostgreSQL
-  held-locks                     real processes: the disk syncs for thousands of held locks
+  features                       each feature through each interface, compared with etcd, Redis and SQL
+  state, locks, election         real processes, compared with etcd
   spread                         real processes: 1,000 jobs, while instances come and go
-  transfers                      real processes: typed transactions, compared with etcd
-  ttl                            real processes: keys with a TTL, compared with etcd
   collections                    real processes: pages, counts and deletes of many keys, compared with etcd
   moves                          real processes: exports, imports and moves, compared with etcd and COPY
-  stalls                         real processes: elections after brief pauses, compared with etcd
   failover                       real processes: how long clients wait for the next primary
   embedded                       real processes, compared with hiqlite and openraft
   large                          memory, disk and restarts with a large state, compared with etcd
   memory                         real processes: the peak memory of nodes that are full
   postgres                       the shared state in PostgreSQL, compared with plain upserts
-  membership                     simulated gossip with thousands of nodes, compared with foca
 
 `cargo xtask bench <BENCH> --help` shows the options of a benchmark.";
 
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
     let good = match arguments.split_first() {
-        Some((bench, flags)) if bench == "membership" || bench == "embedded" => {
-            run_package(&format!("quorate-bench-{bench}"), flags)
-        }
+        Some((bench, flags)) if bench == "embedded" => run_package("quorate-bench-embedded", flags),
+        Some((bench, _)) if bench == "features" => features(arguments),
         Some((bench, _)) if !bench.starts_with('-') => systems(arguments),
         _ => {
             say(HELP);
@@ -42,6 +36,18 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         }
     };
     if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Installs the Python package and its peers, unless `arguments` name an interpreter.
+fn features(arguments: &[String]) -> bool {
+    let needs_none = |word: &&str| ["--python", "--help", "-h"].contains(word);
+    if crate::split_options(arguments).iter().any(needs_none) {
+        return systems(arguments);
+    }
+    let requirements = root().join("xtask/bench/python/features/requirements.txt");
+    python::install_wheel("python3", &target().join("python/bench"), &requirements).is_some_and(
+        |python| systems(&[arguments, &[format!("--python={}", python.display())]].concat()),
+    )
 }
 
 /// Runs the benchmarks against other systems, with real processes.

@@ -104,20 +104,36 @@ pub(crate) fn wheels() -> bool {
 /// Builds, installs and tests the wheel for `interpreter`.
 fn wheel(interpreter: &str) -> bool {
     let folder = target().join("python").join(interpreter);
-    // The directory is missing at the first call.
-    let _ = fs::remove_dir_all(&folder);
-    let python = folder.join("bin/python");
     let requirements = root().join(PACKAGE).join("tests/requirements.txt");
+    install_wheel(interpreter, &folder, &requirements).is_some_and(|python| {
+        run_module(&folder, &["pip", "install", "--quiet", "mypy"])
+            && run_module(&folder, &["mypy.stubtest", "quorate._native"])
+            && tests(command(python).env("QUORATE_FULL_SIZE", "1"))
+    })
+}
+
+/// Makes `folder` a new environment with the wheel and the `requirements`, and returns its interpreter.
+pub(crate) fn install_wheel(
+    interpreter: &str,
+    folder: &Path,
+    requirements: &Path,
+) -> Option<PathBuf> {
+    // The directory is missing at the first call.
+    let _ = fs::remove_dir_all(folder);
     let requirements = format!("--requirement={}", requirements.display());
-    let module = |arguments: &[&str]| {
-        succeeds(command(&python).arg("-m").args(arguments).current_dir(&folder))
-    };
-    succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(&folder))
-        && module(&["pip", "install", "--quiet", "mypy", &requirements])
+    let is_installed = succeeds(Command::new(interpreter).args(["-m", "venv"]).arg(folder))
+        && run_module(folder, &["pip", "install", "--quiet", &requirements])
         && dist::wheel(interpreter, &folder.join("wheels")).is_ok()
-        && module(&["pip", "install", "--no-index", "--find-links=wheels", "quorate-ha"])
-        && module(&["mypy.stubtest", "quorate._native"])
-        && tests(command(&python).env("QUORATE_FULL_SIZE", "1"))
+        && run_module(
+            folder,
+            &["pip", "install", "--no-index", "--find-links=wheels", "quorate-ha"],
+        );
+    is_installed.then(|| folder.join("bin/python"))
+}
+
+fn run_module(environment: &Path, arguments: &[&str]) -> bool {
+    let mut python = command(environment.join("bin/python"));
+    succeeds(python.arg("-m").args(arguments).current_dir(environment))
 }
 
 fn works(program: &str, arguments: &[&str]) -> bool {

@@ -233,7 +233,7 @@ async fn transfer_leadership(
 
 /// Puts one value after the other, and continues after errors.
 async fn put_on(put_client: PutClient, client: u64) {
-    for count in 0.. {
+    for count in 0..u64::MAX {
         if put_client.clone().put(&key(KEYS + client), &value(count)).await.is_err() {
             sleep(Duration::from_millis(1)).await;
         }

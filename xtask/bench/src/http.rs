@@ -11,13 +11,12 @@ use std::io::Write as _;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::load::{Connection, Copies, LOCK_TTL};
+use crate::load::{Connection, LOCK_TTL};
 
 /// A connection to a node's API.
 #[derive(Debug)]
 pub(crate) struct HttpConnection {
     stream: TcpStream,
-    copies: Copies,
     request: Vec<u8>,
     answer: Vec<u8>,
 }
@@ -26,13 +25,7 @@ impl HttpConnection {
     pub(crate) async fn open(address: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        let copies = Copies::Majority;
-        Ok(Self { stream, copies, request: Vec::new(), answer: Vec::new() })
-    }
-
-    /// The same connection with puts that wait for `copies`.
-    pub(crate) fn waiting_for(self, copies: Copies) -> Self {
-        Self { copies, ..self }
+        Ok(Self { stream, request: Vec::new(), answer: Vec::new() })
     }
 
     /// Transfers leadership to another node, and returns after the transfer.
@@ -53,23 +46,6 @@ impl HttpConnection {
         let json = "content-type: application/json\r\n";
         self.begin(format_args!("POST /v1/txn"), json, body.as_bytes());
         self.exchange().await.map(drop)
-    }
-
-    /// Watches the keys below `prefix`. The returned future discards the events.
-    pub(crate) async fn watch(
-        mut self,
-        prefix: &str,
-    ) -> Result<impl Future<Output = ()> + use<>, String> {
-        self.begin(format_args!("GET /v1/watch?prefix={prefix}"), "", b"");
-        self.stream.write_all(&self.request).await.map_err(lost)?;
-        let mut status = [0; 12];
-        self.stream.read_exact(&mut status).await.map_err(lost)?;
-        if !status.ends_with(b"200") {
-            return Err(format!("quorate refused a watch: {}", String::from_utf8_lossy(&status)));
-        }
-        Ok(async move {
-            let _ = tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await;
-        })
     }
 
     /// The revision of this node's own state.
@@ -143,29 +119,13 @@ fn contains_text(body: &[u8], text: &str) -> bool {
 impl Connection for HttpConnection {
     async fn put(&mut self, key: &str, value: &str) -> Result<(), String> {
         let raw = "content-type: application/octet-stream\r\n";
-        let level = match self.copies {
-            Copies::One => "?consistency=eventual",
-            Copies::Majority => "",
-            Copies::All => "?consistency=strong",
-        };
-        self.begin(format_args!("PUT /v1/kv/{key}{level}"), raw, value.as_bytes());
-        let copies = self.copies;
+        self.begin(format_args!("PUT /v1/kv/{key}"), raw, value.as_bytes());
         let body = self.exchange().await?;
         // Checks the number of copies, because the benchmark compares writes with equal guarantees.
-        let enough = match copies {
-            Copies::One => true,
-            Copies::Majority => {
-                contains_text(body, "\"copies\":2") || contains_text(body, "\"copies\":3")
-            }
-            Copies::All => contains_text(body, "\"copies\":3"),
-        };
-        if enough {
+        if contains_text(body, "\"copies\":2") || contains_text(body, "\"copies\":3") {
             return Ok(());
         }
-        Err(format!(
-            "acknowledged without the copies {copies:?}: {}",
-            String::from_utf8_lossy(body)
-        ))
+        Err(format!("acknowledged without a majority: {}", String::from_utf8_lossy(body)))
     }
 
     async fn get(&mut self, key: &str) -> Result<(), String> {

@@ -19,8 +19,6 @@ pub(crate) const LOCK_TTL: Duration = Duration::from_secs(600);
 pub(crate) enum Work {
     /// A put of a random key.
     Put,
-    /// This number of concurrent puts of random keys, on the connection of the client.
-    Puts(u64),
     /// A linearizable get of a random key.
     Get,
     /// A compare-and-swap of the client's own key, so that it always succeeds.
@@ -33,63 +31,11 @@ pub(crate) enum Work {
     Update,
 }
 
-impl Work {
-    /// The number of answers per step.
-    const fn answers(self) -> u64 {
-        match self {
-            Self::Puts(count) => count,
-            Self::Put
-            | Self::Get
-            | Self::Swap
-            | Self::Lock { .. }
-            | Self::OwnedLock
-            | Self::Update => 1,
-        }
-    }
-}
-
-/// The number of nodes, out of three, that must store a put before its acknowledgement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Copies {
-    /// Only the leader.
-    One,
-    Majority,
-    All,
-}
-
-impl Copies {
-    /// The consistency level of quorate.
-    pub(crate) const fn level(self) -> &'static str {
-        match self {
-            Self::One => "eventual",
-            Self::Majority => "quorum",
-            Self::All => "strong",
-        }
-    }
-
-    /// The number of nodes besides the leader.
-    pub(crate) const fn replicas(self) -> usize {
-        match self {
-            Self::One => 0,
-            Self::Majority => 1,
-            Self::All => 2,
-        }
-    }
-}
-
 /// The connection of a client. Any error ends the benchmark, because figures with failures are not
 /// comparable. A system implements only the requests that its benchmark uses.
 pub(crate) trait Connection: Send + 'static {
-    /// Sets `key` to `value`, and returns when the requested number of nodes has stored it.
+    /// Sets `key` to `value`, and returns when a majority has stored it.
     fn put(&mut self, key: &str, value: &str) -> impl Future<Output = Result<(), String>> + Send;
-
-    /// Sets many keys concurrently. Each put has its own acknowledgement.
-    fn put_all(
-        &mut self,
-        _pairs: &[(String, String)],
-    ) -> impl Future<Output = Result<(), String>> + Send {
-        ready(Err("this client does not support concurrent puts".to_owned()))
-    }
 
     /// Reads `key` linearizably. The key must exist.
     fn get(&mut self, _key: &str) -> impl Future<Output = Result<(), String>> + Send {
@@ -123,15 +69,6 @@ pub(crate) trait Connection: Send + 'static {
     /// Adds one to the counter `key`, and tries again until no other client interferes.
     fn increment(&mut self, _key: &str) -> impl Future<Output = Result<(), String>> + Send {
         ready(Err("this client has no read-modify-write".to_owned()))
-    }
-
-    /// Moves one cent between two accounts atomically, and returns the number of attempts.
-    fn transfer(
-        &mut self,
-        _from: &str,
-        _to: &str,
-    ) -> impl Future<Output = Result<u32, String>> + Send {
-        ready(Err("this client has no transactions".to_owned()))
     }
 }
 
@@ -179,13 +116,6 @@ pub(crate) async fn run<C: Connection>(
                 let begun = now();
                 match work {
                     Work::Put => connection.put(&key(n % keys), &value(n)).await?,
-                    Work::Puts(count) => {
-                        let mut pairs = vec![(key(n % keys), value(n))];
-                        pairs.extend(
-                            (1..count).map(|_| rng.next_u64()).map(|n| (key(n % keys), value(n))),
-                        );
-                        connection.put_all(&pairs).await?;
-                    }
                     Work::Lock { shared: true } => connection.lock("shared").await?,
                     Work::Lock { .. } => connection.lock(&own).await?,
                     Work::OwnedLock => connection.lock_as("owned", &own).await?,
@@ -204,7 +134,7 @@ pub(crate) async fn run<C: Connection>(
                 if ended >= start {
                     let micros = (ended - begun).as_micros();
                     let micros = u64::try_from(micros).unwrap_or(u64::MAX);
-                    latency.saturating_record_n(micros, work.answers());
+                    latency.saturating_record(micros);
                 }
             }
         });

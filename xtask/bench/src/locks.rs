@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::comparison::Comparison;
-use crate::load::{Copies, Work};
+use crate::load::Work;
 use crate::machine_limits::MachineLimits;
 use crate::report::{self, Cell, Row, describe_load, progress};
 use crate::system::{Load, Protocol, Target};
@@ -72,7 +72,6 @@ impl Bench {
                     let load = Load {
                         protocol: if is_over_http { Protocol::Http } else { protocols[0] },
                         work,
-                        copies: Copies::Majority,
                         clients,
                         keys: 1,
                         connections: clients.min(CONNECTIONS_MAX),

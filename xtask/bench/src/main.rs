@@ -9,7 +9,7 @@ mod comparison;
 mod election;
 mod etcd;
 mod failover;
-mod held_locks;
+mod features;
 mod http;
 mod large;
 mod load;
@@ -19,19 +19,12 @@ mod memory;
 mod moves;
 mod native;
 mod paused_process;
-mod postgres;
 mod postgres_state;
 mod programs;
-mod redis;
-mod replicated_system;
-mod replication;
 mod report;
 mod spread;
-mod stalls;
 mod state;
 mod system;
-mod transfers;
-mod ttl;
 
 // The services that `bench failover` measures.
 #[path = "../../../examples/examples/rolling_update.rs"]
@@ -50,8 +43,7 @@ use crate::spread::instance::SERVE_SHARDS;
 
 /// Compares quorate with etcd, Redis and PostgreSQL on this machine, in alternating measurements.
 ///
-/// Two benchmarks are separate programs: `cargo xtask bench embedded` compares an embedded node with
-/// hiqlite and openraft, and `cargo xtask bench membership` simulates gossip among thousands of nodes.
+/// `cargo xtask bench embedded` is a separate program. It compares an embedded node with hiqlite and openraft.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask bench", bin_name = "cargo xtask bench")]
 struct Cli {
@@ -61,40 +53,32 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Bench {
+    Features(features::Bench),
     State(state::Bench),
     Locks(locks::Bench),
-    HeldLocks(held_locks::Bench),
     Spread(spread::Bench),
-    Transfers(transfers::Bench),
-    Ttl(ttl::Bench),
     Collections(collections::Bench),
     Moves(moves::Bench),
     Large(large::Bench),
     Memory(memory::Bench),
     Election(election::Bench),
-    Stalls(stalls::Bench),
     Failover(failover::Bench),
-    Replication(replication::Bench),
     Postgres(postgres_state::Bench),
 }
 
 impl Bench {
     async fn run(self) -> Result<(), String> {
         match self {
+            Self::Features(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::State(bench) => bench.run().await,
             Self::Locks(bench) => bench.run().await,
-            Self::HeldLocks(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Spread(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
-            Self::Transfers(bench) => bench.run().await,
-            Self::Ttl(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Collections(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Moves(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Large(bench) => bench.run().await,
             Self::Memory(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
             Self::Election(bench) => bench.run().await,
-            Self::Stalls(bench) => bench.run().await,
             Self::Failover(bench) => bench.run(),
-            Self::Replication(bench) => bench.run().await,
             Self::Postgres(bench) => bench.run().await.map_err(|error| format!("{error:#}")),
         }
     }

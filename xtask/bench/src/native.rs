@@ -1,41 +1,22 @@
 //! A client of quorate's client protocol.
 
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use quorate_client::{Client, ConsistencyLevel};
+use quorate_client::Client;
 
-use crate::load::{Connection, Copies, LOCK_TTL, VALUE_BYTES};
+use crate::load::{Connection, LOCK_TTL, VALUE_BYTES};
 
 /// A client. Its clones share one connection.
 #[derive(Debug, Clone)]
 pub(crate) struct NativeConnection {
     client: Client,
-    copies: Copies,
 }
 
 impl NativeConnection {
-    /// Connects to the cluster port at `address`; puts wait for `copies`.
-    pub(crate) async fn open(address: &str, copies: Copies) -> Result<Self, String> {
+    /// Connects to the cluster port at `address`.
+    pub(crate) async fn open(address: &str) -> Result<Self, String> {
         let client = Client::builder().cluster_name(crate::system::CLUSTER).connect([address]);
-        let level = match copies {
-            Copies::One => ConsistencyLevel::Eventual,
-            Copies::Majority => ConsistencyLevel::Quorum,
-            Copies::All => ConsistencyLevel::Strong,
-        };
-        let client = client.await.map_err(|error| error.to_string())?.at_level(level);
-        Ok(Self { client, copies })
-    }
-
-    async fn set(&self, key: &str, value: &str) -> Result<(), String> {
-        let written = self.client.set(key.to_owned(), value.to_owned()).await;
-        let written = written.map_err(|error| error.to_string())?;
-        // Checks the number of copies, because the benchmark compares writes with equal guarantees.
-        if written.acked.len() > self.copies.replicas() {
-            return Ok(());
-        }
-        Err(format!("acknowledged without the copies {:?}: {written:?}", self.copies))
+        Ok(Self { client: client.await.map_err(|error| error.to_string())? })
     }
 }
 
@@ -53,24 +34,14 @@ impl Connection for NativeConnection {
         updated.map(drop).map_err(|error| error.to_string())
     }
 
-    async fn transfer(&mut self, from: &str, to: &str) -> Result<u32, String> {
-        let accounts = self.client.collection::<i64>("");
-        let attempts = AtomicU32::new(0);
-        let transferred = self.client.transact(async |tx| {
-            attempts.fetch_add(1, Ordering::Relaxed);
-            tx.update(&accounts, from, |cents| *cents -= 1).await?;
-            tx.update(&accounts, to, |cents| *cents += 1).await
-        });
-        transferred.await.map_err(|error| error.to_string())?;
-        Ok(attempts.into_inner())
-    }
-
     async fn put(&mut self, key: &str, value: &str) -> Result<(), String> {
-        self.set(key, value).await
-    }
-
-    async fn put_all(&mut self, pairs: &[(String, String)]) -> Result<(), String> {
-        try_join_all(pairs.iter().map(|(key, value)| self.set(key, value))).await.map(|_| ())
+        let written = self.client.set(key.to_owned(), value.to_owned()).await;
+        let written = written.map_err(|error| error.to_string())?;
+        // Checks the number of copies, because the benchmark compares writes with equal guarantees.
+        if written.acked.len() > 1 {
+            return Ok(());
+        }
+        Err(format!("acknowledged without a majority: {written:?}"))
     }
 
     async fn get(&mut self, key: &str) -> Result<(), String> {

@@ -62,7 +62,6 @@ impl Cell {
 pub(crate) fn describe_load(work: Work, clients: usize) -> String {
     let what = match work {
         Work::Put => "put".to_owned(),
-        Work::Puts(count) => format!("put, {count} at once"),
         Work::Get => "linearizable get".to_owned(),
         Work::Swap => "compare-and-swap".to_owned(),
         Work::Update => "update of one key".to_owned(),
@@ -133,43 +132,6 @@ fn print_costs(rows: &[Row]) {
         }
     }
     align_right(&mut table, 3..=5);
-    say(&table.to_string());
-}
-
-/// A system with all nodes running, and with one replica paused.
-pub(crate) struct PausedComparison {
-    pub(crate) well: Cell,
-    pub(crate) held: Cell,
-}
-
-/// Prints the effect of a paused replica on `load`.
-pub(crate) fn print_paused(load: &str, systems: &[PausedComparison]) {
-    let mut table = table(&[
-        load,
-        "waited for",
-        "all running: per second",
-        "p50",
-        "p99",
-        "one replica paused: per second",
-        "p50",
-        "p99",
-        "p99 paused / p99 running (pairs)",
-    ]);
-    let p99 = |round: &Measured| round.sample.latency.value_at_quantile(0.99) as f64;
-    for PausedComparison { well, held } in systems {
-        let mut line = vec![well.system.clone(), well.waited.clone()];
-        for cell in [well, held] {
-            let latency = cell.latency();
-            line.extend([
-                thousands(cell.median(|round| round.sample.per_second)),
-                millis(latency.value_at_quantile(0.5)),
-                millis(latency.value_at_quantile(0.99)),
-            ]);
-        }
-        line.push(held.ratio(well, p99));
-        table.add_row(line);
-    }
-    align_right(&mut table, 2..=7);
     say(&table.to_string());
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use crate::comparison::Comparison;
-use crate::load::{Copies, Work};
+use crate::load::Work;
 use crate::machine_limits::MachineLimits;
 use crate::report::{self, Cell, Row, describe_load, progress};
 use crate::system::{Load, Protocol, System, Target};
@@ -101,7 +101,7 @@ impl Bench {
         let bar = progress(rows.len() * contestants.len() * self.rounds);
         for system in &systems {
             bar.set_message(format!("{}: filling", system.name));
-            system.fill(self.keys, Copies::Majority).await?;
+            system.fill(self.keys).await?;
         }
         let filled: Vec<f64> = systems.iter().map(peak_mib).collect();
         for round in 1..=self.rounds {
@@ -115,7 +115,6 @@ impl Bench {
                     let load = Load {
                         protocol: contestant.protocol,
                         work,
-                        copies: Copies::Majority,
                         clients,
                         keys: self.keys,
                         connections: if contestant.shares { 1 } else { clients },
@@ -176,12 +175,9 @@ fn peak_mib(system: &System) -> f64 {
 
 const fn waited(work: Work) -> &'static str {
     match work {
-        Work::Put
-        | Work::Puts(_)
-        | Work::Swap
-        | Work::Lock { .. }
-        | Work::OwnedLock
-        | Work::Update => "the disks of a majority",
+        Work::Put | Work::Swap | Work::Lock { .. } | Work::OwnedLock | Work::Update => {
+            "the disks of a majority"
+        }
         Work::Get => "answers of a majority, no disk",
     }
 }

@@ -6,12 +6,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use quorate_bench_report::{cpu_seconds, memory_mib, node_cpu_seconds};
 use quorate_client::Client;
-use quorate_core::Durability;
 use quorate_tests::{Cluster, ClusterOptions};
 
 use crate::etcd::{EtcdCluster, EtcdConnection};
 use crate::http::HttpConnection;
-use crate::load::{self, Connection, Copies, Sample, Work};
+use crate::load::{self, Connection, Sample, Work};
 use crate::native::NativeConnection;
 
 /// A running system of three nodes.
@@ -61,8 +60,6 @@ pub(crate) enum Target {
 pub(crate) struct Load {
     pub(crate) protocol: Protocol,
     pub(crate) work: Work,
-    /// The copies for which a put waits. etcd supports only a majority.
-    pub(crate) copies: Copies,
     pub(crate) clients: usize,
     /// The number of keys of puts and gets.
     pub(crate) keys: u64,
@@ -77,16 +74,6 @@ impl System {
     /// Three `quorated` processes with the default timing. `binary` replaces the current build.
     pub(crate) fn quorate(name: &str, binary: Option<PathBuf>) -> Result<Self, String> {
         Self::start(name, ClusterOptions { binary, preset: None, ..ClusterOptions::default() })
-    }
-
-    /// Three `quorated` processes with the given `durability`.
-    pub(crate) fn quorate_with_durability(durability: Durability) -> Result<Self, String> {
-        let flags = vec!["--durability".to_owned(), durability.to_string()];
-        let name = match durability {
-            Durability::Fsync => "quorate",
-            Durability::Memory => "quorate, in memory",
-        };
-        Self::start(name, ClusterOptions { flags, preset: None, ..ClusterOptions::default() })
     }
 
     /// Three `quorated` processes with the timing `preset`.
@@ -126,10 +113,10 @@ impl System {
     }
 
     /// Puts every key once.
-    pub(crate) async fn fill(&self, keys: u64, copies: Copies) -> Result<(), String> {
+    pub(crate) async fn fill(&self, keys: u64) -> Result<(), String> {
         let nodes = self.nodes(Target::Leader).await?;
         match &self.kind {
-            Kind::Quorate(_) => load::fill(http(&nodes, 64, copies).await?, keys).await,
+            Kind::Quorate(_) => load::fill(http(&nodes, 64).await?, keys).await,
             Kind::Etcd(_) => load::fill(etcd(&nodes, 64, 64).await?, keys).await,
         }
     }
@@ -157,7 +144,7 @@ impl System {
                 measure(load, connections, &self.pids()).await
             }
             (_, Kind::Quorate(_)) => {
-                let connections = http(nodes, load.clients, load.copies).await?;
+                let connections = http(nodes, load.clients).await?;
                 measure(load, connections, &self.pids()).await
             }
             (_, Kind::Etcd(_)) => {
@@ -328,16 +315,12 @@ impl PutClient {
     }
 }
 
-async fn http(
-    nodes: &[String],
-    clients: usize,
-    copies: Copies,
-) -> Result<Vec<HttpConnection>, String> {
+async fn http(nodes: &[String], clients: usize) -> Result<Vec<HttpConnection>, String> {
     let mut connections = Vec::new();
     for node in nodes.iter().cycle().take(clients) {
         let opened = HttpConnection::open(node).await;
         let opened = opened.map_err(|error| format!("quorate at {node}: {error}"))?;
-        connections.push(opened.waiting_for(copies));
+        connections.push(opened);
     }
     Ok(connections)
 }
@@ -346,7 +329,7 @@ async fn http(
 async fn native(nodes: &[&str], load: Load) -> Result<Vec<NativeConnection>, String> {
     let mut opened = Vec::new();
     for node in nodes.iter().cycle().take(load.connections.clamp(1, load.clients)) {
-        opened.push(NativeConnection::open(node, load.copies).await?);
+        opened.push(NativeConnection::open(node).await?);
     }
     Ok(opened.iter().cycle().take(load.clients).cloned().collect())
 }

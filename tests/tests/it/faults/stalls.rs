@@ -63,7 +63,6 @@ fn histograms_count_syncs_and_requests() {
     assert!(sample(&cluster, 0, r#"quorate_request_duration_seconds_sum{kind="write"}"#) > 0.0);
 }
 
-/// `cargo xtask bench stalls` shows the effect, which depends on the speed of the machine.
 #[cfg(target_os = "linux")]
 #[test]
 fn clients_are_served_on_threads_of_their_own() {

@@ -143,7 +143,7 @@ impl Read {
             Self::Page { is_reverse } => caller.page_of_50(is_reverse).await?,
             Self::Count => ensure!(caller.count().await? == keys, "the count is wrong"),
             Self::GetMany => {
-                caller.get_many(&Vec::from_iter((0..100).map(|_| key(rng.below(keys))))).await?
+                caller.get_many(&Vec::from_iter((0..100).map(|_| key(rng.below(keys))))).await?;
             }
             Self::Stream => {
                 let mut rows = 0;

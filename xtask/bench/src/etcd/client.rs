@@ -1,10 +1,8 @@
 //! A client of etcd's gRPC protocol.
 
-use std::time::Duration;
-
 use quorate_etcd::api::{
     self, Compare, Done, LeaseAnswer, LeaseGrant, Put, PutAnswer, Range, RangeAnswer, Request, Txn,
-    TxnAnswer, Watch, WatchCreate, Watched,
+    TxnAnswer,
 };
 use tonic::codegen::http::uri::PathAndQuery;
 
@@ -17,7 +15,6 @@ const PUT: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Put");
 const RANGE: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Range");
 const DELETE: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/DeleteRange");
 const TXN: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.KV/Txn");
-const WATCH: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
 const STATUS: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.Maintenance/Status");
 const GRANT: PathAndQuery = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseGrant");
 const LOCK: PathAndQuery = PathAndQuery::from_static("/v3lockpb.Lock/Lock");
@@ -44,31 +41,6 @@ impl EtcdConnection {
     /// The revision of this node's own state.
     pub(crate) async fn applied_revision(&mut self) -> Result<u64, String> {
         Ok(self.status().await?.header.map_or(0, |header| header.revision as u64))
-    }
-
-    /// Watches the keys below `prefix`. The returned future discards the events.
-    pub(crate) async fn watch(
-        &mut self,
-        prefix: &str,
-    ) -> Result<impl Future<Output = ()> + use<>, String> {
-        let create =
-            Some(WatchCreate { key: prefix.into(), range_end: end_of(prefix), start_revision: 0 });
-        let mut events = self.api.stream::<_, Watched>(WATCH, Watch { create }).await?;
-        Ok(async move { while let Ok(Some(_)) = events.message().await {} })
-    }
-
-    /// Sets `key` under a lease of its own, which is how etcd gives a key a TTL.
-    pub(crate) async fn put_with_ttl(
-        &mut self,
-        key: &str,
-        value: &str,
-        ttl: Duration,
-    ) -> Result<(), String> {
-        let grant = LeaseGrant { ttl: ttl.as_secs().cast_signed() };
-        let lease: LeaseAnswer = self.api.call(GRANT, grant).await?;
-        let put = Put { key: key.into(), value: value.into(), lease: lease.id };
-        let _: PutAnswer = self.api.call(PUT, put).await?;
-        Ok(())
     }
 
     /// Sets all `keys` to `value` in one transaction.
@@ -115,6 +87,22 @@ impl EtcdConnection {
         let success = keys.iter().map(|key| Request::Range(range(key)).into()).collect();
         let answer: TxnAnswer = self.api.call(TXN, Txn { success, ..Txn::default() }).await?;
         Ok(answer.answers.into_iter().filter_map(|answer| answer.range?.items.pop()).count())
+    }
+
+    /// Reads all `keys` in one transaction, and writes them back in another, which fails if one has changed.
+    pub(crate) async fn rewrite_together(&mut self, keys: &[String]) -> Result<(), String> {
+        let range = |key: &String| Range { key: key.as_str().into(), ..Range::default() };
+        let success = keys.iter().map(|key| Request::Range(range(key)).into()).collect();
+        let read: TxnAnswer = self.api.call(TXN, Txn { success, ..Txn::default() }).await?;
+        let items = read.answers.into_iter().filter_map(|answer| answer.range?.items.pop());
+        let mut txn = Txn::default();
+        for (key, item) in keys.iter().zip(items) {
+            txn.compare.push(Compare::changed(key.as_bytes(), item.mod_revision));
+            let put = Put { key: key.as_str().into(), value: item.value, lease: 0 };
+            txn.success.push(Request::Put(put).into());
+        }
+        let answer: TxnAnswer = self.api.call(TXN, txn).await?;
+        if answer.succeeded { Ok(()) } else { Err("a key has changed".to_owned()) }
     }
 
     pub(crate) async fn delete_prefix(&mut self, prefix: &str) -> Result<(), String> {
@@ -172,33 +160,6 @@ impl Connection for EtcdConnection {
             }
             let current = answer.answers.pop().and_then(|answer| answer.range);
             found = current.ok_or("etcd did not return the current value")?;
-        }
-    }
-
-    /// As in `increment`, only the first attempt needs reads of its own.
-    async fn transfer(&mut self, from: &str, to: &str) -> Result<u32, String> {
-        let range = |key: &str| Range { key: key.into(), ..Range::default() };
-        let mut found: Vec<RangeAnswer> =
-            vec![self.api.call(RANGE, range(from)).await?, self.api.call(RANGE, range(to)).await?];
-        let mut attempts = 0;
-        loop {
-            attempts += 1;
-            let mut txn = Txn::default();
-            for (index, (key, amount)) in [(from, -1), (to, 1)].into_iter().enumerate() {
-                let item = found.get(index).and_then(|answer| answer.items.first());
-                let item = item.ok_or("etcd did not return an account")?;
-                let cents: i64 =
-                    serde_json::from_slice(&item.value).map_err(|error| error.to_string())?;
-                let value = (cents + amount).to_string().into();
-                txn.compare.push(Compare::changed(key.as_bytes(), item.mod_revision));
-                txn.success.push(Request::Put(Put { key: key.into(), value, lease: 0 }).into());
-                txn.failure.push(Request::Range(range(key)).into());
-            }
-            let answer: TxnAnswer = self.api.call(TXN, txn).await?;
-            if answer.succeeded {
-                return Ok(attempts);
-            }
-            found = answer.answers.into_iter().filter_map(|answer| answer.range).collect();
         }
     }
 
