@@ -363,6 +363,27 @@ class Models(InMemory):
             await self.state.json.set("k", nested(128))
         self.assertEqual(await self.state.json.list(), {"deepest": nested(127)})
 
+    async def test_brackets_in_a_text_are_no_levels(self):
+        @dataclass
+        class Note:
+            text: str
+
+        notes, note = self.state.collection("", Note), Note('\\"' + "[{" * 200)
+        await notes.set("k", note)
+        self.assertEqual(await notes.get("k"), note)
+
+    async def test_a_model_that_is_read_back_with_a_cycle_is_refused(self):
+        pydantic, _ = self.pydantic_models()
+
+        class Looped(pydantic.BaseModel):
+            itself: Any = pydantic.Field(default=None, exclude=True)
+
+            def model_post_init(self, _):
+                self.itself = self
+
+        with self.assertRaisesRegex(ValueError, "contains itself"):
+            await self.state.collection("", Looped).set("k", Looped())
+
     async def test_a_stored_value_that_is_nested_too_deeply_is_named(self):
         await self.state.set("deep", "[" * 400_000 + "]" * 400_000)
         for keys in (self.state.json, self.state.collection("", Product)):
