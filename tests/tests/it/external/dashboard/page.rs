@@ -106,6 +106,8 @@ impl Page {
     }
 
     pub(super) fn search(&mut self, text: &str) {
+        // A link that was just chosen resets the search box, but only in a later task of the browser.
+        self.until("known.url === urlWith({})", true);
         self.fill("[type=search]", text);
     }
 
