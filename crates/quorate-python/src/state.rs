@@ -22,7 +22,7 @@ use tokio::time::sleep;
 use crate::bridge::call::Call;
 use crate::bridge::fork_safety::Owned;
 use crate::bridge::loan::{Borrower, Loan, give_up};
-use crate::bridge::value::{CallResult, Raise, Value};
+use crate::bridge::value::{CallResult, Items, Raise, Value};
 use crate::connection::Connection;
 use crate::keys::attempts::Attempts;
 use crate::keys::mirror::Mirror;
@@ -209,12 +209,7 @@ impl State {
     fn list(&self, prefix: &[u8]) -> Result<Call, Raise> {
         let prefix = copy(prefix);
         let state = self.state()?;
-        Ok(Call::new(async move {
-            let items = state.list(prefix).await?.items.into_iter();
-            let pairs = items
-                .map(|(key, item)| Value::List(vec![Value::bytes(key), Value::bytes(item.value)]));
-            Ok(Value::List(pairs.collect()))
-        }))
+        Ok(Call::new(async move { Ok(Value::Items(Items(state.list(prefix).await?.items))) }))
     }
 
     fn get_many(&self, keys: Vec<PyBackedBytes>) -> Result<Call, Raise> {

@@ -55,24 +55,54 @@ impl State {
     ) -> Result<Listing, ListError> {
         let changes = self.link().changes(prefix.clone(), revision.into());
         let mut lister = Lister::new(self, prefix, &first, revision, changes);
-        let mut items = BTreeMap::from_iter(first.items);
+        let mut items = Items { listed: first.items, changed: BTreeMap::new() };
         while let Some(part) = lister.next().await? {
-            items.extend(part.items);
+            items.listed.extend(part.items);
             for change in part.changes {
-                apply(&mut items, change);
+                items.apply(change);
             }
         }
-        Ok(Listing { items: items.into_iter().collect(), revision: lister.current_at })
+        Ok(Listing { items: items.into_current(), revision: lister.current_at })
     }
 }
 
-/// Changes an item as the store has done.
-fn apply(items: &mut BTreeMap<Bytes, Item>, KeyChange { revision, key, value }: KeyChange) {
-    let old = items.remove(&key);
-    let Some(value) = value else { return };
-    let create_revision = old.as_ref().map_or(revision, |old| old.create_revision);
-    let version = old.map_or(1, |old| old.version + 1);
-    items.insert(key, Item { value, create_revision, mod_revision: revision, version });
+/// The items of a listing so far. A map of all of them would take longer to build than the pages take to read.
+struct Items {
+    /// In order, as the pages had them.
+    listed: Vec<(Bytes, Item)>,
+    /// `None` if the key was deleted.
+    changed: BTreeMap<Bytes, Option<Item>>,
+}
+
+impl Items {
+    /// Changes an item as the store has done.
+    fn apply(&mut self, KeyChange { revision, key, value }: KeyChange) {
+        let old = self.get(&key);
+        let create_revision = old.map_or(revision, |old| old.create_revision);
+        let version = old.map_or(1, |old| old.version + 1);
+        let new =
+            value.map(|value| Item { value, create_revision, mod_revision: revision, version });
+        self.changed.insert(key, new);
+    }
+
+    fn get(&self, key: &Bytes) -> Option<&Item> {
+        if let Some(changed) = self.changed.get(key) {
+            return changed.as_ref();
+        }
+        let place = self.listed.binary_search_by_key(&key, |(key, _)| key).ok()?;
+        Some(&self.listed[place].1)
+    }
+
+    fn into_current(self) -> Vec<(Bytes, Item)> {
+        let Self { mut listed, changed } = self;
+        if !changed.is_empty() {
+            listed.retain(|(key, _)| !changed.contains_key(key));
+            listed.extend(changed.into_iter().filter_map(|(key, item)| Some((key, item?))));
+            // This merges the two sorted runs.
+            listed.sort_by(|(a, _), (b, _)| a.cmp(b));
+        }
+        listed
+    }
 }
 
 /// The rest of a listing after its first page.
@@ -214,6 +244,31 @@ impl Pages {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn changes_replace_add_and_remove_the_listed_items() {
+        let item = |created, changed, version| Item {
+            value: Bytes::new(),
+            create_revision: Revision(created),
+            mod_revision: Revision(changed),
+            version,
+        };
+        let listed = ["b", "d", "e", "f"].map(|key| (Bytes::from(key), item(1, 2, 2))).into();
+        let mut items = Items { listed, changed: BTreeMap::new() };
+        let changes =
+            [("d", true), ("d", true), ("c", true), ("e", false), ("f", false), ("f", true)];
+        for ((key, is_set), revision) in changes.into_iter().zip(3..9) {
+            let value = is_set.then(Bytes::new);
+            items.apply(KeyChange { revision: Revision(revision), key: key.into(), value });
+        }
+        let expected = [
+            ("b", item(1, 2, 2)),
+            ("c", item(5, 5, 1)),
+            ("d", item(1, 4, 4)),
+            ("f", item(8, 8, 1)),
+        ];
+        assert_eq!(items.into_current(), expected.map(|(key, item)| (Bytes::from(key), item)));
+    }
 
     #[test]
     fn a_change_is_skipped_only_if_the_page_of_its_key_was_read_after_it() {

@@ -108,7 +108,8 @@ class Keys:
         The result shows them as they were at one moment.
         """
         state = await self._ready()
-        return dict(await _bridge.run(state.list(data("prefix", prefix))))
+        items: dict[bytes, bytes] = await _bridge.run(state.list(data("prefix", prefix)))
+        return items
 
     async def compare_and_swap(
         self, key: Data, expected: Data | None, new: Data | None, *, ttl: float | None = None

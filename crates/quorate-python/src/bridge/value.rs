@@ -6,9 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use pyo3::IntoPyObjectExt as _;
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
+use pyo3::types::{PyBytes, PyDict};
 use quorate::ErrorKind;
 use quorate_core::internal::with_causes;
+use quorate_kv::Item;
 
 use crate::bridge::loan::Loan;
 
@@ -23,6 +24,7 @@ pub(crate) enum Value {
     Bytes(Option<Binary>),
     Text(String),
     List(Vec<Self>),
+    Items(Items),
     Loan(Loan),
     Object(Object),
 }
@@ -56,6 +58,23 @@ impl<'py> IntoPyObject<'py> for Binary {
 
     fn into_pyobject(self, py: Python<'py>) -> Result<Self::Output, Self::Error> {
         Ok(PyBytes::new(py, &self.0))
+    }
+}
+
+/// Keys with their values, which become a dict. A Python object for each pair would keep the garbage collector busy.
+pub(crate) struct Items(pub(crate) Vec<(Bytes, Item)>);
+
+impl<'py> IntoPyObject<'py> for Items {
+    type Target = PyDict;
+    type Output = Bound<'py, PyDict>;
+    type Error = PyErr;
+
+    fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
+        let dict = PyDict::new(py);
+        for (key, item) in self.0 {
+            dict.set_item(Binary(key), Binary(item.value))?;
+        }
+        Ok(dict)
     }
 }
 

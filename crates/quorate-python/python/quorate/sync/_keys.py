@@ -77,7 +77,8 @@ class Keys:
 
     def list(self, prefix: Data = "") -> dict[bytes, bytes]:
         prefix = data("prefix", prefix)
-        return dict(wait(self._state().list(prefix)))
+        items: dict[bytes, bytes] = wait(self._state().list(prefix))
+        return items
 
     def compare_and_swap(
         self, key: Data, expected: Data | None, new: Data | None, *, ttl: float | None = None
