@@ -3,6 +3,10 @@
 /// Escapes the characters with which `text` could forge a line, reorder it, or control the terminal.
 #[must_use]
 pub fn printable(text: &str) -> String {
+    // This is several times faster, and nearly all text is such.
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        return text.to_owned();
+    }
     let mut printable = String::with_capacity(text.len());
     for c in text.chars() {
         if is_unprintable(c) {

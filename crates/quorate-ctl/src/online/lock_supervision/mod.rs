@@ -181,7 +181,7 @@ fn hold(
         {
             command.extend(lease.until());
         }
-        pause(POLL);
+        command.pause(POLL);
     }
 }
 
@@ -191,5 +191,5 @@ const KILLED: i32 = 128 + 9;
 /// How long the node may take to respond.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// How often to check whether the command has exited.
+/// How often to check the signals and the lease.
 const POLL: Duration = Duration::from_millis(50);

@@ -4,13 +4,21 @@ use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::Child;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
 use quorate_core::Instant;
 use quorate_health::internal::descendants;
 use quorate_supervisor::internal::{
     LockDeadline, LockedCommand, adopt_orphans, in_foreground, pid,
 };
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
+use rustix::io::retry_on_intr;
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, kill_process, waitid, waitpid,
+};
+
+use super::pause;
 
 pub(super) struct RunningCommand {
     /// The process of the [`LockedCommand`].
@@ -20,6 +28,8 @@ pub(super) struct RunningCommand {
     /// Whether the command gets the signals typed in the terminal, as this process does.
     pub(super) gets_keys: bool,
     deadline: LockDeadline,
+    /// Gets one message, when the supervisor has exited.
+    exited: mpsc::Receiver<()>,
 }
 
 impl RunningCommand {
@@ -42,7 +52,15 @@ impl RunningCommand {
             supervisor.process_group(0);
         }
         let supervisor = supervisor.spawn()?;
-        Ok(Self { supervisor, others, gets_keys: group.is_some(), deadline })
+        let exited = notice_exit(Pid::from_child(&supervisor));
+        Ok(Self { supervisor, others, gets_keys: group.is_some(), deadline, exited })
+    }
+
+    /// Waits for `time`, unless the supervisor exits meanwhile.
+    pub(super) fn pause(&self, time: Duration) {
+        if self.exited.recv_timeout(time) == Err(RecvTimeoutError::Disconnected) {
+            pause(time);
+        }
     }
 
     /// The command must end before `until`.
@@ -85,4 +103,16 @@ impl RunningCommand {
             let _ = kill_process(Pid::from_child(&self.supervisor), Signal::CONT);
         }
     }
+}
+
+/// It leaves the exit code to be collected. Without the thread, the polls still notice the exit.
+fn notice_exit(child: Pid) -> mpsc::Receiver<()> {
+    let (sender, exited) = mpsc::channel();
+    let _ = thread::Builder::new().spawn(move || {
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        // An error means that it has been collected already.
+        let _ = retry_on_intr(|| waitid(WaitId::Pid(child), options));
+        sender.send(())
+    });
+    exited
 }
