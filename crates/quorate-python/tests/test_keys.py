@@ -1,6 +1,8 @@
 """Keys, watches, the status of a node, and bad input."""
 
 import asyncio
+import collections
+import contextlib
 import json
 import math
 import sys
@@ -100,6 +102,38 @@ class Keys(Case):
                     time.sleep(0.01)  # noqa: ASYNC251 - the reader is slow
                 ticker.cancel()
                 self.assertGreaterEqual(turns, 19)
+
+    async def test_the_watches_of_a_loop_share_their_time_slice(self):
+        node = await self.node()
+        turn, handled = 0, collections.Counter()
+
+        async def follow(changes):
+            for _ in range(10):
+                await anext(changes)
+                handled[turn] += 1
+                time.sleep(0.001)  # noqa: ASYNC251
+
+        async with contextlib.AsyncExitStack() as stack:
+            watches = [await stack.enter_async_context(node.watch()) for _ in range(20)]
+            for _ in range(20):
+                await node.set("k", "")
+            readers = asyncio.gather(*map(follow, watches))
+            while not readers.done():
+                turn += 1
+                await asyncio.sleep(0)
+        # Each gets one change, and the slice has room for five more.
+        self.assertLessEqual(max(handled.values()), 26)
+
+    async def test_a_closed_watch_lets_go_of_its_changes_although_it_is_still_referenced(self):
+        node = await self.node()
+        async with node.watch() as changes:
+            native = changes._watch
+        await node.set("k", "")
+        await asyncio.to_thread(native.ready().wait)
+        await until(lambda: native.take() is False)
+        await node.set("k", "")
+        await node.get("k")
+        self.assertIs(native.take(), False)
 
     async def test_leaving_the_block_ends_each_waiting_read_of_a_watch(self):
         node = await self.node()

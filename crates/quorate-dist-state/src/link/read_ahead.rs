@@ -6,16 +6,17 @@
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
-use quorate_kv::{Revision, Seen, Watched};
+use parking_lot::Mutex;
+use quorate_kv::{ErrorKind, Revision, Seen, Watched};
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use super::changes::{ChangeSource, Changes, Progress};
 use super::watch_buffer::{CHANGE_BYTES, weight};
 use crate::error::Error;
 
-/// Its task starts when the reader first waits for a change, and ends at an error, so that errors don't pile up.
+/// Its task starts when the reader first waits for a change.
 pub(crate) struct ReadAhead {
     runtime: Handle,
     /// `None` while the task has it, and after its end.
@@ -23,7 +24,36 @@ pub(crate) struct ReadAhead {
     task: JoinSet<Option<(Changes, Error)>>,
     /// The `_room` of its items bounds it.
     queue: mpsc::UnboundedReceiver<Queued>,
+    outage: Arc<Outage>,
     seen: Seen,
+}
+
+/// Errors aren't queued, because a busy reader needn't hear of an outage that is over.
+#[derive(Default)]
+struct Outage {
+    /// The last error, unless the watch has worked since.
+    error: Mutex<Option<Error>>,
+    reported: Notify,
+}
+
+impl Outage {
+    fn report(&self, error: Error) {
+        *self.error.lock() = Some(error);
+        self.reported.notify_one();
+    }
+
+    fn end(&self) {
+        *self.error.lock() = None;
+    }
+
+    async fn next_error(&self) -> Error {
+        loop {
+            if let Some(error) = self.error.lock().take() {
+                return error;
+            }
+            self.reported.notified().await;
+        }
+    }
 }
 
 struct Queued {
@@ -41,6 +71,7 @@ impl ReadAhead {
             idle: Some(changes),
             task: JoinSet::new(),
             queue: mpsc::unbounded_channel().1,
+            outage: Arc::default(),
         }
     }
 
@@ -59,12 +90,17 @@ impl ReadAhead {
         let Some(changes) = self.idle.take() else { return };
         let (sender, queue) = mpsc::unbounded_channel();
         self.queue = queue;
-        self.task.spawn_on(fill(changes, sender), &self.runtime);
+        self.task.spawn_on(fill(changes, sender, Arc::clone(&self.outage)), &self.runtime);
     }
 
     async fn progress(&mut self) -> Option<Result<Progress, Error>> {
         self.start();
-        if let Some(Queued { progress, seen, .. }) = self.queue.recv().await {
+        let queued = tokio::select! {
+            biased;
+            queued = self.queue.recv() => queued,
+            error = self.outage.next_error() => return Some(Err(error)),
+        };
+        if let Some(Queued { progress, seen, .. }) = queued {
             self.seen = seen;
             return Some(Ok(progress));
         }
@@ -123,10 +159,12 @@ impl ChangeSource for ReadAhead {
     }
 }
 
-/// Returns `changes` with its first error, or `None` at its end.
+/// Returns `None` at the end of `changes`. If its link can't wait for a change, this returns it with the error, so that
+/// the reader can poll instead.
 async fn fill(
     mut changes: Changes,
     queue: mpsc::UnboundedSender<Queued>,
+    outage: Arc<Outage>,
 ) -> Option<(Changes, Error)> {
     let room = Arc::new(Semaphore::new(BYTES_MAX));
     // The reader may ask for the end of a transaction, which a request that waits for a change would never report.
@@ -134,14 +172,19 @@ async fn fill(
     loop {
         // A full queue leaves the next change with the source.
         drop(room.acquire().await);
-        let (next, otherwise) = match open.take() {
-            Some(revision) => (changes.next_change_until(revision).await?, Progress::Reached),
-            None => (changes.next_change_or_position().await?, Progress::Advanced),
+        let progress = match changes.progress(open).await? {
+            Ok(progress) => progress,
+            Err(error) if error.kind() == ErrorKind::Rejected => return Some((changes, error)),
+            Err(error) => {
+                outage.report(error);
+                continue;
+            }
         };
-        let progress = match next {
-            Ok(found) => found.map_or(otherwise, Progress::Watched),
-            Err(error) => return Some((changes, error)),
-        };
+        outage.end();
+        if matches!(progress, Progress::Quiet) {
+            continue;
+        }
+        open = None;
         let seen = changes.seen();
         let mut bytes = CHANGE_BYTES;
         if let Progress::Watched(Watched::Changed(change)) = &progress {

@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+import weakref
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, Generic, Self, TypeVar
@@ -12,17 +13,21 @@ from ._rows import RowChange
 
 T = TypeVar("T")
 
-#: How long a reader with a backlog may keep its event loop from turning.
-_TIME_SLICE = 0.005
 
-
-@dataclass(frozen=True)
+@dataclass(frozen=True, init=False)
 class Change:
     """A key was set, or deleted if `value` is None."""
 
     key: bytes
     value: bytes | None
     revision: int
+
+    def __init__(self, key: bytes, value: bytes | None, revision: int) -> None:
+        # The generated method of a frozen class takes as long as all the rest of a change.
+        fields = self.__dict__
+        fields["key"] = key
+        fields["value"] = value
+        fields["revision"] = revision
 
 
 @dataclass(frozen=True)
@@ -31,6 +36,28 @@ class Gap:
 
     after: int
     until: int
+
+
+class _TimeSlice:
+    """The time that all watches of an event loop together may take in one of its turns."""
+
+    _LENGTH = 0.005
+
+    def __init__(self) -> None:
+        self._end: float | None = None
+
+    def is_over(self) -> bool:
+        if self._end is None:
+            asyncio.get_running_loop().call_soon(self._reset)
+            self._end = time.monotonic() + self._LENGTH
+        return time.monotonic() > self._end
+
+    def _reset(self) -> None:
+        self._end = None
+
+
+_slices: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _TimeSlice]
+_slices = weakref.WeakKeyDictionary()
 
 
 class Feed(Generic[T]):
@@ -42,12 +69,12 @@ class Feed(Generic[T]):
         self._convert = convert
         self._opening: Callable[[], Awaitable[_native.Call]] | None = opening
         self._watch: _native.Watch | None = None
-        self._slice_end = 0.0
 
     async def __aenter__(self) -> Self:
         opening, self._opening = self._opening, None
         if opening is None:
             raise used_watch()
+        self._slice = _slices.setdefault(asyncio.get_running_loop(), _TimeSlice())
         self._watch = await _bridge.run(await opening())
         return self
 
@@ -62,19 +89,13 @@ class Feed(Generic[T]):
     async def __anext__(self) -> T:
         if self._watch is None:
             raise Failed("this watch is not open: read it inside `async with`")
-        if time.monotonic() > self._slice_end:
-            await self._pause(asyncio.sleep(0))
+        if self._slice.is_over():
+            await asyncio.sleep(0)
         while (watch := self._watch) and (fields := watch.take()) is not None:
             if fields:
                 return self._convert(fields)
-            await self._pause(_bridge.run(watch.ready()))
+            await _bridge.run(watch.ready())
         raise StopAsyncIteration
-
-    async def _pause(self, until: Awaitable[None]) -> None:
-        try:
-            await until
-        finally:
-            self._slice_end = time.monotonic() + _TIME_SLICE
 
 
 class Watch(Feed[Change | Gap]):

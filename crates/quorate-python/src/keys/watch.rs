@@ -7,13 +7,13 @@ use futures_util::FutureExt as _;
 use futures_util::stream::{self, BoxStream, Peekable, StreamExt as _};
 use pyo3::prelude::*;
 use quorate::state::Watched;
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify};
 
 use crate::bridge::call::Call;
 use crate::bridge::fork_safety::Owned;
 use crate::bridge::value::{CallResult, Raise, Value};
 use crate::connection::Connection;
-use crate::process::Process;
 
 /// Rust reads ahead, so Python takes all waiting changes without another turn of its loop. A change stays here until
 /// [`take`](Self::take), so a wait that is cancelled or interrupted loses nothing.
@@ -26,6 +26,7 @@ type Changes = BoxStream<'static, CallResult>;
 struct Reader {
     changes: Mutex<Peekable<Changes>>,
     closed: Notify,
+    runtime: Handle,
 }
 
 impl Watch {
@@ -36,7 +37,12 @@ impl Watch {
         let changes = changes.take_until(async move { open.drained().await }).chain(end);
         let mut changes = changes.boxed().peekable();
         let _ = Pin::new(&mut changes).peek().now_or_never();
-        Self(Owned::new(Arc::new(Reader { changes: changes.into(), closed: Notify::new() })))
+        let runtime = Handle::current();
+        Self(Owned::new(Arc::new(Reader {
+            changes: changes.into(),
+            closed: Notify::new(),
+            runtime,
+        })))
     }
 }
 
@@ -61,17 +67,21 @@ impl Watch {
 
     /// The fields of the next change, `false` if there is none yet, or `None` at the end.
     fn take(&self) -> CallResult {
-        let changes = self.0.get()?.changes.try_lock();
-        let _inside = Process::current().runtime.enter();
+        let reader = self.0.get()?;
+        let _inside = reader.runtime.enter();
+        let changes = reader.changes.try_lock();
         let next = changes.ok().and_then(|mut changes| changes.next().now_or_never());
         next.flatten().unwrap_or(Ok(Value::Bool(false)))
     }
 
-    /// Ends the calls of `ready`.
+    /// Ends the calls of `ready`, and stops reading ahead. A traceback may keep this object for a long time.
     fn close(&self) {
-        if let Ok(reader) = self.0.get() {
-            reader.closed.notify_one();
-        }
+        let Ok(reader) = self.0.get() else { return };
+        reader.closed.notify_one();
+        let closed = Arc::clone(reader);
+        reader.runtime.spawn(async move {
+            *closed.changes.lock().await = stream::empty().boxed().peekable();
+        });
     }
 }
 

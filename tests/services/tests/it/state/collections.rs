@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use quorate::status::HealthDigest;
 use quorate::{ErrorKind, Event};
 use quorate_dist_state::State;
@@ -220,6 +221,24 @@ fn a_reader_that_falls_behind_gets_the_contents_again() {
         Ok(())
     }
     over_both_links!(&[], check);
+}
+
+#[test]
+fn a_reader_that_was_busy_during_an_outage_gets_neither_its_error_nor_a_gap() {
+    async fn check(state: State) -> anyhow::Result<()> {
+        let numbers = state.collection::<u32>("n/");
+        let mut events = numbers.watch();
+        assert_eq!(events.next().await.expect("the node runs")?, Event::Reset(map(&[])));
+        at(28_000).await;
+        assert!(events.next().now_or_never().is_none());
+        numbers.set("a", &1).await?;
+        for _ in 0..18 {
+            state.set("other", vec![0; 1 << 20]).await?;
+        }
+        assert_eq!(events.next().await.expect("the node runs")?, Event::Set("a".to_owned(), 1));
+        Ok(())
+    }
+    over_both_links!(&[(5_000, crash(0, 12_000)), (5_000, crash(2, 12_000))], check);
 }
 
 #[test]
