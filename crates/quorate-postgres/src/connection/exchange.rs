@@ -12,11 +12,28 @@ use tokio::time::sleep;
 use tokio_postgres::{Error, Row};
 
 use super::database::{Database, Opened};
-use super::fault::ends_connection;
+use super::fault::{Fault, Kind, ends_connection};
 use super::sql_parameters::Encoded;
 use super::statement::{Access, Statement};
 
-type Response = Result<Vec<Row>, Error>;
+type Response = Result<Vec<Row>, Failed>;
+
+pub(super) struct Failed {
+    error: Error,
+    has_rows: bool,
+}
+
+impl Failed {
+    pub(super) fn ends_connection(&self) -> bool {
+        ends_connection(&self.error)
+    }
+
+    pub(super) fn fault(&self) -> Fault {
+        let fault = Fault::of("", &self.error);
+        // A procedure that has returned its row may have committed, and only its notification has failed.
+        if self.has_rows { Fault { kind: Kind::Unknown, ..fault } } else { fault }
+    }
+}
 
 /// Returns `None` if the database stays silent.
 pub(super) async fn exchange(
@@ -48,7 +65,7 @@ async fn hedge(database: &Database, read: &Statement, progress: &Progress) -> (O
         // The server may just have no room for another connection.
         let Ok(second) = Box::pin(database.open()).await else { continue };
         let response = execute(&second, read, progress).await;
-        if !response.as_ref().is_err_and(ends_connection) {
+        if !response.as_ref().is_err_and(Failed::ends_connection) {
             return (second, response);
         }
     }
@@ -56,25 +73,33 @@ async fn hedge(database: &Database, read: &Statement, progress: &Progress) -> (O
 
 /// Runs a statement, and returns once the server is ready for the next one.
 async fn execute(opened: &Opened, statement: &Statement, progress: &Progress) -> Response {
-    let result = fetch_rows(opened, statement, progress).await;
+    let mut rows = Vec::new();
+    let result = fetch_rows(opened, statement, progress, &mut rows).await;
     if result.as_ref().is_err_and(|error| !ends_connection(error)) {
         // An error is reported before the end of its response. If this fails, the next statement finds the client closed.
         progress.advance();
         let _ = opened.session.client().check_connection().await;
     }
-    result
+    match result {
+        Ok(()) => Ok(rows),
+        Err(error) => Err(Failed { error, has_rows: !rows.is_empty() }),
+    }
 }
 
-async fn fetch_rows(opened: &Opened, statement: &Statement, progress: &Progress) -> Response {
+async fn fetch_rows(
+    opened: &Opened,
+    statement: &Statement,
+    progress: &Progress,
+    rows: &mut Vec<Row>,
+) -> Result<(), Error> {
     let (sql, params) = statement.in_schema(&opened.schema);
     let typed = params.iter().map(Encoded::typed);
     let mut stream = pin!(opened.session.client().query_typed_raw(&sql, typed).await?);
-    let mut rows = Vec::new();
     while let Some(row) = stream.try_next().await? {
         progress.advance();
         rows.push(row);
     }
-    Ok(rows)
+    Ok(())
 }
 
 /// Counts the parts of a response, so that a large result may take its time.

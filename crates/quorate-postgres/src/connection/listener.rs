@@ -85,7 +85,9 @@ impl Task {
             let fault = match self.open_direct().await {
                 Ok(Some(session)) => self.listen(session).await,
                 Ok(None) => {
-                    return tracing::debug!("PostgreSQL is behind a pooler, so waiters only poll");
+                    return tracing::debug!(
+                        "behind a pooler, or with a standby and a `statement_timeout`, waiters only poll"
+                    );
                 }
                 Err(fault) => fault,
             };
@@ -100,13 +102,15 @@ impl Task {
         }
     }
 
+    /// `None` behind a pooler, or if writes can't notify.
+    ///
     /// A server process keeps the name with which it was started. One that a pooler lends has had another.
     async fn open_direct(&self) -> Result<Option<Session>, Fault> {
-        const IS_OWN: &str =
-            "SELECT reset_val = $1 FROM pg_settings WHERE name = 'application_name'";
+        const IS_USEFUL: &str = "SELECT reset_val = $1 AND quorate_may_commit() FROM pg_settings WHERE name = 'application_name'";
         let name = format!("quorate listener {:x}", quorate_core::entropy());
         let session = self.database.open_named(name.clone()).await?;
-        let row = respond(session.client().query_typed_one(IS_OWN, &[(&name, Type::TEXT)])).await?;
+        let row =
+            respond(session.client().query_typed_one(IS_USEFUL, &[(&name, Type::TEXT)])).await?;
         Ok(row.get::<_, bool>(0).then_some(session))
     }
 

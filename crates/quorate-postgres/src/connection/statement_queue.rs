@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::database::{Database, Opened};
 use super::exchange::exchange;
-use super::fault::{Fault, Kind, ends_connection};
+use super::fault::{Fault, Kind};
 use super::statement::{Access, Statement};
 
 pub(super) struct StatementQueue {
@@ -66,10 +66,10 @@ impl StatementQueue {
             let statement = sendable.unwrap_or_else(Statement::probe);
             match exchange(database, &mut opened, &statement).await {
                 Some(Ok(rows)) => statement.answer(Ok(rows)),
-                Some(Err(error)) if ends_connection(&error) => {
-                    return self.lose(statement, Fault::of("", &error));
+                Some(Err(failed)) if failed.ends_connection() => {
+                    return self.lose(statement, failed.fault());
                 }
-                Some(Err(error)) => statement.answer(Err(Fault::of("", &error))),
+                Some(Err(failed)) => statement.answer(Err(failed.fault())),
                 None => return self.lose(statement, Fault::late(Kind::Unknown)),
             }
             heard_at = Instant::now();

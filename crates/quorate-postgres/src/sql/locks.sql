@@ -135,6 +135,9 @@ DECLARE
     n int;
     held record;
     since timestamptz;
+    free_locks text[];
+    free_turns text[];
+    has_command boolean := false;
 BEGIN
     CALL quorate_begin();
     written := array_fill(NULL::boolean, ARRAY[cardinality(names)]);
@@ -152,13 +155,11 @@ BEGIN
             IF written[n] AND EXISTS (
                 SELECT FROM quorate_turns WHERE key = quorate_turn_key(names[n]) AND quorate_turn_lasts(until)
             ) THEN
-                PERFORM quorate_notify_waiters('lock', names[n]);
+                free_locks := free_locks || names[n];
             END IF;
         ELSIF kinds[n] = 'swap' THEN
             written[n] := quorate_try_swap(names[n], numbers[n], new_values[n]);
-            IF written[n] AND right(names[n], 10) = E'\\0commands' THEN
-                PERFORM quorate_notify('quorate_commands', '');
-            END IF;
+            has_command := has_command OR written[n] AND right(names[n], 10) = E'\\0commands';
         ELSE
             turns[n] := (
                 SELECT writer = hashtextextended(owners[n], 0) FROM quorate_turns
@@ -192,11 +193,18 @@ BEGIN
             -- The caller has the lock, or has stopped waiting.
             DELETE FROM quorate_turns WHERE key = quorate_turn_key(names[n]) AND writer = hashtextextended(owners[n], 0);
             IF FOUND THEN
-                PERFORM quorate_notify_waiters('turn', names[n]);
+                free_turns := free_turns || names[n];
             END IF;
         END IF;
     END LOOP;
     CALL quorate_end();
+    IF free_locks IS NOT NULL OR free_turns IS NOT NULL THEN
+        PERFORM quorate_notify_waiters('lock', name) FROM unnest(free_locks) AS name;
+        PERFORM quorate_notify_waiters('turn', name) FROM unnest(free_turns) AS name;
+    END IF;
+    IF has_command THEN
+        PERFORM quorate_notify('quorate_commands', '');
+    END IF;
 END $$;
 
 -- Returns whether each lock was extended; null if another transaction has locked its row.

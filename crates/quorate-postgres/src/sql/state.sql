@@ -85,7 +85,6 @@ BEGIN
         ON CONFLICT (key) DO UPDATE SET value = EXCLUDED.value, create_revision = EXCLUDED.create_revision,
             mod_revision = EXCLUDED.mod_revision, version = EXCLUDED.version, session = EXCLUDED.session,
             expires_at = EXCLUDED.expires_at;
-        PERFORM quorate_notify('quorate_commits', '');
     END IF;
     IF cardinality(session_ids) > 0 THEN
         WITH used AS (
@@ -100,6 +99,9 @@ BEGIN
             SET version = EXCLUDED.version, used_at = EXCLUDED.used_at, base = EXCLUDED.base, data = EXCLUDED.data;
     END IF;
     CALL quorate_end();
+    IF cardinality(keys) > 0 THEN
+        PERFORM quorate_notify('quorate_commits', '');
+    END IF;
 END $$;
 
 -- Deletes one batch of overdue keys in one revision: those among `keys`, or the earliest ones if that is empty.
@@ -145,8 +147,8 @@ BEGIN
     INSERT INTO quorate_changes SELECT next_revision, row_number() OVER () - 1, key, NULL FROM gone;
     GET DIAGNOSTICS deleted = ROW_COUNT;
     INSERT INTO quorate_commits SELECT next_revision, clock_timestamp() WHERE deleted > 0;
-    PERFORM quorate_notify('quorate_commits', '') WHERE deleted > 0;
     has_backlog := deleted = keys_max OR deleted < cardinality(keys);
     CALL quorate_end();
+    PERFORM quorate_notify('quorate_commits', '') WHERE deleted > 0;
 END $$;
 

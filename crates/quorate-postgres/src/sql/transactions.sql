@@ -47,15 +47,6 @@ BEGIN
     END IF;
 END $$;
 
--- Ends the sleep of polls after the commit. If some listener doesn't read, the server's queue fills up, and then it would
--- fail the write.
-CREATE OR REPLACE FUNCTION quorate_notify(channel text, payload text) RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    IF pg_notification_queue_usage() < 0.1 THEN
-        PERFORM pg_notify(channel, payload);
-    END IF;
-END $$;
-
 -- All our writes are procedures that begin with this.
 CREATE OR REPLACE PROCEDURE quorate_begin() LANGUAGE plpgsql AS $$
 BEGIN
@@ -70,14 +61,30 @@ BEGIN
     PERFORM quorate_wait_for_standby();
 END $$;
 
--- They end with this, which commits at once, so that a stalled client holds no lock.
---
 -- A statement timeout would cancel the wait for a synchronous standby, and so reveal a commit that a failover can lose.
 -- In that case the commit is left to the end of the statement, where the timeout no longer applies.
+CREATE OR REPLACE FUNCTION quorate_may_commit() RETURNS boolean LANGUAGE sql STABLE AS $$
+    SELECT current_setting('statement_timeout') = '0' OR current_setting('synchronous_standby_names') = ''
+$$;
+
+-- Our writes end with this, which commits at once, so that a stalled client holds no lock.
 CREATE OR REPLACE PROCEDURE quorate_end() LANGUAGE plpgsql AS $$
 BEGIN
-    IF current_setting('statement_timeout') = '0' OR current_setting('synchronous_standby_names') = '' THEN
+    IF quorate_may_commit() THEN
         COMMIT;
     END IF;
+END $$;
+
+-- Ends the sleep of polls. Call it after quorate_end: a commit that notifies locks out all others that do, in the whole
+-- server, so it must have no write whose disk or standby it would wait for.
+CREATE OR REPLACE FUNCTION quorate_notify(channel text, payload text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    -- The queue fills up if some listener doesn't read.
+    IF quorate_may_commit() AND pg_notification_queue_usage() < 0.1 THEN
+        PERFORM pg_notify(channel, payload);
+    END IF;
+EXCEPTION WHEN OTHERS THEN
+    -- The write has taken effect, so it must not fail.
+    NULL;
 END $$;
 

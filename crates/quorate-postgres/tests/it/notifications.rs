@@ -119,6 +119,31 @@ async fn a_command_wakes_the_process_that_waits_for_its_job() {
 }
 
 #[tokio::test]
+async fn a_write_that_waits_for_its_standby_holds_up_no_notification_of_others() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    database.configure("synchronous_standby_names", "absent").await;
+    let _writes = tokio::spawn(async move { while state.set("key", "").await.is_ok() {} });
+    let waiting = "pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE '%commit_keys%'";
+    until("a commit waits", async || database.count(waiting).await > 0).await;
+    database.run("SET lock_timeout = '10s'; NOTIFY orders").await;
+}
+
+#[tokio::test]
+async fn a_write_whose_notification_fails_is_not_reported_as_failed() {
+    let Some(database) = Database::start() else { return };
+    let state = database.state().await;
+    // Like a full queue, this fails only at the commit, and with a code that usually means a rollback.
+    let failing = "CREATE TABLE twice (n int UNIQUE DEFERRABLE INITIALLY DEFERRED); \
+                   CREATE OR REPLACE FUNCTION quorate_notify(channel text, payload text) RETURNS void \
+                   LANGUAGE sql AS 'INSERT INTO twice VALUES (1), (1)'";
+    database.run(failing).await;
+    let error = state.set("key", "").await.unwrap_err();
+    assert!(error.unknown_outcome().is_some(), "{error}");
+    assert_eq!(state.get("key").await.unwrap().map(|item| item.version), Some(1));
+}
+
+#[tokio::test]
 async fn behind_a_pooler_waiters_poll_and_nothing_listens() {
     let Some(database) = Database::start() else { return };
     database.connect().await;
