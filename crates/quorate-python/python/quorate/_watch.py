@@ -46,11 +46,14 @@ class _TimeSlice:
     def __init__(self) -> None:
         self._end: float | None = None
 
-    def is_over(self) -> bool:
+    def begin(self) -> None:
+        """Does nothing if the slice of this turn has begun."""
         if self._end is None:
             asyncio.get_running_loop().call_soon(self._reset)
             self._end = time.monotonic() + self._LENGTH
-        return time.monotonic() > self._end
+
+    def is_over(self) -> bool:
+        return self._end is not None and time.monotonic() > self._end
 
     def _reset(self) -> None:
         self._end = None
@@ -93,6 +96,7 @@ class Feed(Generic[T]):
             await asyncio.sleep(0)
         while (watch := self._watch) and (fields := watch.take()) is not None:
             if fields:
+                self._slice.begin()
                 return self._convert(fields)
             await _bridge.run(watch.ready())
         raise StopAsyncIteration
