@@ -83,7 +83,8 @@ fn a_line_names_the_target_and_the_token_but_no_secret() {
     ] {
         assert!(log.contains(expected), "{expected} in:\n{log}");
     }
-    for absent in ["secret", &key, "ordinary", "token-of", r#"success action="set a priority""#] {
+    for absent in ["secret", &key, "ordinary", "token-of", r#"success action="run a transaction""#]
+    {
         assert!(!log.contains(absent), "{absent} in:\n{log}");
     }
 }
