@@ -77,8 +77,8 @@ class Feed(Generic[T]):
         opening, self._opening = self._opening, None
         if opening is None:
             raise used_watch()
-        self._slice = _slices.setdefault(asyncio.get_running_loop(), _TimeSlice())
         self._watch = await _bridge.run(await opening())
+        self._slice = _slices.setdefault(asyncio.get_running_loop(), _TimeSlice())
         return self
 
     async def __aexit__(self, *_: object) -> None:
